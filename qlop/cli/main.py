@@ -12,54 +12,55 @@ import typer
 from qlop import __version__
 from qlop.cli.support import options, terminal
 from qlop.cli.support.terminal import CommandError
-from qlop.render.line import line
+from qlop.render.formats.line import line
 
 DEBUG = "--debug"
 COMMANDS: Final[Mapping[str, str]] = {
-    "setup": "setup.setup",
-    "doctor": "doctor.doctor",
-    "validate": "validate.validate",
-    "plan": "plan.plan",
-    "apply": "apply.apply",
-    "run": "run.run",
-    "status": "status.status",
-    "backups": "backups.backups",
-    "explain": "explain.explain",
-    "history": "history.history",
-    "report": "report.report",
-    "import": "import_.import_guests",
-    "adopt": "adopt.adopt",
-    "release": "adopt.release",
-    "claim": "claim.claim",
-    "not-ours": "claim.not_ours",
-    "rename": "rename.rename",
-    "rename-cluster": "rename.rename_cluster",
-    "approve": "approve.approve",
-    "acknowledge": "approve.acknowledge",
-    "suspend": "suspend.suspend",
-    "resume": "suspend.resume",
-    "freeze": "suspend.freeze",
-    "thaw": "suspend.thaw",
-    "break-glass": "suspend.break_glass",
-    "revoke": "suspend.revoke",
-    "undelete": "undelete.undelete",
-    "restore": "restore.restore",
-    "restore-test": "restore_test.restore_test",
-    "test-copy": "copy_guest.copy_guest",
-    "recreate": "recreate.recreate",
-    "restart": "restart.restart",
-    "heal": "heal.application",
-    "confirm-missing": "confirm_missing.confirm_missing",
-    "dump": "dump.dump",
-    "dumps": "dumps.dumps",
-    "restore-dump": "restore_dump.restore_dump",
-    "token": "token.token",
-    "schema": "schema.schema",
-    "demo": "demo.demo",
-    "sim": "sim.application",
+    "setup": "installation.setup.setup",
+    "doctor": "installation.doctor.doctor",
+    "run": "installation.run.run",
+    "token": "installation.token.token",
+    "validate": "manifests.validate.validate",
+    "plan": "manifests.plan.plan",
+    "apply": "manifests.apply.apply",
+    "report": "manifests.report.report",
+    "schema": "manifests.schema.schema",
+    "status": "state.status.status",
+    "explain": "state.explain.explain",
+    "history": "state.history.history",
+    "heal": "state.heal.application",
+    "import": "ownership.import_.import_guests",
+    "adopt": "ownership.adopt.adopt",
+    "release": "ownership.adopt.release",
+    "claim": "ownership.claim.claim",
+    "not-ours": "ownership.claim.not_ours",
+    "rename": "ownership.rename.rename",
+    "rename-cluster": "ownership.rename.rename_cluster",
+    "approve": "orders.approve.approve",
+    "acknowledge": "orders.approve.acknowledge",
+    "suspend": "orders.suspend.suspend",
+    "resume": "orders.suspend.resume",
+    "freeze": "orders.suspend.freeze",
+    "thaw": "orders.suspend.thaw",
+    "break-glass": "orders.suspend.break_glass",
+    "revoke": "orders.suspend.revoke",
+    "undelete": "orders.undelete.undelete",
+    "restart": "orders.restart.restart",
+    "backups": "recovery.backups.backups",
+    "restore": "recovery.restore.restore",
+    "restore-test": "recovery.restore_test.restore_test",
+    "test-copy": "recovery.copy_guest.copy_guest",
+    "recreate": "recovery.recreate.recreate",
+    "confirm-missing": "recovery.confirm_missing.confirm_missing",
+    "dump": "recovery.dump.dump",
+    "dumps": "recovery.dumps.dumps",
+    "restore-dump": "recovery.restore_dump.restore_dump",
+    "demo": "simulation.demo.demo",
+    "sim": "simulation.sim.application",
 }
 """Each command and its function in ``qlop.cli.commands``, in the order of the help text.
 
+The folder of a command is its heading in the help text.
 Only the module of the command that runs is imported. To import all takes over a second."""
 _GROUPS: Final = frozenset({"heal", "sim"})
 """Commands with subcommands. Their functions return a ``typer.Typer``."""
@@ -79,12 +80,13 @@ def application(names: Collection[str] = COMMANDS.keys()) -> typer.Typer:
         ),
     )
     for name in names:
-        module, _, function = COMMANDS[name].partition(".")
+        module, _, function = COMMANDS[name].rpartition(".")
+        heading = module.partition(".")[0].capitalize()
         command = getattr(importlib.import_module(f"qlop.cli.commands.{module}"), function)
         if name in _GROUPS:
-            app.add_typer(command(), name=name)
+            app.add_typer(command(), name=name, rich_help_panel=heading)
         else:
-            app.command(name)(options.with_grouped_options(command))
+            app.command(name, rich_help_panel=heading)(options.with_grouped_options(command))
     app.callback()(_common_options)
     return app
 

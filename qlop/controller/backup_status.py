@@ -17,7 +17,7 @@ from qlop.model.units import rounded_size
 from qlop.planner.builder import schedule_times
 from qlop.planner.lost_answers import SKEW
 from qlop.planner.removal.backup_check import is_in_backups
-from qlop.render.duration import age_text
+from qlop.render.formats.duration import age_text
 
 COMPARED_MAX = 7
 """The newest backup is compared with this many earlier ones."""

@@ -17,9 +17,9 @@ from qlop.model.orders import BreakGlass, approval_id
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
-from qlop.render.backups import HARMLESS
 from qlop.render.commit import commit_text
 from qlop.render.order import order_text, subject_of
+from qlop.render.recovery.backups import HARMLESS
 
 GIT_FAILED = "git-failed"
 """The code of the finding about a repository that can't be fetched."""

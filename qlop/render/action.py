@@ -43,7 +43,7 @@ from qlop.model.desired.source_name import source_text
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import AnyIntended, Finished, Intended, Outcome
 from qlop.model.units import format_size
-from qlop.render.duration import duration_text
+from qlop.render.formats.duration import duration_text
 
 _KINDS = {GuestKind.VM: "VM", GuestKind.CONTAINER: "container"}
 _MODES = {

@@ -4,8 +4,8 @@ from collections.abc import Iterable
 
 from qlop.model.guest.guest import GuestKind
 from qlop.model.plan.adoption_preview import AdoptionPreview
-from qlop.render.json_value import Document, json_value
-from qlop.render.line import Line, Span, Tone, line
+from qlop.render.formats.json_value import Document, json_value
+from qlop.render.formats.line import Line, Span, Tone, line
 from qlop.render.plan import change_lines
 
 

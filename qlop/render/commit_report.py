@@ -19,12 +19,12 @@ from qlop.model.plan.verdict import held_in
 from qlop.model.status import Status, SubjectStatus
 from qlop.render import history
 from qlop.render.commit import commit_text
-from qlop.render.duration import duration_text
+from qlop.render.formats.duration import duration_text
+from qlop.render.formats.json_value import Document, json_value
+from qlop.render.formats.line import Line, Span, Tone, line, plain, table
+from qlop.render.formats.markdown import escaped, folded
+from qlop.render.formats.markdown import table as markdown_table
 from qlop.render.history import Attempt
-from qlop.render.json_value import Document, json_value
-from qlop.render.line import Line, Span, Tone, line, plain, table
-from qlop.render.markdown import escaped, folded
-from qlop.render.markdown import table as markdown_table
 from qlop.render.status import power_text
 
 DETAILS_LENGTH_MAX = 30_000

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 
 from qlop.model.event import Event, EventKind
-from qlop.render.json_value import Document, json_value
-from qlop.render.line import Line, Span, Tone, line
+from qlop.render.formats.json_value import Document, json_value
+from qlop.render.formats.line import Line, Span, Tone, line
 from qlop.render.plan import short
 
 _TONES: Mapping[EventKind, Tone] = {

@@ -22,10 +22,10 @@ from qlop.model.subject import OBJECT_KINDS, parse_subject
 from qlop.model.units import MIB, format_size, format_span
 from qlop.render.action import action_text
 from qlop.render.change_policy import change_policy_text, window_text
-from qlop.render.duration import age_text
+from qlop.render.formats.duration import age_text
+from qlop.render.formats.json_value import MASK, SECRET_KEYS, Document, json_value
+from qlop.render.formats.line import Line, Span, Tone, line, table
 from qlop.render.history import Entry, entries, entry_lines, history_document
-from qlop.render.json_value import MASK, SECRET_KEYS, Document, json_value
-from qlop.render.line import Line, Span, Tone, line, table
 from qlop.render.plan import action_lines, short, verdict_document
 from qlop.render.status import CONDITION_WORDS
 

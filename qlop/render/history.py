@@ -27,9 +27,9 @@ from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, GuestName, ServiceName, Upid
 from qlop.model.orders import Order
 from qlop.render.commit import commit_text
-from qlop.render.duration import age_text, duration_text
-from qlop.render.json_value import Document, json_value
-from qlop.render.line import Line, Span, Tone, line
+from qlop.render.formats.duration import age_text, duration_text
+from qlop.render.formats.json_value import Document, json_value
+from qlop.render.formats.line import Line, Span, Tone, line
 from qlop.render.order import order_document, order_text, subject_of
 
 _NOTICE_NAMES: Mapping[type[Notice], str] = {

@@ -15,7 +15,7 @@ from qlop.model.action.action import (
 )
 from qlop.model.plan.plan import Plan, Planned
 from qlop.render.action import action_text
-from qlop.render.line import Line, Span, Tone, line
+from qlop.render.formats.line import Line, Span, Tone, line
 from qlop.render.plan import change_lines, impact_span
 
 _IDENTITY_FIELDS = frozenset({"smbios1", "owner mark"})

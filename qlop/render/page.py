@@ -12,14 +12,14 @@ from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.orders import approval_id
 from qlop.model.status import NodeStatus, ObjectStatus, Status, SubjectStatus
 from qlop.render.action import action_text
-from qlop.render.backups import problem_rows
 from qlop.render.commit import commit_text
-from qlop.render.dumps import summary_rows
-from qlop.render.duration import age_text
 from qlop.render.finding import SEVERITY_TONES
-from qlop.render.line import Span, Tone, printable
+from qlop.render.formats.duration import age_text
+from qlop.render.formats.line import Span, Tone, printable
 from qlop.render.order import order_lines, with_end
 from qlop.render.plan import IMPACT_TONES, IMPACT_WORDS, held_by
+from qlop.render.recovery.backups import problem_rows
+from qlop.render.recovery.dumps import summary_rows
 from qlop.render.status import (
     NO_QUORUM,
     converged_text,

@@ -25,8 +25,8 @@ from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict, 
 from qlop.model.units import counted
 from qlop.render.action import action_text
 from qlop.render.finding import finding_document, findings_lines
-from qlop.render.json_value import Document, json_value
-from qlop.render.line import Line, Span, Tone, line, table
+from qlop.render.formats.json_value import Document, json_value
+from qlop.render.formats.line import Line, Span, Tone, line, table
 
 EMPTY = "(not set)"
 VALUE_LENGTH_MAX = 60

@@ -2,8 +2,8 @@
 
 from qlop.model.plan.preview import Preview
 from qlop.render.finding import finding_document, findings_lines
-from qlop.render.json_value import Document, json_value
-from qlop.render.line import Line, line
+from qlop.render.formats.json_value import Document, json_value
+from qlop.render.formats.line import Line, line
 from qlop.render.lookahead import lookahead_lines
 from qlop.render.plan import action_document, plan_document, plan_lines
 from qlop.render.preview_markdown import preview_markdown

@@ -11,10 +11,10 @@ from qlop.model.plan.plan import Plan, Planned
 from qlop.model.plan.preview import Preview
 from qlop.model.plan.verdict import held_in
 from qlop.render.action import action_text
-from qlop.render.duration import duration_text
-from qlop.render.line import plain
+from qlop.render.formats.duration import duration_text
+from qlop.render.formats.line import plain
+from qlop.render.formats.markdown import escaped, folded, table
 from qlop.render.lookahead import new_actions
-from qlop.render.markdown import escaped, folded, table
 from qlop.render.plan import IMPACT_WORDS, plan_lines
 
 ROWS_MAX = 40

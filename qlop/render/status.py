@@ -11,13 +11,11 @@ from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict, held_in
 from qlop.model.status import NodeStatus, ObjectStatus, Status, SubjectStatus
 from qlop.model.units import counted
-from qlop.render.backups import backup_document, problem_rows
 from qlop.render.commit import commit_text
-from qlop.render.dumps import summary_document, summary_rows
-from qlop.render.duration import age_text
 from qlop.render.finding import finding_document, findings_lines
-from qlop.render.json_value import Document, Plain, json_value
-from qlop.render.line import Line, Span, Tone, line, table
+from qlop.render.formats.duration import age_text
+from qlop.render.formats.json_value import Document, Plain, json_value
+from qlop.render.formats.line import Line, Span, Tone, line, table
 from qlop.render.order import order_document, order_lines, with_end
 from qlop.render.plan import (
     approval_document,
@@ -27,6 +25,8 @@ from qlop.render.plan import (
     short,
     verdict_document,
 )
+from qlop.render.recovery.backups import backup_document, problem_rows
+from qlop.render.recovery.dumps import summary_document, summary_rows
 
 GIB = 1024**3
 CONDITION_WORDS = {

@@ -14,24 +14,21 @@ from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.orders import Order, fold, in_force, with_proven_user
 from qlop.ports import PortError
 from qlop.render import (
-    backups,
     commit_report,
-    dumps,
     event,
     explain,
-    healing,
     history,
-    line,
     order,
     page,
     plan,
     preview,
-    restore_report,
     status,
     subject_names,
 )
-from qlop.render.json_value import Plain
-from qlop.render.line import Line
+from qlop.render.formats import line
+from qlop.render.formats.json_value import Plain
+from qlop.render.formats.line import Line
+from qlop.render.recovery import backups, dumps, healing, restore_report
 from qlop.settings import Address
 from qlop.sources import transfer
 from qlop.web import access, dump_requests, health, local_socket, webhook

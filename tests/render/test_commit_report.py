@@ -14,8 +14,8 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.ids import GuestName, ServiceName
-from qlop.render import line
 from qlop.render.commit_report import CommitReport, report, report_lines, report_markdown
+from qlop.render.formats import line
 from tests.journal.records import at, finished, intended
 from tests.render import golden, worlds
 

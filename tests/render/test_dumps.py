@@ -2,7 +2,8 @@
 
 import json
 
-from qlop.render import dumps, line
+from qlop.render.formats import line
+from qlop.render.recovery import dumps
 from tests.render import golden, worlds
 
 

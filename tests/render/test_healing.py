@@ -6,8 +6,8 @@ from qlop.model.action.action import Verb
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.records import EXPECTS_CHECK, EXPECTS_HEALING, JournalRecord, Outcome
 from qlop.model.ids import GuestName, ServiceName
-from qlop.render import line
-from qlop.render.healing import Result, judged_cases, report_lines, reports
+from qlop.render.formats import line
+from qlop.render.recovery.healing import Result, judged_cases, report_lines, reports
 from tests.journal.records import at, finished, intended
 
 WEB = GuestName("simrs-1")

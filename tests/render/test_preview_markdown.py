@@ -6,7 +6,7 @@ from datetime import timedelta
 from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.ids import GuestName
 from qlop.model.plan.preview import Preview
-from qlop.render.markdown import escaped, folded
+from qlop.render.formats.markdown import escaped, folded
 from qlop.render.preview_markdown import preview_markdown
 from tests.render import golden, worlds
 

@@ -7,8 +7,8 @@ from qlop.model.action.action import Verb
 from qlop.model.history.restore_tests import RestoreTested, TestResult
 from qlop.model.history.trial import TrialJudged, TrialResult
 from qlop.model.ids import GuestName
-from qlop.render.line import plain
-from qlop.render.restore_report import report, report_document, report_lines, report_svg
+from qlop.render.formats.line import plain
+from qlop.render.recovery.restore_report import report, report_document, report_lines, report_svg
 from tests import builders as b
 
 FIRST = RestoreTested(

@@ -24,8 +24,9 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict
 from qlop.model.subject import Subject, SubjectKind
-from qlop.render import event, explain, finding, history, line, page, plan, status, subject_names
-from qlop.render.json_value import json_value
+from qlop.render import event, explain, finding, history, page, plan, status, subject_names
+from qlop.render.formats import line
+from qlop.render.formats.json_value import json_value
 from tests import builders as b
 from tests.planner.healing.site import UNIT, Site, rule
 from tests.planner.healing.test_heal_guests import due

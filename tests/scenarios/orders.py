@@ -5,9 +5,9 @@ from dataclasses import replace
 from datetime import datetime
 from itertools import count
 
-from qlop.cli.commands import claim as claims
-from qlop.cli.commands import rename
-from qlop.cli.commands.confirm_missing import unconfirmed
+from qlop.cli.commands.ownership import claim as claims
+from qlop.cli.commands.ownership import rename
+from qlop.cli.commands.recovery.confirm_missing import unconfirmed
 from qlop.cli.support import restore_orders
 from qlop.cli.support.order_options import Head
 from qlop.controller.cycle import CycleResult

@@ -18,7 +18,7 @@ from qlop.cli.support.terminal import CommandError
 from qlop.ports import PortError
 from qlop.pve.http import certificate, no_answer
 from qlop.pve.http.certificate import ServerCertificate
-from qlop.render.line import Span, Tone, line
+from qlop.render.formats.line import Span, Tone, line
 from qlop.settings import Address, ApiSettings, Endpoint
 
 ATTEMPTS = 3

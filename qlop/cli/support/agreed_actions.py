@@ -14,7 +14,7 @@ from qlop.model.action.action import Verb
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, NodeName
 from qlop.model.plan.plan import Planned
-from qlop.render.json_value import Plain
+from qlop.render.formats.json_value import Plain
 from qlop.render.plan import action_document
 
 _CHOSEN_BY_PVE = (

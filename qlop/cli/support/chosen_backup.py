@@ -14,8 +14,8 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.plan.questions import Questions
 from qlop.planner.builder.maintenance_windows import instant_text
-from qlop.render.duration import duration_text
-from qlop.render.line import Span, Tone, line
+from qlop.render.formats.duration import duration_text
+from qlop.render.formats.line import Span, Tone, line
 from qlop.settings import Settings
 
 At = Annotated[

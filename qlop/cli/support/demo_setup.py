@@ -18,7 +18,7 @@ import yaml
 from qlop import paths
 from qlop.cli.support import simulator, terminal
 from qlop.cli.support.terminal import CommandError
-from qlop.render.line import line
+from qlop.render.formats.line import line
 from qlop.settings import DEFAULT_LISTEN_PORT, Address
 
 if TYPE_CHECKING:

@@ -15,8 +15,8 @@ from rich.text import Text
 from qlop.cli.support import terminal
 from qlop.cli.support.daemon_client import DaemonReply
 from qlop.cli.support.demo_setup import DemoSetup
-from qlop.render.json_value import Document, Plain
-from qlop.render.line import Line, Span, Tone, line
+from qlop.render.formats.json_value import Document, Plain
+from qlop.render.formats.line import Line, Span, Tone, line
 
 EVENTS_SHOWN = 12
 EVENTS_SHOWN_MIN = 2

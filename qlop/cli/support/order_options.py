@@ -20,8 +20,8 @@ from qlop.model import units
 from qlop.model.ids import OrderId
 from qlop.model.orders import Order, Orders, fold, in_force, with_proven_user
 from qlop.ports import ErrorKind, PortError
-from qlop.render.json_value import Plain
-from qlop.render.line import Span, Tone, line
+from qlop.render.formats.json_value import Plain
+from qlop.render.formats.line import Span, Tone, line
 from qlop.render.order import order_document, order_text
 from qlop.telemetry.clock import SystemIds
 from qlop.web import local_socket

@@ -14,7 +14,7 @@ from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
 from qlop.model.ids import ActionId, GuestName, NodeName
 from qlop.model.plan.plan import Plan, Planned, PlannedAction
 from qlop.render.action import action_text
-from qlop.render.json_value import instant_text
+from qlop.render.formats.json_value import instant_text
 from qlop.render.plan import action_document, plan_document, plan_fingerprint
 
 FORMAT = "qlop-plan/2"

@@ -9,8 +9,8 @@ import typer
 from rich.console import Console
 from rich.text import Text
 
-from qlop.render.json_value import Plain
-from qlop.render.line import Line, Span, Tone, line
+from qlop.render.formats.json_value import Plain
+from qlop.render.formats.line import Line, Span, Tone, line
 
 _STYLES: Final = {
     Tone.PLAIN: "",

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.cli.commands import adopt
+from qlop.cli.commands.ownership import adopt
 from qlop.cli.support import run_adoption
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.guest.guest import GuestKind
@@ -16,7 +16,7 @@ from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.model.plan.plan import Change, Plan, PlannedAction, Precondition
 from qlop.model.plan.verdict import Held, Hold
 from qlop.render.adoption_preview import adoption_document, adoption_lines
-from qlop.render.line import plain
+from qlop.render.formats.line import plain
 from tests import builders as b
 from tests.cli.scripts import result, subject
 

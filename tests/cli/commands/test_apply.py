@@ -3,9 +3,9 @@
 from dataclasses import replace
 from pathlib import Path
 
-from qlop.cli.commands import apply
-from qlop.cli.commands import plan as plan_command
-from qlop.cli.commands.apply import Activity, ApplyResult
+from qlop.cli.commands.manifests import apply
+from qlop.cli.commands.manifests import plan as plan_command
+from qlop.cli.commands.manifests.apply import Activity, ApplyResult
 from qlop.cli.support import plan_file, read_cluster
 from qlop.cli.support.apply_state import ApplyState
 from qlop.cli.support.plan_file import SavedPlan
@@ -16,7 +16,7 @@ from qlop.model.finding import Finding, Severity
 from qlop.model.history.records import Failure, History
 from qlop.model.ids import ActionId, GuestName
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict
-from qlop.render import line
+from qlop.render.formats import line
 from qlop.render.preview import preview_document
 from tests.cli.scripts import Script, result, subject
 from tests.render import worlds

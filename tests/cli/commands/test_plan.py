@@ -72,7 +72,9 @@ def test_cluster_is_read_if_the_daemon_has_no_plan(
     assert "api.endpoints is missing" in errors
 
 
-@pytest.mark.parametrize("module", ["plan", "status", "explain", "history"])
+@pytest.mark.parametrize(
+    "module", ["manifests.plan", "state.status", "state.explain", "state.history"]
+)
 def test_command_that_asks_the_daemon_imports_few_modules(module: str) -> None:
     heavy = ("aiohttp", "pydantic", "structlog", "qlop.planner", "qlop.manifest", "qlop.settings")
     code = f"import sys, qlop.cli.main, qlop.cli.commands.{module}; print(*sys.modules)"

@@ -9,7 +9,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]  # a process is started
 
 PROGRAM = """
 import asyncio, time
-from qlop.cli.commands.run import run_and_exit
+from qlop.cli.commands.installation.run import run_and_exit
 
 async def daemon():
     asyncio.get_running_loop().run_in_executor(None, time.sleep, 3600)

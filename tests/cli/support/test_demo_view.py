@@ -15,7 +15,7 @@ from qlop.cli.support.daemon_client import DaemonReply
 from qlop.cli.support.demo_setup import DemoSetup
 from qlop.cli.support.demo_view import Dashboard, DemoStatus, EventLines
 from qlop.render import event, status
-from qlop.render.json_value import Plain
+from qlop.render.formats.json_value import Plain
 from qlop.settings import Address
 from tests.render import worlds
 

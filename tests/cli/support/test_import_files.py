@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.cli.commands import import_
+from qlop.cli.commands.ownership import import_
 from qlop.cli.support import import_files
 from qlop.cli.support.import_files import Grouping, Import
 from qlop.cli.support.import_selection import Choice

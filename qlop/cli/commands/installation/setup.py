@@ -1,0 +1,210 @@
+"""``qlop setup``: connect qlop to a cluster, import its guests, and start the service."""
+
+import asyncio
+import os
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+from typing import Annotated
+
+import typer
+from pydantic import TypeAdapter, ValidationError
+
+from qlop import paths
+from qlop.cli.commands.installation import doctor
+from qlop.cli.commands.ownership import import_
+from qlop.cli.setup import connect, files, settings_text, unit
+from qlop.cli.setup.connect import Request
+from qlop.cli.setup.dialog import Dialog
+from qlop.cli.setup.join_cluster import Cluster
+from qlop.cli.setup.unit import Installation
+from qlop.cli.support import options, terminal
+from qlop.cli.support.terminal import CommandError
+from qlop.controller.manifests import reader_process
+from qlop.model import privileges
+from qlop.model.privileges import Feature, Grant
+from qlop.planner import required_privileges
+from qlop.render import pveum
+from qlop.render.formats.line import line
+from qlop.settings import Fingerprint, TokenId
+
+SECRET_NAME = "api-token"  # noqa: S105 - the name of a file
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ConnectionOptions:
+    """Options for use without a terminal."""
+
+    token_id: Annotated[
+        str, typer.Option("--token-id", metavar="USER@REALM!TOKEN", help="The API token.")
+    ] = pveum.CALLER
+    fingerprint: Annotated[
+        str,
+        typer.Option(
+            "--fingerprint", metavar="SHA256", help="The expected fingerprint of the node."
+        ),
+    ] = ""
+    secret_file: Annotated[
+        Path | None,
+        typer.Option(
+            "--secret-file",
+            metavar="FILE",
+            help="File with the secret of the token. Or set QLOP_API_TOKEN_SECRET.",
+        ),
+    ] = None
+    read_only: Annotated[
+        bool,
+        typer.Option("--read-only", help="Only ask for the privileges that `qlop plan` needs."),
+    ] = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StepOptions:
+    """Which steps to take."""
+
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="Answer all questions with yes.")] = (
+        False
+    )
+    imports: Annotated[
+        bool, typer.Option("--import/--no-import", help="Offer to write manifests for all guests.")
+    ] = True
+    starts: Annotated[
+        bool, typer.Option("--start/--no-start", help="Offer to install and start the service.")
+    ] = True
+
+
+Hosts = Annotated[
+    list[str],
+    typer.Argument(help="Name or address of a node. The other nodes are found automatically."),
+]
+
+
+def setup(
+    hosts: Hosts,
+    *,
+    connection: ConnectionOptions,
+    steps: StepOptions,
+    config: options.Config = None,
+) -> int:
+    """Connect qlop to a cluster, and check everything.
+
+    It shows the certificate of the node, and the commands that create the API token in PVE. Then
+    it writes the settings, offers to import all guests and to start the service, and runs
+    `qlop doctor`. It can be interrupted and run again. Existing settings are changed
+    only after a question, and a copy is kept.
+    """
+    config = (config or paths.SETTINGS).absolute()
+    dialog = Dialog(says_yes=steps.yes)
+    _check_writable(config)
+    os.umask(0o022)  # The user of the daemon must be able to read the manifests.
+    if config.exists() and config.stat().st_size:
+        question = f"{config} exists. Change its connection to the cluster? A copy is kept."
+        if not dialog.confirm(question):
+            raise CommandError("Nothing was changed.", "To check the settings: qlop doctor")
+    cluster = connect.connect(_request(hosts, connection, config), dialog, os.environ)
+    _write_settings(config, cluster, connection.token_id)
+    if steps.imports:
+        _offer_import(config, cluster, dialog)
+    if steps.starts and not connection.read_only:
+        _offer_service(config, dialog)
+    areas = doctor.results_of(config, None)
+    terminal.show([line("")])
+    doctor.show(areas)
+    return doctor.exit_code(areas)
+
+
+def _check_writable(config: Path) -> None:
+    """Check before all questions that the settings can be written."""
+    directory = config.parent
+    while not directory.exists():
+        directory = directory.parent
+    if not os.access(directory, os.W_OK | os.X_OK):
+        raise CommandError(
+            f"{config} can't be written by this user.",
+            "Use sudo. Or keep the settings in your home directory: --config ~/qlop/qlop.yaml",
+        )
+
+
+def _request(hosts: list[str], given: ConnectionOptions, config: Path) -> Request:
+    try:
+        token_id: str = TypeAdapter(TokenId).validate_python(given.token_id)
+        fingerprint = given.fingerprint and TypeAdapter(Fingerprint).validate_python(
+            given.fingerprint
+        )
+    except ValidationError as error:
+        message = error.errors()[0]["msg"].removeprefix("Value error, ")
+        raise typer.BadParameter(message) from None
+    grants = _grants(config, read_only=given.read_only)
+    return Request(
+        servers=tuple(map(connect.parse_server, hosts)),
+        token_id=token_id,
+        fingerprint=fingerprint,
+        secret_file=given.secret_file,
+        kept_secret=config.with_name(SECRET_NAME),
+        kept_ca=config.with_name(settings_text.CA_NAME),
+        commands=pveum.setup_commands(grants, token_id),
+        grants=pveum.role_commands(grants, token_id),
+    )
+
+
+def _grants(config: Path, *, read_only: bool) -> tuple[Grant, ...]:
+    """Return the privileges for the features that the manifests use."""
+    if read_only:
+        return privileges.grants_of([Feature.READ])
+    root = settings_text.desired_state(config)
+    desired = asyncio.run(reader_process.read_once(root)).desired if root.is_dir() else None
+    features = privileges.STANDARD
+    if desired is not None:
+        # qlop makes the backups itself if it may not manage backup jobs.
+        used = required_privileges.required_features(desired) - {Feature.BACKUP_JOBS}
+        features = used | {Feature.GUESTS}
+    return required_privileges.required_grants(features, desired)
+
+
+def _write_settings(config: Path, cluster: Cluster, token_id: str) -> None:
+    text = settings_text.settings_text(config, cluster, token_id)
+    if cluster.ca:
+        files.write(config.with_name(settings_text.CA_NAME), cluster.ca, files.PUBLIC_MODE)
+    if not config.exists() or config.read_text(encoding="utf-8") != text:
+        if config.exists() and config.stat().st_size:
+            copy = files.keep_copy(config, datetime.now().astimezone())
+            terminal.show([line(f"The old settings are in {copy}.")])
+        files.write(config, text, files.PUBLIC_MODE)
+    settings_text.desired_state(config).mkdir(mode=0o755, parents=True, exist_ok=True)
+    terminal.show([line(f"The settings are in {config}.")])
+    for node in cluster.left_out:
+        terminal.show_note(
+            f"{node} is not in api.endpoints: this machine can't reach it, or can't verify its"
+            " certificate."
+        )
+
+
+def _offer_import(config: Path, cluster: Cluster, dialog: Dialog) -> None:
+    """Write manifests for all guests, if there are none and a person wants it."""
+    root = settings_text.desired_state(config)
+    if any(root.rglob("*.y*ml")):
+        return
+    question = f"Write manifests for all guests to {root}? The guests stay unchanged."
+    if not dialog.confirm(question):
+        return
+    name = cluster.name.lower() or import_.DEFAULT_CLUSTER
+    try:
+        import_.import_guests(everything=True, out=root, cluster=name, config=config)
+    except CommandError as error:
+        terminal.show_error(str(error), error.remedy)
+
+
+def _offer_service(config: Path, dialog: Dialog) -> None:
+    """Install and start the systemd service, if it is possible and a person wants it."""
+    installation = Installation(config=config, secret=config.with_name(SECRET_NAME))
+    if reason := unit.obstacle(installation):
+        terminal.show_note(f"The service is not installed. {reason}")
+        return
+    root = settings_text.desired_state(config)
+    terminal.show([line(f"The service applies the manifests in {root}. It changes no imported")])
+    terminal.show([line("guest before you adopt it (`qlop adopt`).")])
+    if not dialog.confirm("Install and start the service?"):
+        return
+    copy = unit.install(installation, datetime.now().astimezone())
+    if copy is not None:
+        terminal.show([line(f"The old unit is in {copy}.")])

@@ -1,0 +1,57 @@
+"""``qlop token NAME``: create a token for requests to the daemon over the network."""
+
+import os
+import secrets
+from typing import Annotated
+
+import typer
+
+from qlop import paths
+from qlop.cli.support import options, terminal
+from qlop.cli.support.terminal import CommandError
+from qlop.render.formats.line import line
+from qlop.web import tokens
+from qlop.web.access import Right
+
+TOKEN_BYTES = 24
+MODE = 0o644
+"""The file only contains a hash. The daemon's user must be able to read it."""
+
+Name = Annotated[
+    str, typer.Argument(help="Name of the person or program. `qlop history` shows it.")
+]
+Operate = Annotated[bool, typer.Option("--operate", help="Also allow orders, not only reading.")]
+
+
+def token(
+    name: Name,
+    *,
+    operate: Operate = False,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+) -> int:
+    """Create a token for a person or program. It is shown only once.
+
+    To withdraw the token, delete its file. If any token exists, all requests need one, also on
+    this machine. Only metrics and health do not.
+    """
+    if tokens.NAME.fullmatch(name) is None:
+        raise typer.BadParameter(f"{name}: use letters, digits and . _ -")
+    directory = options.path_of("web.tokens", config, overrides) or paths.TOKENS
+    text = secrets.token_hex(TOKEN_BYTES)
+    right = Right.OPERATE if operate else Right.READ
+    try:
+        directory.mkdir(parents=True, exist_ok=True)
+        file = os.open(directory / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, MODE)
+    except FileExistsError:
+        raise CommandError(
+            f"{name} already has a token", f"remove {directory / name} to withdraw it"
+        ) from None
+    with os.fdopen(file, "w", encoding="ascii") as stream:
+        os.fchmod(file, MODE)
+        stream.write(tokens.line_of(text, right))
+    terminal.show([line(text)])
+    terminal.show_on_stderr(
+        [line(f"{name} may {right.value}. Withdraw the token: rm {directory / name}")]
+    )
+    return 0

@@ -1,0 +1,1 @@
+"""Commands that check, plan and apply manifests."""

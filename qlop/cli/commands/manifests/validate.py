@@ -1,0 +1,78 @@
+"""``qlop validate``: check the manifests."""
+
+import asyncio
+from typing import Annotated
+
+import typer
+
+from qlop.cli.support import options, read_site, terminal
+from qlop.controller.manifests import reader_process
+from qlop.model.desired.state import Desired
+from qlop.model.finding import Finding, Severity
+from qlop.model.units import counted
+from qlop.planner import live_check
+from qlop.ports import ErrorKind, PortError
+from qlop.render.finding import finding_document, findings_lines
+from qlop.render.formats.line import Span, Tone, line
+from qlop.settings import Settings
+
+Live = Annotated[
+    bool,
+    typer.Option(
+        "--live",
+        help="Check the manifests against the cluster too: bridges, storages,"
+        " templates, files, pools, processor cores and memory. Nothing is"
+        " changed.",
+    ),
+]
+
+
+def validate(
+    directory: options.Directory = None,
+    *,
+    live: Live = False,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+    as_json: options.Json = False,
+) -> int:
+    """Check manifests. With `--live`, also check them against the cluster."""
+    root = options.manifests_of(directory, config, overrides)
+    loaded = asyncio.run(reader_process.read_once(root))
+    findings = loaded.findings
+    if live and loaded.desired is not None:
+        settings = options.settings_of(config, overrides).with_directory(root)
+        findings += asyncio.run(_live_findings(settings, loaded.desired))
+    is_valid = loaded.desired is not None and not any(
+        finding.severity is Severity.ERROR for finding in findings
+    )
+    code = options.CONVERGED if is_valid else options.ERROR
+    if as_json:
+        terminal.show_json(
+            {
+                "valid": is_valid,
+                "revision": loaded.desired.revision if loaded.desired else None,
+                "services": len(loaded.desired.services) if loaded.desired else 0,
+                "guests": len(loaded.desired.guests) if loaded.desired else 0,
+                "findings": [finding_document(finding) for finding in findings],
+            }
+        )
+        return code
+    terminal.show(findings_lines(findings))
+    if loaded.desired is not None and is_valid:
+        services, guests = loaded.desired.services, loaded.desired.guests
+        count = f"{counted(len(services), 'service')}, {counted(len(guests), 'guest')}"
+        terminal.show([line(Span("valid", Tone.GOOD), f": {count} in {root}")])
+    return code
+
+
+async def _live_findings(settings: Settings, desired: Desired) -> tuple[Finding, ...]:
+    """Return a finding for everything that these manifests need and the cluster does not have.
+
+    Raises:
+        PortError: if the cluster can't be read completely.
+    """
+    observed = await read_site.read_site(settings, desired)
+    if not observed.complete:
+        reason = "; ".join(observed.gaps) or "the cluster could not be read completely"
+        raise PortError(ErrorKind.TRANSIENT, reason)
+    return live_check.check(desired, observed)

@@ -1,0 +1,1 @@
+"""Commands that allow, stop or request changes."""

@@ -1,0 +1,230 @@
+"""``qlop adopt`` and ``qlop release``: start and stop managing existing guests."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Annotated, TypeVar
+
+import typer
+
+from qlop.cli.support import options, order_options, read_cluster, run_adoption, terminal
+from qlop.cli.support.order_options import EndOptions, OrderOptions
+from qlop.cli.support.run_adoption import MarkOrder
+from qlop.cli.support.terminal import CommandError
+from qlop.controller.cycle import CycleResult
+from qlop.model.history.records import OURS, UNMANAGED
+from qlop.model.ids import GuestName, ServiceName, VmId
+from qlop.model.orders import Adopt, Order, Release, in_force
+from qlop.model.plan.adoption_preview import AdoptionPreview
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.verdict import held_in
+from qlop.observer.observer import Knowledge
+from qlop.planner.adoption import adopt_guest
+from qlop.planner.ownership import ownership
+from qlop.planner.ownership.renames import Renames
+from qlop.render.adoption_preview import adoption_document, adoption_lines
+from qlop.render.formats.line import Line, Span, Tone, line
+from qlop.settings import Settings
+
+ORDERED_FOR = timedelta(hours=1)
+"""If a guest's node is offline for longer, the order has to be given again."""
+
+Names = Annotated[
+    list[str] | None,
+    typer.Argument(help="Guests, services or VMIDs.", show_default=False),
+]
+All = Annotated[bool, typer.Option("--all", help="All guests that a manifest names by VMID.")]
+DryRun = Annotated[bool, typer.Option("--dry-run", help="Only show what would be done.")]
+Released = Annotated[list[str], typer.Argument(help="Guests or VMIDs.")]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ManagedGuest:
+    """A managed guest, and the replica that it is."""
+
+    name: GuestName
+    service: ServiceName
+    index: int
+    vmid: VmId
+    has_other_vmid: bool
+    """Its manifest does not have this VMID. After a release qlop would create a new guest."""
+
+
+Guest = TypeVar("Guest", ManagedGuest, AdoptionPreview)
+
+
+def adopt(
+    names: Names = None,
+    *,
+    everything: All = False,
+    dry_run: DryRun = False,
+    end: EndOptions,
+    given: OrderOptions,
+    as_json: options.Json = False,
+) -> int:
+    """Manage existing guests that match their manifests.
+
+    Only the owner mark is written, in the last line of their notes. 0: all guests were adopted,
+    3: some differ from their manifests and were not changed.
+    """
+    if not names and not everything:
+        raise typer.BadParameter("name the guests, or use --all")
+    settings = options.settings_of(given.config, given.overrides)
+    source, knowledge = read_cluster.read_complete(settings)
+    previews = adopt_guest.adoption_previews(source)
+    chosen, unknown = choose(previews.values(), [] if everything else names or [])
+    if unknown:
+        listed = ", ".join(previews) or "none"
+        raise CommandError(
+            f"nothing to adopt has the name {', '.join(unknown)}", f"to adopt: {listed}"
+        )
+    if as_json:
+        terminal.show_json([adoption_document(preview) for preview in chosen])
+    else:
+        terminal.show(
+            adoption_lines(chosen) or [line("no manifest has the VMID of an unmanaged guest")]
+        )
+    fitting = [preview for preview in chosen if preview.fits]
+    outcome = options.CONVERGED if len(fitting) == len(chosen) else options.HELD
+    if dry_run or not fitting:
+        return outcome
+    orders = [
+        Adopt(
+            **order_options.head(given, end, default=ORDERED_FOR),
+            vmid=preview.vmid,
+            service=preview.service,
+            index=preview.index,
+        )
+        for preview in fitting
+    ]
+    order_options.deliver(orders, given)
+    guests = {preview.vmid: preview.name for preview in fitting}
+    waiting = await_marks(settings, guests, orders[0], knowledge, ("adopting", "adopted"))
+    return options.ERROR if waiting else outcome
+
+
+def release(
+    names: Released, *, end: EndOptions, given: OrderOptions, as_json: options.Json = False
+) -> int:
+    """Stop managing guests. They keep running, unchanged."""
+    settings = options.settings_of(given.config, given.overrides)
+    source, knowledge = read_cluster.read_complete(settings)
+    chosen, unknown = choose(managed_guests(source), names)
+    if unknown:
+        raise CommandError(f"no managed guest has the name {', '.join(unknown)}")
+    replaced = [f"{guest.name} ({guest.vmid})" for guest in chosen if guest.has_other_vmid]
+    if replaced:
+        raise CommandError(
+            f"qlop would create a new guest in place of {', '.join(replaced)}, because the"
+            " manifest does not have this vmid",
+            "remove the manifest first, or add the vmid to it",
+        )
+    orders = [
+        Release(
+            **order_options.head(given, end, default=ORDERED_FOR),
+            vmid=guest.vmid,
+            service=guest.service,
+            index=guest.index,
+        )
+        for guest in chosen
+    ]
+    order_options.deliver(orders, given)
+    guests = {guest.vmid: guest.name for guest in chosen}
+    waiting = await_marks(settings, guests, orders[0], knowledge, ("releasing", "released"))
+    if as_json:
+        terminal.show_json(
+            [
+                {
+                    "guest": guest.name,
+                    "service": guest.service,
+                    "index": guest.index,
+                    "vmid": guest.vmid,
+                    "released": guest.vmid not in waiting,
+                }
+                for guest in chosen
+            ]
+        )
+    return options.ERROR if waiting else options.CONVERGED
+
+
+def await_marks(
+    settings: Settings,
+    names: Mapping[VmId, GuestName],
+    order: Order,
+    knowledge: Knowledge,
+    verb: tuple[str, str],
+) -> frozenset[VmId]:
+    """Have guests adopted or released, print the result, and return those that are not done yet.
+
+    ``verb`` is the word for the work in progress, and for the finished work.
+    """
+    vmids = frozenset(names)
+    is_release = isinstance(order, Release)
+
+    def done(result: CycleResult) -> frozenset[VmId]:
+        if result.source is None:
+            return frozenset()
+        managed = {guest.vmid for guest in managed_guests(result.source)}
+        return vmids - managed if is_release else vmids & managed
+
+    owner = UNMANAGED if is_release else OURS
+    marks = MarkOrder(vmids=vmids, owner=owner, at=order.at, done=done, knowledge=knowledge)
+    result = run_adoption.run(settings, marks, f"{verb[0]} guests")
+    finished = [name for vmid, name in names.items() if vmid in result.done]
+    waiting = [name for vmid, name in names.items() if vmid not in result.done]
+    terminal.show_on_stderr(outcome_lines(verb[1], finished, waiting, result.last))
+    return vmids - result.done
+
+
+def choose(guests: Iterable[Guest], names: Sequence[str]) -> tuple[list[Guest], list[str]]:
+    """Return the guests that ``names`` select, and unknown names. No names select all guests.
+
+    A name is that of a guest or of its service, or a VMID.
+    """
+    chosen: list[Guest] = []
+    known: set[str] = set()
+    for guest in guests:
+        own_names = {guest.name, guest.service, str(guest.vmid)}
+        known |= own_names
+        if not names or own_names & {*names}:
+            chosen.append(guest)
+    return chosen, [name for name in names if name not in known]
+
+
+def managed_guests(source: PlanInput) -> list[ManagedGuest]:
+    """Return the managed guests."""
+    renames = Renames(in_force(source.orders, source.now).renames)
+    found = ownership.identify(
+        source.desired.cluster.name, source.observed, source.history, renames
+    )
+    wanted = {(want.service, want.index): want for want in source.desired.guests.values()}
+    managed = []
+    for (service, index), guest in sorted(found.owned.items()):
+        want = wanted.get((service, index))
+        managed.append(
+            ManagedGuest(
+                name=GuestName(f"{service}-{index}") if want is None else want.name,
+                service=service,
+                index=index,
+                vmid=guest.vmid,
+                has_other_vmid=want is not None and want.vmid != guest.vmid,
+            )
+        )
+    return managed
+
+
+def outcome_lines(
+    verb: str, done: Sequence[str], waiting: Sequence[str], last: CycleResult | None
+) -> list[Line]:
+    """Return the guests that are done, and the reason for each that is not.
+
+    ``last`` is the last observation of the cluster, None if there was none.
+    """
+    lines = [line(Span(f"{verb}: ", Tone.GOOD), ", ".join(done))] if done else []
+    verdicts = {subject.name: subject.verdict for subject in last.status.subjects} if last else {}
+    for name in waiting:
+        verdict = verdicts.get(GuestName(name))
+        held = held_in(verdict) if verdict is not None else None
+        reason = held.message if held else "the order stays in force; `qlop status` shows it"
+        lines.append(line(Span(f"not {verb} yet: ", Tone.WARN), f"{name}: {reason}"))
+    return lines

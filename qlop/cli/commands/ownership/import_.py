@@ -1,0 +1,304 @@
+"""``qlop import``: write manifests for existing guests."""
+
+import asyncio
+from collections.abc import Iterable, Mapping
+from datetime import datetime
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from qlop import wiring
+from qlop.cli.support import import_files, import_selection, options, terminal
+from qlop.cli.support.import_files import Grouping, Import
+from qlop.cli.support.import_selection import Choice
+from qlop.cli.support.terminal import CommandError
+from qlop.controller.cycle import ObserverPort
+from qlop.manifest.export import write_manifests
+from qlop.manifest.load import load
+from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.finding import Finding, Severity
+from qlop.model.history.fold import fold
+from qlop.model.history.observation_lag import as_of_observation
+from qlop.model.history.records import History
+from qlop.model.ids import ClusterName, NodeName, PoolId, VmId
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import Observed
+from qlop.model.orders import Orders
+from qlop.model.units import counted
+from qlop.observer.observer import WantedReads
+from qlop.render.adoption_preview import adoption_document, adoption_lines
+from qlop.render.finding import findings_lines
+from qlop.render.formats.json_value import Document
+from qlop.render.formats.line import Line, Span, Tone, line
+from qlop.settings import Settings
+from qlop.sources import tree_process
+
+OBSERVATIONS_MAX = 3
+"""Later observations contain lost answers, and the results of actions that ended meanwhile."""
+READS_MAX = 60
+"""One observation reads configurations for 15 seconds at most. 60 of them read 10,000 guests."""
+NO_CLUSTER = "no-cluster"
+DEFAULT_CLUSTER = "pve"
+
+All = Annotated[bool, typer.Option("--all", help="All unmanaged guests.")]
+Pools = Annotated[
+    list[str] | None,
+    typer.Option("--pool", help="Guests of this pool. May be given several times."),
+]
+Tags = Annotated[list[str] | None, typer.Option("--tag", help="Guests with this tag.")]
+Nodes = Annotated[list[str] | None, typer.Option("--node", help="Guests on this node.")]
+VmIds = Annotated[list[int] | None, typer.Option("--vmid", help="The guest with this VMID.")]
+Profiles = Annotated[
+    list[str] | None,
+    typer.Option("--profile", help="Inherit from this profile; write only what differs from it."),
+]
+Out = Annotated[
+    Path | None,
+    typer.Option("--out", "-o", help="Write files into this directory instead of the terminal."),
+]
+GroupBy = Annotated[
+    Grouping,
+    typer.Option("--group-by", help="Which guests share a file. By default each has its own."),
+]
+Force = Annotated[bool, typer.Option("--force", help="Overwrite existing files.")]
+ClusterOption = Annotated[
+    str,
+    typer.Option(
+        "--cluster",
+        metavar="NAME",
+        help="The name of the cluster, if the manifests do not have it yet.",
+    ),
+]
+
+
+def import_guests(
+    *,
+    everything: All = False,
+    pool: Pools = None,
+    tag: Tags = None,
+    node: Nodes = None,
+    vmid: VmIds = None,
+    profile: Profiles = None,
+    out: Out = None,
+    group_by: GroupBy = Grouping.GUEST,
+    force: Force = False,
+    cluster: ClusterOption = DEFAULT_CLUSTER,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+    as_json: options.Json = False,
+) -> int:
+    """Write manifests for existing guests, and check that adopting them changes nothing.
+
+    The cluster is not changed. With several options, a guest has to match all of them.
+    0: all guests have a manifest, 3: some guests were left out, with the reason, 1: no manifest
+    was written.
+    """
+    if not (everything or pool or tag or node or vmid):
+        raise typer.BadParameter("choose the guests: --all, --pool, --tag, --node or --vmid")
+    choice = Choice(
+        vmids=frozenset(map(VmId, vmid or ())),
+        pools=frozenset(map(PoolId, pool or ())),
+        nodes=frozenset(map(NodeName, node or ())),
+        tags=frozenset(name.lower() for name in tag or ()),
+    )
+    settings = options.settings_of(config, overrides)
+    if settings.git is not None:
+        tree = asyncio.run(wiring.fetched_manifests(settings.git, settings.git.ref))
+        tree = _or_empty(tree)
+    else:
+        tree = existing_manifests(settings.desired_state)
+    errors = manifest_errors(tree, profile or ())
+    if errors:
+        terminal.show_on_stderr(findings_lines(errors))
+        raise CommandError(
+            "the existing manifests have errors; correct them first", "qlop validate"
+        )
+    observed, history, orders = asyncio.run(_read_everything(settings))
+    if problem := import_selection.incomplete_reason(observed):
+        terminal.show_on_stderr(_gap_lines(observed))
+        raise CommandError(f"{problem}; nothing was written", "try again when it can be read")
+    found = import_files.imported(
+        tree,
+        observed,
+        history,
+        choice,
+        profiles=tuple(profile or ()),
+        cluster=ClusterName(cluster),
+        orders=orders,
+    )
+    texts = import_files.files_of(found, group_by)
+    if out is not None:
+        write_files(out, texts, force=force)
+    if as_json:
+        terminal.show_json(_document(found))
+    elif out is None:
+        terminal.console().out("---\n".join(texts.values()), end="", highlight=False)
+    unknown = import_selection.unknown_names(choice, observed)
+    terminal.show_on_stderr(summary_lines(found, observed, unknown, out))
+    if not found.manifests:
+        return options.ERROR
+    is_complete = not unknown and all(skipped.is_needless for skipped in found.skipped)
+    return options.CONVERGED if is_complete else options.HELD
+
+
+def existing_manifests(root: Path) -> SourceTree:
+    """Return the manifests in ``root``. A missing or empty directory is not an error here."""
+    return _or_empty(tree_process.load(root))
+
+
+def _or_empty(tree: SourceTree) -> SourceTree:
+    is_empty = {finding.code for finding in tree.findings} & {
+        "manifests-missing",
+        "manifests-none",
+    }
+    return SourceTree(root=tree.root, files=()) if is_empty else tree
+
+
+def manifest_errors(tree: SourceTree, profiles: Iterable[str]) -> tuple[Finding, ...]:
+    """Return the errors in ``tree``, and an error for each profile that does not exist.
+
+    The ``Cluster`` document may be missing: the import writes it.
+    """
+    loaded = load(tree)
+    known = write_manifests.profile_names(loaded)
+    unknown = [
+        Finding(
+            severity=Severity.ERROR,
+            code="unknown-profile",
+            message=f"there is no Profile {name}",
+            hint=f"known profiles: {', '.join(known) or 'none'}",
+        )
+        for name in profiles
+        if name not in known
+    ]
+    errors = [
+        finding
+        for finding in loaded.findings
+        if finding.severity is Severity.ERROR and finding.code != NO_CLUSTER
+    ]
+    return (*errors, *unknown)
+
+
+async def _read_everything(settings: Settings) -> tuple[Observed, History, Orders]:
+    """Return the cluster with all readable configurations, the history, and the orders.
+
+    The journal is read after the cluster, so it knows all actions of qlop that the observation
+    may show. If an action ended meanwhile, its guest is read again. After the last observation
+    such an action counts as in flight.
+    """
+    async with wiring.read_only(settings) as parts:
+        observer, clock = parts.observer, parts.clock
+        changed: list[VmId] = []
+        observations = 0
+        while True:
+            asked_at = clock.now()
+            for vmid in changed:
+                observer.touch(vmid)
+            observed = await _read_configurations(observer)
+            history = fold(parts.records())
+            changed = _changed_since(history, asked_at)
+            observations += 1
+            if observations == OBSERVATIONS_MAX or (observed.complete and not changed):
+                history = as_of_observation(history, asked_at)
+                return observed, history, parts.engine.ordering.read()
+
+
+async def _read_configurations(observer: ObserverPort) -> Observed:
+    """Return the cluster with all readable configurations."""
+    # The name of the cluster only matters for snapshots, and an import needs none.
+    interest = WantedReads(cluster=ClusterName(""), snapshots_of=frozenset())
+    observed = await observer.observe(interest)
+    unread = _unread(observed)
+    for _ in range(READS_MAX):
+        if not unread:
+            break
+        observed = await observer.observe(interest)
+        before, unread = unread, _unread(observed)
+        if unread == before:
+            break
+    return observed
+
+
+def _unread(observed: Observed) -> int:
+    return sum(not isinstance(guest.config, Known) for guest in observed.guests.values())
+
+
+def _changed_since(history: History, asked_at: datetime) -> list[VmId]:
+    """Return the guests whose actions ended while the cluster was being read."""
+    in_flight = as_of_observation(history, asked_at).inflight.items()
+    ended = [running.intended for action, running in in_flight if action not in history.inflight]
+    return [vmid for intended in ended for vmid in intended.touches]
+
+
+def write_files(out: Path, texts: Mapping[Path, str], *, force: bool) -> None:
+    """Write all files. Without ``force``, write none if one of them exists.
+
+    Raises:
+        CommandError: if a file exists.
+        OSError: if a file can't be written.
+    """
+    existing = [path for path in texts if (out / path).exists()]
+    if existing and not force:
+        listed = ", ".join(map(str, existing[:5])) + (" and more" if len(existing) > 5 else "")
+        raise CommandError(
+            f"{out} already has {listed}; nothing was written",
+            "use --force, or another directory with --out",
+        )
+    out.mkdir(parents=True, exist_ok=True)
+    for path, text in texts.items():
+        part = out / f".{path.name}.part"
+        part.write_text(text, encoding="utf-8")
+        part.replace(out / path)
+
+
+def summary_lines(
+    found: Import, observed: Observed, unknown: Iterable[str], out: Path | None
+) -> list[Line]:
+    """Return a summary: how many manifests match, which do not, and which guests are left out."""
+    lines = _gap_lines(observed)
+    lines += [line(error) for error in unknown]
+    lines += [
+        line(
+            Span("left out: ", Tone.WARN),
+            f"{skipped.guest.name} ({skipped.guest.vmid}): {skipped.why}",
+        )
+        for skipped in found.skipped
+    ]
+    differing = [preview for preview in found.previews.values() if not preview.fits]
+    lines += adoption_lines(differing)
+    count = len(found.manifests)
+    if not count:
+        return [*lines, line("no guest to import")]
+    fitting = len(found.previews) - len(differing)
+    left_out = len(found.skipped)
+    where = f" in {out}" if out is not None else ""
+    lines.append(
+        line(
+            f"{counted(count, 'manifest')}{where}: ",
+            Span(f"{fitting} fit", Tone.GOOD),
+            ", which means that adopting changes nothing",
+            Span(f"; {len(differing)} do not", Tone.WARN) if differing else "",
+            Span(f"; {left_out} left out", Tone.WARN) if left_out else "",
+        )
+    )
+    if out is not None:
+        lines.append(
+            line("Next: check the files, commit them, then run `qlop adopt --all --dry-run`")
+        )
+    return lines
+
+
+def _gap_lines(observed: Observed) -> list[Line]:
+    return [line(Span("gap: ", Tone.WARN), gap) for gap in observed.gaps]
+
+
+def _document(found: Import) -> Document:
+    return {
+        "manifests": [
+            {"service": manifest.service, "vmid": manifest.guest.vmid, "text": manifest.text}
+            for manifest in found.manifests
+        ],
+        "proofs": [adoption_document(preview) for preview in found.previews.values()],
+        "skipped": [{"vmid": skipped.guest.vmid, "why": skipped.why} for skipped in found.skipped],
+    }

@@ -1,0 +1,192 @@
+"""``qlop rename`` and ``qlop rename-cluster``: keep guests after a change of names."""
+
+from collections.abc import Mapping
+from datetime import UTC, datetime
+from typing import Annotated
+
+import typer
+
+from qlop.cli.commands.ownership.claim import CLAIMED_FOR, genuine_mark
+from qlop.cli.support import options, order_options, read_cluster, run_adoption, terminal
+from qlop.cli.support.order_options import Head, OrderOptions
+from qlop.cli.support.run_adoption import MarkOrder
+from qlop.cli.support.terminal import CommandError
+from qlop.controller.cycle import CycleResult
+from qlop.model.history.records import OURS
+from qlop.model.ids import ClusterName, ServiceName, VmId
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders import NO_END, Rename, RenameCluster
+from qlop.model.units import counted
+from qlop.observer.observer import Knowledge
+from qlop.planner.adoption import mark_write
+from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.ownership import ownership
+from qlop.planner.ownership.ownership import mark_of
+from qlop.render.formats.line import Span, Tone, line
+from qlop.settings import Settings
+
+Old = Annotated[str, typer.Argument(help="The old name.")]
+New = Annotated[str, typer.Argument(help="The new name, as in the manifests.")]
+HardwareIds = Mapping[VmId, str]
+
+
+def rename(old: Old, new: New, *, given: OrderOptions) -> int:
+    """Keep the guests of a service that was renamed in the manifests.
+
+    Rename the service in its manifest first. The guests keep running. Only their owner marks are
+    changed. Marks that can't be written now are written later.
+    """
+    settings = options.settings_of(given.config, given.overrides)
+    source, knowledge = read_cluster.read_complete(settings)
+    builder = PlanBuilder(source)
+    before, after = ServiceName(old), ServiceName(new)
+    guests = guests_of(builder, before)
+    if not guests and (unfinished := unwritten(builder, guests_of(builder, after))):
+        # The order of an earlier, interrupted command is in force.
+        return _write_marks(settings, unfinished, datetime.now(UTC), knowledge)
+    problem = why_not_renamed(builder, before, after, guests)
+    if problem:
+        raise CommandError(*problem)
+    order = Rename(**_endless_head(given), old=before, new=after, guests=guests)
+    order_options.give([order], given, as_json=False)
+    return _write_marks(settings, guests, order.at, knowledge)
+
+
+def why_not_renamed(
+    builder: PlanBuilder, old: ServiceName, new: ServiceName, guests: HardwareIds
+) -> tuple[str, str] | None:
+    """Return why a service can't be renamed, and what to do; None if it can."""
+    services = builder.source.desired.services
+    if new not in services:
+        return (
+            f"the manifests have no service {new}",
+            f"rename {old} to {new} in the manifest first",
+        )
+    if old in services:
+        return f"the manifests still have a service {old}", "rename it in the manifests first"
+    if not guests:
+        known = {service for service, _ in builder.ownership.owned} - services.keys()
+        listed = ", ".join(sorted(known)) or "none"
+        return f"no guest belongs to a service {old}", f"removed from the manifests: {listed}"
+    if existing := guests_of(builder, new):
+        return (
+            f"{new} already has a guest: {_listed(existing)}",
+            f"If it is new and empty, delete it in PVE and run `qlop rename {old} {new}` again.",
+        )
+    if unfinished := unwritten(builder, guests):
+        return f"the last rename of {_listed(unfinished)} is not finished", "see `qlop status`"
+    return None
+
+
+def _listed(guests: HardwareIds) -> str:
+    return ", ".join(map(str, sorted(guests)))
+
+
+def rename_cluster(old: Old, new: New, *, given: OrderOptions) -> int:
+    """Keep all guests after the cluster was renamed in the manifests.
+
+    Write the new name into the Cluster manifest first. The guests keep running. Only their owner
+    marks are changed. Never use this for guests that another qlop manages.
+    """
+    settings = options.settings_of(given.config, given.overrides)
+    source, knowledge = read_cluster.read_complete(settings)
+    builder = PlanBuilder(source)
+    name = source.desired.cluster.name
+    if name != new:
+        raise CommandError(
+            f"the name of this cluster in the manifests is {name}",
+            f"write name: {new} in the Cluster manifest first",
+        )
+    guests = guests_of_cluster(builder, ClusterName(old))
+    if not guests:
+        unfinished = unwritten(builder, {guest.vmid: "" for guest in _managed(builder)})
+        if unfinished:
+            # The order of an earlier, interrupted command is in force.
+            return _write_marks(settings, unfinished, datetime.now(UTC), knowledge)
+        raise CommandError(f"no guest has an owner mark of cluster {old}")
+    order = RenameCluster(**_endless_head(given), old=ClusterName(old), new=name, guests=guests)
+    order_options.give([order], given, as_json=False)
+    return _write_marks(settings, guests, order.at, knowledge)
+
+
+def guests_of(builder: PlanBuilder, service: ServiceName) -> HardwareIds:
+    """Return the guests of a service, including unreadable ones that the journal knows."""
+    replicas = ownership.replicas(builder.ownership)
+    found = {
+        guest.vmid: mark_of(guest).hardware_id
+        for guest in _managed(builder)
+        if replicas[guest.vmid][0] == service
+    }
+    unread = {
+        guest.vmid: known.hardware_id
+        for guest in builder.ownership.unread
+        if (known := builder.source.history.last_known.get(guest.vmid)) is not None
+        and known.replica is not None
+        and known.replica[0] == service
+    }
+    return found | unread
+
+
+def guests_of_cluster(builder: PlanBuilder, cluster: ClusterName) -> HardwareIds:
+    """Return the guests marked for a cluster, including unreadable ones that the journal knows."""
+    marks = [genuine_mark(guest) for guest in builder.ownership.unmanaged]
+    found = {mark.vmid: mark.hardware_id for mark in marks if mark and mark.cluster == cluster}
+    if not found:
+        return {}
+    known = builder.source.history.last_known
+    unread = [guest.vmid for guest in builder.ownership.unread if guest.vmid in known]
+    return found | {
+        vmid: known[vmid].hardware_id for vmid in unread if known[vmid].replica is not None
+    }
+
+
+def unwritten(builder: PlanBuilder, guests: HardwareIds) -> HardwareIds:
+    """Return the guests whose owner mark still has the old name."""
+    return {
+        guest.vmid: mark_of(guest).hardware_id
+        for guest in _managed(builder)
+        if guest.vmid in guests and builder.renames.current(mark_of(guest)) != mark_of(guest)
+    }
+
+
+def _managed(builder: PlanBuilder) -> list[ObservedGuest]:
+    replicas = ownership.replicas(builder.ownership)
+    return [builder.source.observed.guests[vmid] for vmid in replicas]
+
+
+def _endless_head(given: OrderOptions) -> Head:
+    return {**order_options.head(given, default=CLAIMED_FOR), "until": NO_END}
+
+
+def _write_marks(
+    settings: Settings, guests: HardwareIds, at: datetime, knowledge: Knowledge
+) -> int:
+    """Have the owner marks of these guests rewritten, and print which have to wait."""
+    vmids = frozenset(guests)
+
+    def done_or_held(result: CycleResult) -> frozenset[VmId]:
+        return vmids - {vmid for vmid, reason in waiting(result, guests).items() if not reason}
+
+    order = MarkOrder(vmids=vmids, owner=OURS, at=at, done=done_or_held, knowledge=knowledge)
+    last = run_adoption.run(settings, order, "renaming guests").last
+    later = waiting(last, guests) if last is not None else {}
+    lines = [line(Span("renamed: ", Tone.GOOD), counted(len(guests) - len(later), "guest"))]
+    lines += [
+        line(Span("later: ", Tone.WARN), reason or f"guest {vmid}: see `qlop status`")
+        for vmid, reason in sorted(later.items())
+    ]
+    terminal.show_on_stderr(lines)
+    return options.HELD if later else options.CONVERGED
+
+
+def waiting(result: CycleResult, guests: HardwareIds) -> Mapping[VmId, str]:
+    """Return the guests whose mark is not rewritten yet, each with the reason, if known."""
+    if result.source is None:
+        return dict.fromkeys(guests, "")
+    builder = PlanBuilder(result.source)
+    left = unwritten(builder, guests).keys() | {guest.vmid for guest in builder.ownership.unread}
+    return {
+        vmid: held.message if (held := mark_write.hold(builder, guest)) is not None else ""
+        for vmid in sorted(left & guests.keys())
+        if (guest := result.source.observed.guests.get(vmid)) is not None
+    }

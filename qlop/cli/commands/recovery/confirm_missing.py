@@ -1,0 +1,126 @@
+"""``qlop confirm-missing``: confirm the list of guests that do not exist.
+
+With a new journal, or one from a backup, qlop can't know whether a missing guest was deleted or
+never existed. A person can.
+"""
+
+from collections.abc import Iterator
+from datetime import timedelta
+from typing import Annotated
+
+import typer
+
+from qlop.cli.commands.recovery.recreate import missing_guests
+from qlop.cli.support import options, order_options, read_cluster, terminal
+from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.support.terminal import CommandError
+from qlop.controller.cycle import CycleResult
+from qlop.controller.preview import problem_of
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import GuestKind
+from qlop.model.orders import ConfirmMissing
+from qlop.model.plan.verdict import Hold, held_in
+from qlop.planner.existence import deleted_guests
+from qlop.planner.existence.deleted_guests import DeletedGuest
+from qlop.render.formats.line import Line, Span, Tone, line, table
+
+CONFIRMED_FOR = timedelta(hours=1)
+"""How long the daemon may take to read the order. The journal then records it for good."""
+
+WORD = "confirmed"
+
+Yes = Annotated[bool, typer.Option("--yes", help="Do not ask. For scripts.")]
+
+
+def confirm_missing(
+    *, yes: Yes = False, given: OrderOptions, as_json: options.Json = False
+) -> int:
+    """Show the guests that do not exist, and confirm the list.
+
+    Required once after qlop was reinstalled or restored from a backup. Guests that have a backup
+    are not created: they stay missing until you restore them or run `qlop recreate`.
+    """
+    result, _ = read_cluster.read(options.settings_of(given.config, given.overrides))
+    if problem := problem_of(result):
+        raise CommandError(f"the list is not available now: {problem}")
+    assert result.source is not None, "problem_of has checked that the cluster was read"
+    created = [*unconfirmed(result)]
+    holds = [held.reason for one in result.status.subjects if (held := held_in(one.verdict))]
+    is_needed = result.source.history.gap or Hold.JOURNAL_INCOMPLETE in holds
+    if not created and not is_needed:
+        terminal.show([line("Nothing to confirm: the journal is complete.")])
+        return options.CONVERGED
+    terminal.show_on_stderr(list_lines(result, created))
+    if not yes and not terminal.is_confirmed(
+        WORD, f"Type {WORD} if the list is correct", flag="--yes"
+    ):
+        raise CommandError("Nothing was confirmed.")
+    order = ConfirmMissing(
+        **order_options.head(given, default=CONFIRMED_FOR),
+        replicas=frozenset((want.service, want.index) for want in created),
+    )
+    return order_options.give([order], given, as_json=as_json)
+
+
+def unconfirmed(result: CycleResult) -> Iterator[DesiredGuest]:
+    """Yield the wanted guests that do not exist and that the journal does not know."""
+    assert result.source is not None, "callers have checked that the cluster was read"
+    missing = missing_guests(result)
+    vmids = {subject.name: subject.vmid for subject in result.status.subjects}
+    for name, want in sorted(result.source.desired.guests.items()):
+        if vmids.get(name) is None and name not in missing:
+            yield want
+
+
+def list_lines(result: CycleResult, created: list[DesiredGuest]) -> list[Line]:
+    """Return the guests that do not exist: which stay missing, and which qlop will create."""
+    assert result.source is not None, "callers have checked that the cluster was read"
+    archived = {guest.replica: guest for guest in deleted_guests.archived(result.source)}
+    unnamed = deleted_guests.unnamed(result.source)
+    trace = "no backup under this name" if unnamed else "no trace of an earlier guest"
+    rows = [
+        (Span(name, Tone.STRONG), Span(held.message))
+        for name, held in sorted(missing_guests(result).items())
+    ]
+    for want in created:
+        backup = archived.get((want.service, want.index))
+        text = (
+            f"{trace}: qlop will create it, empty"
+            if backup is None
+            else f"has a backup (VMID {backup.vmid}): stays missing until you restore it"
+        )
+        rows.append((Span(want.name, Tone.STRONG), Span(text)))
+    return [
+        line("These guests are in the manifests, but do not exist:"),
+        *(table(rows, indent="  ") or [line("  none")]),
+        *_unnamed_lines(unnamed),
+        line(Span("If one of them ran before, restore it first.", Tone.WARN)),
+    ]
+
+
+def _unnamed_lines(unnamed: tuple[DeletedGuest, ...]) -> list[Line]:
+    """Return the deleted guests that may be any of those in the list above."""
+    if not unnamed:
+        return []
+    rows = [
+        (
+            Span(
+                f"{'VM' if guest.kind is GuestKind.VM else 'container'} {guest.vmid}", Tone.STRONG
+            ),
+            Span(_known_text(guest)),
+        )
+        for guest in unnamed
+    ]
+    return [
+        line("These guests of qlop were deleted. Each may be one of the guests above:"),
+        *table(rows, indent="  "),
+    ]
+
+
+def _known_text(guest: DeletedGuest) -> str:
+    facts = []
+    if guest.cluster is not None:
+        facts.append(f"{guest.name} of cluster {guest.cluster}, has a backup")
+    if guest.started_at is not None:
+        facts.append(f"last started by qlop at {guest.started_at:%Y-%m-%d %H:%M} UTC")
+    return "; ".join(facts)

@@ -1,0 +1,23 @@
+"""``qlop dump NAME``: take a dump now, and test it."""
+
+from typing import Annotated
+
+import typer
+
+from qlop.cli.support import dump_tasks, options, terminal
+from qlop.model.dump_status import TakeRequest
+from qlop.render.formats.line import Span, Tone, line
+
+Name = Annotated[str, typer.Argument(help="Name of a DatabaseDump.")]
+
+
+def dump(name: Name, *, config: options.Config = None, overrides: options.Overrides = None) -> int:
+    """Take a dump of databases now, and restore it in the test guest.
+
+    Ctrl-C ends only this command. The dump continues.
+    """
+    dump_tasks.do(TakeRequest(dump=name), options.socket_of(config, overrides))
+    terminal.show(
+        [line(Span("verified", Tone.GOOD), f": all rows of the dump {name} were restored")]
+    )
+    return options.CONVERGED

@@ -1,0 +1,28 @@
+"""``qlop dumps``: which dumps exist, and whether they were verified."""
+
+from typing import Annotated
+
+import typer
+
+from qlop.cli.commands.state.status import show_reply
+from qlop.cli.support import daemon_client, dump_tasks, options
+from qlop.cli.support.terminal import CommandError
+
+Name = Annotated[
+    str | None, typer.Argument(help="Name of a DatabaseDump. [default: all]", show_default=False)
+]
+
+
+def dumps(
+    name: Name = None,
+    *,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+    as_json: options.Json = False,
+) -> int:
+    """List the dumps of databases: time, size, rows, and whether they were restored in a test."""
+    path = ("dumps", name) if name else ("dumps",)
+    answer = daemon_client.ask(options.socket_of(config, overrides), *path)
+    if answer is None:
+        raise CommandError(dump_tasks.NO_DAEMON, dump_tasks.NO_DAEMON_REMEDY)
+    return show_reply(answer, as_json=as_json)

@@ -1,0 +1,85 @@
+"""``qlop recreate NAME``: create an empty guest in place of a missing one."""
+
+from datetime import timedelta
+from typing import Annotated
+
+import typer
+
+from qlop.cli.support import options, order_options, read_cluster, terminal
+from qlop.cli.support.order_options import EndOptions, OrderOptions
+from qlop.cli.support.terminal import CommandError
+from qlop.controller.cycle import CycleResult
+from qlop.controller.preview import problem_of
+from qlop.model.ids import GuestName
+from qlop.model.orders import Recreate
+from qlop.model.plan.verdict import Held, Hold, held_in
+from qlop.render.formats.line import Span, Tone, line
+
+ORDERED_FOR = timedelta(hours=1)
+"""If the creation fails for that long (no memory, no template), it needs a new order."""
+
+Name = Annotated[str, typer.Argument(help="A guest that `qlop status` shows as missing.")]
+BuildEmpty = Annotated[
+    bool,
+    typer.Option(
+        "--yes-build-empty",
+        help="Do not ask for the name again. For scripts. The new guest has no data.",
+    ),
+]
+
+
+def recreate(
+    name: Name,
+    *,
+    build_empty: BuildEmpty = False,
+    end: EndOptions,
+    given: OrderOptions,
+    as_json: options.Json = False,
+) -> int:
+    """Create a new, empty guest in place of a missing one.
+
+    If you need the data, restore the backup instead. This command shows how.
+    The order is valid for one creation, within an hour.
+    """
+    result, _ = read_cluster.read(options.settings_of(given.config, given.overrides))
+    if problem := problem_of(result):
+        raise CommandError(
+            f"{name} can't be recreated now: {problem}",
+            "qlop must read the whole cluster, with a quorum, to be sure that the"
+            " guest is missing",
+        )
+    missing = missing_guests(result)
+    held = missing.get(GuestName(name))
+    if held is None:
+        listed = ", ".join(sorted(missing)) or "none"
+        raise CommandError(f"{name} is not a missing guest", f"missing guests: {listed}")
+    assert result.source is not None, "problem_of has checked that the cluster was read"
+    want = result.source.desired.guests[GuestName(name)]
+    vanished = result.source.history.vanished.get((want.service, want.index))
+    if vanished is None:
+        raise CommandError(
+            f"the journal has not recorded the disappearance of {name} yet",
+            "start the daemon, or run `qlop apply`, then try again",
+        )
+    warning = Span(f"The new {name} will have none of the old data.", Tone.WARN)
+    terminal.show_on_stderr([line(held.message), line(held.remedy), line(warning)])
+    if not build_empty and not terminal.is_confirmed(
+        name, f"Type {name} to create it empty", flag="--yes-build-empty"
+    ):
+        raise CommandError("Nothing was changed.")
+    order = Recreate(
+        **order_options.head(given, end, default=ORDERED_FOR),
+        service=want.service,
+        index=want.index,
+        missing_since=vanished.since,
+    )
+    return order_options.give([order], given, as_json=as_json)
+
+
+def missing_guests(result: CycleResult) -> dict[GuestName, Held]:
+    """Return the guests that are held because they are missing."""
+    return {
+        subject.name: held
+        for subject in result.status.subjects
+        if (held := held_in(subject.verdict)) is not None and held.reason is Hold.MISSING
+    }

@@ -1,0 +1,126 @@
+"""``qlop restore NAME``: restore a guest from a backup."""
+
+from datetime import UTC, datetime, timedelta
+from typing import Annotated
+
+import typer
+
+from qlop.cli.support import (
+    chosen_backup,
+    options,
+    order_options,
+    read_cluster,
+    restore_orders,
+    terminal,
+)
+from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.support.terminal import CommandError
+from qlop.controller.cycle import CycleResult
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest_copy import Purpose
+from qlop.model.ids import GuestName
+from qlop.model.observed.state import ObservedBackup
+from qlop.model.orders import Order
+from qlop.planner.builder.maintenance_windows import instant_text
+from qlop.render.formats.duration import duration_text
+from qlop.render.formats.line import Span, Tone, line
+
+ORDERED_FOR = timedelta(days=1)
+"""If the restore fails for that long (no space, no node), it needs a new order."""
+
+FLAG = "--yes-replace"
+
+Name = Annotated[str, typer.Argument(help="The guest, as `qlop status` shows it.")]
+Storage = Annotated[
+    str,
+    typer.Option(
+        "--storage",
+        help="Restore all disks to this storage. By default each goes to the storage on which it"
+        " was.",
+    ),
+]
+Swap = Annotated[
+    bool,
+    typer.Option(
+        "--swap",
+        help="Replace the existing guest by its backup. The old guest is stopped, and kept for a"
+        " week at least.",
+    ),
+]
+Undo = Annotated[
+    bool, typer.Option("--undo", help="Return to the guest from before the last `--swap`.")
+]
+Confirmed = Annotated[bool, typer.Option(FLAG, help="Do not ask for the name again. For scripts.")]
+
+
+def restore(
+    name: Name,
+    *,
+    at: chosen_backup.At = None,
+    storage: Storage = "",
+    swap: Swap = False,
+    undo: Undo = False,
+    confirmed: Confirmed = False,
+    given: OrderOptions,
+    as_json: options.Json = False,
+) -> int:
+    """Restore a guest from its backup.
+
+    A missing guest gets its old VMID. qlop then starts it and manages it again.
+    For an existing guest, the backup becomes a copy on the test network, for a day.
+    With `--swap` it replaces the guest.
+    """
+    if swap and undo:
+        raise typer.BadParameter("use --swap or --undo, not both")
+    settings, guest = options.settings_of(given.config, given.overrides), GuestName(name)
+    head = order_options.head(given, default=ORDERED_FOR)
+    if undo:
+        seen, _ = read_cluster.read(settings)
+        chosen_backup.check(seen, guest)
+        want = restore_orders.wanted_guest(seen, guest)
+        order: Order = restore_orders.undo_restore(head, seen, want)
+        _confirm(name, _undo_text(seen, want), confirmed=confirmed)
+        return order_options.give([order], given, as_json=as_json)
+    seen, backup = chosen_backup.read(settings, guest, at)
+    want = restore_orders.wanted_guest(seen, guest)
+    if restore_orders.is_missing(seen, guest):
+        order = restore_orders.restore_missing(head, seen, want, backup.volume, storage)
+    elif swap:
+        _confirm(name, _loss_text(name, backup), confirmed=confirmed)
+        order = restore_orders.replace_by_backup(head, seen, want, backup.volume, storage)
+    else:
+        order = restore_orders.make_copy(head, seen, want, backup, Purpose.TEST_COPY)
+        terminal.show_note(
+            f"{name} exists and stays unchanged. Its backup is restored as a copy on the test"
+            f" network. To see the result of the checks: `qlop status`. To replace {name} by its"
+            f" backup: `qlop restore {name} --swap`."
+        )
+    return order_options.give([order], given, as_json=as_json)
+
+
+def _loss_text(name: str, backup: ObservedBackup) -> str:
+    age = duration_text(datetime.now(UTC) - backup.taken_at)
+    return (
+        f"{name} will lose all data from {instant_text(backup.taken_at)} until now ({age})."
+        " The existing guest is stopped and kept for 7 days at least. To return to it:"
+        f" `qlop restore {name} --undo`."
+    )
+
+
+def _undo_text(seen: CycleResult, want: DesiredGuest) -> str:
+    guest = restore_orders.existing_guest(seen, want)
+    return (
+        f"{want.name} will lose all data that was written since guest {guest.vmid} is in use."
+        f" Guest {guest.vmid} is stopped and kept for 7 days at least."
+    )
+
+
+def _confirm(name: str, warning: str, *, confirmed: bool) -> None:
+    """Show which data will be lost, and let the person type the name of the guest.
+
+    Raises:
+        CommandError: if the person did not.
+    """
+    terminal.show_on_stderr([line(Span(warning, Tone.WARN))])
+    if not confirmed and not terminal.is_confirmed(name, f"Type {name} to continue", flag=FLAG):
+        raise CommandError("Nothing was changed.")

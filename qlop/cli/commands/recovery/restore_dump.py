@@ -1,0 +1,148 @@
+"""``qlop restore-dump NAME``: restore databases from a dump into a guest."""
+
+import shlex
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import Annotated
+from zoneinfo import ZoneInfo
+
+import typer
+
+from qlop.cli.support import dump_tasks, options, terminal
+from qlop.cli.support.terminal import CommandError
+from qlop.model.dump_status import RestoreRequest
+from qlop.model.ids import GuestName
+from qlop.model.local_time import local_text
+from qlop.render.formats.json_value import Plain
+from qlop.render.formats.line import Span, Tone, line
+
+Name = Annotated[str, typer.Argument(help="Name of a DatabaseDump.")]
+At = Annotated[
+    datetime | None,
+    typer.Option(
+        "--at",
+        formats=["%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M"],
+        help="Use the newest dump of this minute or before, in the time zone of the site."
+        " [default: the newest verified one]",
+        show_default=False,
+    ),
+]
+Into = Annotated[str, typer.Option("--into", metavar="GUEST", help="Guest with the server.")]
+Database = Annotated[
+    str | None,
+    typer.Option("--database", help="Only restore this one. [default: all]", show_default=False),
+]
+As = Annotated[
+    str | None,
+    typer.Option("--as", help="New name of the database.", show_default=False),
+]
+Replace = Annotated[
+    bool,
+    typer.Option(
+        "--replace",
+        help="Delete databases that exist under these names, with their data. Needs a verified dump.",
+    ),
+]
+Accounts = Annotated[
+    bool,
+    typer.Option(
+        "--accounts",
+        help="First create the accounts of the dump. Existing accounts get the passwords from the dump.",
+    ),
+]
+Confirm = Annotated[
+    str | None,
+    typer.Option(
+        "--confirm",
+        metavar="TEXT",
+        help="The text that this command asks for. For scripts.",
+        show_default=False,
+    ),
+]
+
+
+def restore_dump(
+    name: Name,
+    into: Into,
+    *,
+    at: At = None,
+    database: Database = None,
+    new_name: As = None,
+    replace: Replace = False,
+    accounts: Accounts = False,
+    confirm: Confirm = None,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+) -> int:
+    """Restore databases from a dump into a guest.
+
+    Existing databases are not changed without `--replace`.
+    """
+    if new_name is not None and database is None:
+        raise typer.BadParameter("--as needs --database")
+    socket = options.socket_of(config, overrides)
+    dumps, zone = dump_tasks.dumps_of(name, socket)
+    chosen = _chosen(dumps, None if at is None else at.replace(tzinfo=zone))
+    names = [database] if database is not None else _texts(chosen.get("databases"))
+    request = RestoreRequest(
+        dump=name,
+        began_at=datetime.fromisoformat(str(chosen["began_at"])),
+        into=GuestName(into),
+        databases=tuple((one, new_name or one) for one in names),
+        replace=replace,
+        accounts=accounts,
+    )
+    _show(request, zone, is_verified=bool(chosen.get("verified")))
+    _confirm(request, confirm)
+    dump_tasks.do(request, socket)
+    text = f": {', '.join(new for _, new in request.databases)} in {into}, with all rows"
+    terminal.show([line(Span("restored", Tone.GOOD), text)])
+    return options.CONVERGED
+
+
+def _chosen(dumps: Sequence[Mapping[str, Plain]], at: datetime | None) -> Mapping[str, Plain]:
+    """Return the newest verified dump, or the newest one of the minute ``at`` or before.
+
+    Raises:
+        CommandError: if there is none.
+    """
+    if at is None:
+        good = [one for one in dumps if one.get("verified")]
+        return (good or dumps)[-1]
+    end = at + timedelta(minutes=1)
+    older = [one for one in dumps if datetime.fromisoformat(str(one["began_at"])) < end]
+    if not older:
+        raise CommandError(f"There is no dump from {at:%Y-%m-%d %H:%M %Z} or before.")
+    return older[-1]
+
+
+def _show(request: RestoreRequest, zone: ZoneInfo, *, is_verified: bool) -> None:
+    """Show what will be restored."""
+    when = Span(local_text(request.began_at, zone.key), Tone.STRONG)
+    terminal.show_on_stderr([line("Dump from ", when, f", into guest {request.into}:")])
+    for old, new in request.databases:
+        terminal.show_on_stderr([line(f"  {old}" if old == new else f"  {old} as {new}")])
+    if not is_verified:
+        terminal.show_on_stderr(
+            [line(Span("This dump is not verified. It may be incomplete.", Tone.WARN))]
+        )
+
+
+def _confirm(request: RestoreRequest, given: str | None) -> None:
+    """Ask for the name of the guest, and of each database that may be deleted.
+
+    Raises:
+        CommandError: if the answer is another one.
+    """
+    words: str = request.into
+    question = "Type the name of the guest to restore into it"
+    if request.replace:
+        words = " ".join(new for _, new in request.databases)
+        question = f"Existing databases are deleted with their data. To agree, type: {words}"
+    flag = f"--confirm {shlex.quote(words)}"
+    if given != words and not terminal.is_confirmed(words, question, flag=flag):
+        raise CommandError("Nothing was changed.")
+
+
+def _texts(value: Plain) -> list[str]:
+    return [str(one) for one in value] if isinstance(value, list) else []

@@ -1,0 +1,143 @@
+"""``qlop demo``: run qlop on a simulated cluster, live."""
+
+import signal
+import time
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from qlop.cli.support import daemon_client, demo_setup, options, terminal
+from qlop.cli.support.daemon_client import DaemonReply
+from qlop.cli.support.demo_setup import DemoSetup
+from qlop.cli.support.demo_view import DemoStatus, View, event_key, parse_status, view_for
+from qlop.render.formats.line import Span, Tone, line
+from qlop.settings import DEFAULT_LISTEN_PORT
+
+POLL_S = 0.5
+ONCE_LIMIT_S = 600.0
+"""With ``--once`` the demo takes about a minute, on a slow machine a few."""
+HELD_PATIENCE_S = 90.0
+"""If nothing happens for so long, the remaining guests are held until a person acts."""
+
+Once = Annotated[bool, typer.Option("--once", help="End when all guests are converged.")]
+Keep = Annotated[bool, typer.Option("--keep", help="Keep the working directory.")]
+Port = Annotated[
+    int,
+    typer.Option("--port", metavar="PORT", min=0, max=65535, help="Port of the status page."),
+]
+Speed = Annotated[
+    float,
+    typer.Option("--speed", metavar="FACTOR", min=0.1, max=100, help="Speed of simulated time."),
+]
+Manifests = Annotated[
+    Path, typer.Option("--desired-state", metavar="DIR", help="Manifests to copy and apply.")
+]
+Directory = Annotated[
+    Path | None,
+    typer.Option(
+        "--directory",
+        metavar="DIR",
+        help="Working directory, kept afterwards.",
+        show_default=False,
+    ),
+]
+
+
+@dataclass(slots=True, kw_only=True)
+class _Progress:
+    """What the demo has shown so far, and when something last happened."""
+
+    started_s: float = field(default_factory=time.monotonic)
+    active_s: float = field(default_factory=time.monotonic)
+    events: set[str] = field(default_factory=set)
+    status: DemoStatus | None = None
+
+
+def demo(
+    *,
+    once: Once = False,
+    keep: Keep = False,
+    port: Port = DEFAULT_LISTEN_PORT,
+    speed: Speed = 1.0,
+    desired_state: Manifests = Path("desired-state"),
+    directory: Directory = None,
+) -> int:
+    """Run qlop on a simulated cluster of three nodes, and show what it does.
+
+    Manifests that you edit are kept when the demonstration ends.
+    """
+    for number in (signal.SIGTERM, signal.SIGHUP):  # A closed terminal sends SIGHUP.
+        signal.signal(number, _interrupt)
+    with demo_setup.set_up(
+        manifests=desired_state,
+        home=directory,
+        port=port,
+        speed=speed,
+        keep=keep or directory is not None,
+    ) as setup:
+        with view_for(terminal.console(), setup) as view:
+            try:
+                code, text = _run(setup, view, once=once)
+            except KeyboardInterrupt:
+                return 0
+        _show_result(setup, code, text)
+        return code
+
+
+def _interrupt(_signal: int, _frame: object) -> None:
+    """Do the same as Ctrl-C, which also stops the daemon and the simulated cluster."""
+    raise KeyboardInterrupt
+
+
+def _run(setup: DemoSetup, view: View, *, once: bool) -> tuple[int, str]:
+    """Show the demo until it ends, and return the exit code and a message."""
+    progress = _Progress()
+    while True:
+        if setup.daemon.poll() is not None:
+            return options.ERROR, f"the daemon ended by itself:\n{setup.log_end()}"
+        _update(setup, view, progress)
+        result = _result(progress) if once else None
+        if result is not None:
+            return result
+        time.sleep(POLL_S)
+
+
+def _update(setup: DemoSetup, view: View, progress: _Progress) -> None:
+    """Show new events and the present status."""
+    events = daemon_client.ask(setup.socket, "events")
+    if isinstance(events, DaemonReply) and isinstance(events.document, list):
+        for document, shown in zip(events.document, events.lines, strict=False):
+            key = event_key(document)
+            if key not in progress.events:
+                progress.events.add(key)
+                progress.active_s = time.monotonic()
+                view.event(shown)
+    reply = daemon_client.ask(setup.socket, "status")
+    progress.status = parse_status(reply) if isinstance(reply, DaemonReply) else None
+    if progress.status is not None and progress.status.is_acting:
+        progress.active_s = time.monotonic()
+    view.show(progress.status)
+
+
+def _result(progress: _Progress) -> tuple[int, str] | None:
+    """Return the exit code and a message if the demo is finished."""
+    now, status = time.monotonic(), progress.status
+    if status is not None and status.is_converged:
+        return options.CONVERGED, status.headline
+    if now - progress.started_s > ONCE_LIMIT_S:
+        return options.ERROR, "the cluster did not converge in ten minutes"
+    if status is not None and now - progress.active_s > HELD_PATIENCE_S:
+        return options.HELD, status.headline
+    return None
+
+
+def _show_result(setup: DemoSetup, code: int, text: str) -> None:
+    if code == options.ERROR:
+        terminal.show_error(text)
+        return
+    if code == options.HELD:
+        reply = daemon_client.ask(setup.socket, "status")
+        terminal.show(reply.lines if isinstance(reply, DaemonReply) else ())
+    terminal.show([line(Span(text, Tone.GOOD if code == options.CONVERGED else Tone.WARN))])

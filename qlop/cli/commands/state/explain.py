@@ -1,0 +1,53 @@
+"""``qlop explain NAME``: the state of a guest, the reasons, and what happens next."""
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from qlop.cli.commands.state.status import show_reply
+from qlop.cli.support import daemon_client, options, terminal
+from qlop.render.formats.line import line
+
+Name = Annotated[str, typer.Argument(help="A guest, a service, or a VMID.")]
+
+
+def explain(
+    name: Name,
+    *,
+    fresh: options.Fresh = False,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+    as_json: options.Json = False,
+) -> int:
+    """Show the state of a guest, why it is held, what to do, and the source of each setting."""
+    if not fresh:
+        reply = daemon_client.ask(options.socket_of(config, overrides), "explain", name)
+        if reply is not None:
+            return show_reply(reply, as_json=as_json)
+    return _explain_now(name, config, overrides, as_json=as_json)
+
+
+def _explain_now(
+    name: str, config: Path | None, overrides: list[str] | None, *, as_json: bool
+) -> int:
+    """Read the cluster, show the explanation, and return the exit code."""
+    from qlop.cli.support import read_cluster
+    from qlop.cli.support.terminal import CommandError
+    from qlop.render import explain as rendering
+    from qlop.render import subject_names
+
+    result, records = read_cluster.read_with_journal(options.settings_of(config, overrides))
+    if result.plan is None or result.source is None:
+        raise CommandError(result.status.stalled or "no plan could be made")
+    found = rendering.explain(name, given=result.source, plan=result.plan, records=records)
+    if not found:
+        known = subject_names.known_names(result.source, result.plan)
+        raise CommandError(f"no guest, service or VMID {name}", subject_names.hint(name, known))
+    if as_json:
+        terminal.show_json([rendering.explanation_document(explanation) for explanation in found])
+        return 0
+    for number, explanation in enumerate(found):
+        terminal.show([line()] if number else [])
+        terminal.show(rendering.explanation_lines(explanation, now=result.status.at))
+    return 0

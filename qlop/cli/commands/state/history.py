@@ -1,0 +1,40 @@
+"""``qlop history [NAME]``: past actions and their results."""
+
+from datetime import UTC, datetime
+from typing import Annotated
+
+import typer
+
+from qlop.cli.commands.state.status import show_reply
+from qlop.cli.support import daemon_client, options, terminal
+
+Name = Annotated[
+    str | None, typer.Argument(help="A guest or a service. [default: all]", show_default=False)
+]
+
+
+def history(
+    name: Name = None,
+    *,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+    as_json: options.Json = False,
+) -> int:
+    """Show past actions and orders."""
+    socket = options.socket_of(config, overrides)
+    reply = daemon_client.ask(socket, "history", *([name] if name else []))
+    if reply is not None:
+        return show_reply(reply, as_json=as_json)
+    from qlop.journal import sqlite
+    from qlop.journal.orderbook import SqliteOrderBook
+    from qlop.render import history as rendering
+
+    book = SqliteOrderBook(options.orders_of(config, overrides))
+    actions = rendering.entries(sqlite.read(options.journal_of(config, overrides)), name)
+    entries = rendering.with_orders(actions, book.records(), name)
+    book.close()
+    if as_json:
+        terminal.show_json([*rendering.history_document(entries)])
+    else:
+        terminal.show(rendering.history_lines(entries, now=datetime.now(UTC)))
+    return 0

@@ -1,0 +1,75 @@
+"""``qlop status``: the state of the cluster and of every guest."""
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from qlop.cli.support import daemon_client, options, terminal
+from qlop.cli.support.daemon_client import DaemonReply, Refusal
+from qlop.cli.support.terminal import CommandError
+from qlop.render.formats.line import line
+
+Unmanaged = Annotated[
+    bool, typer.Option("--unmanaged", help="Only list unmanaged guests, with the reason.")
+]
+
+
+def status(
+    *,
+    unmanaged: Unmanaged = False,
+    fresh: options.Fresh = False,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+    as_json: options.Json = False,
+) -> int:
+    """Show the cluster, its nodes and every guest. Asks the daemon if one is running."""
+    reply, code = None, 0
+    if not fresh:
+        reply = daemon_client.ask(options.socket_of(config, overrides), "status")
+    if reply is None:
+        reply, code = _status_now(config, overrides)
+        if not (fresh or as_json):
+            terminal.show_note("no daemon answers, so the cluster was read now")
+    show_reply(_unmanaged_part(reply) if unmanaged else reply, as_json=as_json)
+    return code
+
+
+def _status_now(config: Path | None, overrides: list[str] | None) -> tuple[DaemonReply, int]:
+    """Read the cluster, and return its status and the exit code."""
+    from qlop.cli.support import read_cluster
+    from qlop.controller.loop import DEFAULT_INTERVAL
+    from qlop.controller.preview import problem_of
+    from qlop.render.status import status_document, status_lines
+
+    result, _ = read_cluster.read(options.settings_of(config, overrides))
+    found = result.status
+    lines = status_lines(found, now=found.at, stale_after=DEFAULT_INTERVAL)
+    reply = DaemonReply(document=status_document(found), lines=tuple(lines))
+    return reply, options.ERROR if problem_of(result) else 0
+
+
+def _unmanaged_part(reply: DaemonReply | Refusal) -> DaemonReply | Refusal:
+    """Return the unmanaged guests of a status."""
+    if isinstance(reply, Refusal) or not isinstance(reply.document, dict):
+        return reply
+    from qlop.render.status import parse_unmanaged, unmanaged_lines
+
+    found = reply.document.get("unmanaged", [])
+    lines = unmanaged_lines(parse_unmanaged(found))
+    return DaemonReply(document=found, lines=tuple(lines or [line("No unmanaged guests.")]))
+
+
+def show_reply(reply: DaemonReply | Refusal, *, as_json: bool) -> int:
+    """Show the reply of a daemon, and return the exit code.
+
+    Raises:
+        CommandError: if the daemon refused to answer.
+    """
+    if isinstance(reply, Refusal):
+        raise CommandError(reply.message)
+    if as_json:
+        terminal.show_json(reply.document)
+    else:
+        terminal.show(reply.lines)
+    return 0

@@ -1,0 +1,1 @@
+"""Write lines, tables, durations, JSON and Markdown."""

@@ -1,0 +1,1 @@
+"""Show backups, dumps, healing and restore tests."""
