@@ -302,6 +302,8 @@ class CycleRunner:
             leading=leading,
             stalled=self._file_error() or _stalled(active, observed, plan, leading=leading),
             quorate=observed.quorate == Known(True),
+            has_lost_quorum=observed.quorate == Known(False),
+            zone=source.desired.cluster.policy.timezone,
             nodes=nodes,
             subjects=subjects,
             objects=status.objects(source.history, plan),

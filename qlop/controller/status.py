@@ -4,6 +4,7 @@ from collections import Counter
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from qlop.model.action.action import Verb
 from qlop.model.desired.maintenance_window import Opening
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.finding import Finding
@@ -11,7 +12,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_copy import Purpose, purpose_of, service_of_copy
 from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.history.records import History
+from qlop.model.history.records import OBSERVATION_TIME_MAX, History
 from qlop.model.ids import CycleId, GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.node import ObservedNode
 from qlop.model.observed.reading import Known
@@ -29,7 +30,7 @@ from qlop.model.orders import (
     in_force,
 )
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.verdict import SubjectVerdict
+from qlop.model.plan.verdict import Act, SubjectVerdict
 from qlop.model.status import NodeStatus, ObjectStatus, Status, SubjectStatus
 from qlop.planner.builder.approvals import is_used
 from qlop.planner.builder.maintenance_windows import next_opening
@@ -220,6 +221,7 @@ def blind(
         leading=leading,
         stalled=stalled,
         quorate=False,
+        has_lost_quorum=False,
         nodes=unseen(before.nodes),
         findings=findings,
         gaps=(stalled,),
@@ -251,6 +253,32 @@ def _subject(
         warnings=verdict.warnings,
         inflight=in_flight if in_flight is not None and in_flight.ended_at is None else None,
         health=_health(want, guest, observed) if guest is not None else None,
+        is_in_service=want is not None and _is_in_service(want, history),
+        is_interrupted=guest is not None
+        and guest.power is not Power.RUNNING
+        and (guest.lock == "backup" or _is_being_changed(name, verdict, observed, history)),
+    )
+
+
+def _is_in_service(want: DesiredGuest, history: History) -> bool:
+    replica = want.service, want.index
+    reserved = history.reservations.get(replica)
+    is_new = reserved is not None and not reserved.ran and replica not in history.vanished
+    return want.power is Power.RUNNING and not is_new
+
+
+def _is_being_changed(
+    name: GuestName, verdict: SubjectVerdict, observed: Observed, history: History
+) -> bool:
+    """Return whether qlop is in the middle of a change. A start alone only repairs an outage."""
+    running, last = history.inflight.get(name), history.ended.get(name)
+    if running is None and not isinstance(verdict.verdict, Act):
+        return False
+    return any(
+        step is not None
+        and step.intended.verb not in {Verb.START, Verb.RESUME}
+        and (step.ended_at is None or observed.taken_at - step.ended_at < OBSERVATION_TIME_MAX)
+        for step in (running, last)
     )
 
 

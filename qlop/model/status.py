@@ -38,6 +38,10 @@ class SubjectStatus:
     """The number of the guest in its service. None if unknown."""
     orphan: bool = False
     """The guest is managed, but in no manifest."""
+    is_in_service: bool = False
+    """The manifest says that the guest runs, and the guest is not waiting for its first start."""
+    is_interrupted: bool = False
+    """A backup or a change by qlop is under way, so the guest may be stopped for a short time."""
 
     @property
     def is_ready(self) -> bool:
@@ -124,6 +128,10 @@ class Status:
     """The backups of each guest. Empty if no manifest declares any."""
     commit: Commit | None = None
     """The commit with the active manifests, None if they come from a directory."""
+    zone: str = "UTC"
+    """The time zone of the site."""
+    has_lost_quorum: bool = False
+    """PVE has reported that there is no quorum. ``quorate`` is also False if this is unknown."""
 
     @property
     def everything(self) -> tuple[SubjectStatus | ObjectStatus, ...]:

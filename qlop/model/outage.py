@@ -1,0 +1,136 @@
+"""Decide what is down, and why. The page, the terminal, probes and notifications all ask here."""
+
+from dataclasses import dataclass
+from datetime import datetime
+from enum import Enum
+
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import NO_GUEST_ANSWERS
+from qlop.model.ids import NodeName
+from qlop.model.plan.verdict import Hold, held_in
+from qlop.model.status import Status, SubjectStatus
+from qlop.model.subject import Subject, SubjectKind
+
+CLUSTER = "cluster"
+
+
+class Cause(Enum):
+    """Why something counts as down."""
+
+    CLUSTER_UNREADABLE = "cluster-unreadable"
+    NO_QUORUM = "no-quorum"
+    NO_GUEST_ANSWERS = "no-guest-answers"
+    NODE_OFFLINE = "node-offline"
+    ON_OFFLINE_NODE = "on-offline-node"
+    MISSING = "missing"
+    NOT_RUNNING = "not-running"
+    UNHEALTHY = "unhealthy"
+
+
+HIDES_OTHERS = frozenset({Cause.CLUSTER_UNREADABLE, Cause.NO_QUORUM, Cause.NO_GUEST_ANSWERS})
+"""With these causes, other outages may be unknown. One that is not listed may not have ended."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Outage:
+    """Something that is down. ``subject`` is a guest, ``node/NAME`` or ``cluster``, as in events.
+
+    ``message`` is one sentence that names the subject. ``detail`` has further facts and ``remedy``
+    says what a person can do; both may be empty. ``since`` is None if the beginning is unknown.
+    """
+
+    subject: str
+    cause: Cause
+    message: str
+    detail: str = ""
+    remedy: str = ""
+    node: NodeName | None = None
+    since: datetime | None = None
+
+
+def outages(status: Status) -> tuple[Outage, ...]:
+    """Return what is down: the cluster, then nodes, then guests. Each subject is listed once.
+
+    Planned interruptions are left out: a reboot by qlop, a backup, a guest that is being created.
+    The caller checks whether the status itself is too old.
+    """
+    if (unknown := _of_cluster(status)) is not None:
+        return (unknown,)
+    offline = [node.name for node in status.nodes if not node.online]
+    found = [_no_answers()] if status.is_unreachable else []
+    found += map(_of_node, offline)
+    guests = (_of_guest(guest, status, offline) for guest in status.subjects)
+    return (*found, *filter(None, guests))
+
+
+def _of_cluster(status: Status) -> Outage | None:
+    """Return why the state of the guests is unknown, None if it is known."""
+    if status.quorate and status.reconciled_at == status.at:
+        return None
+    if status.has_lost_quorum:
+        offline = ", ".join(node.name for node in status.nodes if not node.online)
+        return Outage(
+            subject=CLUSTER,
+            cause=Cause.NO_QUORUM,
+            message="The cluster has no quorum.",
+            detail=f"These nodes do not answer: {offline}." if offline else "",
+            remedy="Run `pvecm status` on a node, and bring the missing nodes back.",
+        )
+    return Outage(
+        subject=CLUSTER,
+        cause=Cause.CLUSTER_UNREADABLE,
+        message="The state of the cluster is unknown.",
+        detail=status.stalled or "; ".join(status.gaps),
+        remedy="Run `qlop doctor`.",
+        since=status.observed_at,
+    )
+
+
+def _no_answers() -> Outage:
+    return Outage(
+        subject=CLUSTER,
+        cause=Cause.NO_GUEST_ANSWERS,
+        message="No guest answers its health checks.",
+        remedy="Check that qlop can reach the networks of the guests.",
+    )
+
+
+def _of_node(name: NodeName) -> Outage:
+    return Outage(
+        subject=str(Subject(SubjectKind.NODE, name)),
+        cause=Cause.NODE_OFFLINE,
+        message=f"Node {name} is offline.",
+        remedy="Check the power and the network of the node.",
+        node=name,
+    )
+
+
+def _of_guest(guest: SubjectStatus, status: Status, offline: list[NodeName]) -> Outage | None:
+    if not guest.is_in_service:
+        return None
+    held, since = held_in(guest.verdict), None
+    detail = held.message if held is not None else ""
+    if guest.node in offline:
+        cause, state = Cause.ON_OFFLINE_NODE, f"is on node {guest.node}, which is offline"
+    elif held is not None and held.reason is Hold.MISSING:
+        cause, state = Cause.MISSING, "is missing"
+    elif guest.power in {Power.STOPPED, Power.PAUSED, Power.SUSPENDED}:
+        if guest.is_interrupted and guest.name not in status.unhealthy:
+            return None
+        cause, state = Cause.NOT_RUNNING, "is not running"
+    elif guest.name in status.unhealthy and guest.health is not None:
+        if guest.health.message == NO_GUEST_ANSWERS:
+            return None
+        cause, state = Cause.UNHEALTHY, "is unhealthy"
+        detail, since = guest.health.message, guest.health.since
+    else:
+        return None
+    return Outage(
+        subject=guest.name,
+        cause=cause,
+        message=f"Guest {guest.name} {state}.",
+        detail=detail,
+        remedy=held.remedy if held is not None else "",
+        node=guest.node,
+        since=since,
+    )
