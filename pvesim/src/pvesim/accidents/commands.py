@@ -34,6 +34,7 @@ node NODE proxy down | up                        stop or start the node's pvepro
 node NODE maintenance on | off                   HA maintenance: its guests migrate, or come back
 quorum lose | force | restore                    set the quorum, or count the votes again
 storage NAME[@NODE] fill PERCENT                 fill a storage with other data
+storage NAME growth PERCENT                      its history shows this growth each day
 lock VMID NAME | unlock VMID                     add the lock mark of a failed task, or remove it
 token USER!ID revoke                             delete an API token
 token USER!ID give SECRET                        create an API token
@@ -128,6 +129,10 @@ def _storage(cluster: Cluster, words: list[str]) -> str:
     name, _, node = words[0].partition("@")
     if name not in world.storages:
         raise ScriptError(f"unknown storage '{name}'. Storages: {', '.join(world.storages)}")
+    if words[1] == "growth":
+        storage, percent = world.storages[name], float(words[2].rstrip("%"))
+        storage.daily_growth_bytes = int(storage.total_bytes * percent / 100)
+        return f"storage {name} has grown by {percent:g} % each day"
     if words[1] != "fill":
         raise ScriptError("storage NAME[@NODE] fill PERCENT")
     share = float(words[2].rstrip("%")) / 100

@@ -19,11 +19,12 @@ guest VMID agent hang | answer                   the guest agent stops answering
 guest VMID acpi deaf | listen                    the guest ignores shutdown requests, or not
 guest VMID app ok | slow | wrong | hung | down   how the guest's services answer, also after restarts
 guest VMID app needs KEY=VALUE                   the services fail without this option
+guest VMID load cpu | memory | disk PERCENT      use this much; above 95% of its memory a VM swaps
 guest VMID address 127.A.B.C PORT…               a real address at which the guest answers
 """
 
 VERBS = frozenset(
-    ("hang", "hang-app", "crash-app", "recover", "unit", "agent", "acpi", "app", "address")
+    ("hang", "hang-app", "crash-app", "recover", "unit", "agent", "acpi", "app", "address", "load")
 )
 
 
@@ -50,6 +51,8 @@ def command(world: World, guest: Guest, verb: str, words: list[str]) -> str:
             unit = Unit(name=units.full_name(words[0]), ports=tuple(map(int, words[1:])))
             _install(world, guest, unit)
             return f"guest {guest.vmid} has {unit.name}"
+        case "load":
+            return _set_load(guest, words[0], float(words[1].rstrip("%")))
         case "app":
             return _set_app(world, guest, words)
         case _:
@@ -92,6 +95,13 @@ def _set_app(world: World, guest: Guest, words: list[str]) -> str:
     return f"guest {guest.vmid}: its application is {words[0]}"
 
 
+def _set_load(guest: Guest, resource: str, percent: float) -> str:
+    if resource not in {"cpu", "memory", "disk"} or not 0 <= percent <= 100:
+        raise ScriptError("guest VMID load cpu | memory | disk PERCENT, from 0 to 100")
+    _running(guest).load[resource] = percent / 100
+    return f"guest {guest.vmid} uses {percent:g} % of its {resource}"
+
+
 def _recover(world: World, guest: Guest) -> str:
     guest.agent_hung = guest.acpi_deaf = False
     if power.root_volume(world, guest) is not None:
@@ -99,6 +109,7 @@ def _recover(world: World, guest: Guest) -> str:
     if guest.run is not None:
         guest.run.hung = False
         guest.run.units.clear()
+        guest.run.load.clear()
         power.go_on(world, guest.run)
         world.changed(guest)
     return f"guest {guest.vmid} works again"

@@ -138,6 +138,8 @@ class Run:
     next_pid: int = 124
     units: dict[str, UnitState] = field(default_factory=dict)
     """Services that are not active, by name."""
+    load: dict[str, float] = field(default_factory=dict)
+    """The used share of ``cpu``, ``memory`` and ``disk``, where a command has set it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -262,6 +264,8 @@ class Storage:
     """All other options of the entry: path, thin pool, server."""
     fill_bytes: dict[str, int] = field(default_factory=dict)
     """Space used by data from outside the cluster, by node (empty name on a shared storage)."""
+    daily_growth_bytes: int = 0
+    """The growth that the history of the storage shows."""
     own_bytes: dict[str, int] = field(default_factory=dict)
     """Space used by the volumes of the cluster, by node."""
 

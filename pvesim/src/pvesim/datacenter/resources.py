@@ -113,7 +113,7 @@ def guest_row(world: World, guest: Guest, *, hidden: bool = False) -> Row:
         mem=int(memory * share),
         memhost=int(memory * share) if guest.kind.value == "qemu" else 0,
         maxdisk=seen.maxdisk,
-        disk=0,
+        disk=status.used_disk(world, guest),
         uptime=uptime,
         **counters.totals(world, guest, seen.work, pushed_at),
     )

@@ -2,7 +2,7 @@
 
 from pvesim.core.call import Call, Handlers
 from pvesim.core.engine import World
-from pvesim.core.state import Guest, Kind, Run, Seen, Work
+from pvesim.core.state import Guest, Kind, Run, Seen, Volume, Work
 from pvesim.guests import applications, counters, drives
 from pvesim.ha import requests
 from pvesim.lxc import options as lxc_options
@@ -116,7 +116,25 @@ def load_of(guest: Guest, at: float) -> tuple[float, float]:
     """
     seed = (guest.vmid * 2654435761) % 1000 / 1000
     wave = (int(at / 10) * 40503 + guest.vmid) % 100 / 1000
-    return 0.01 + 0.2 * seed * seed + wave * 0.1, 0.25 + 0.5 * seed
+    load = guest.run.load if guest.run is not None else {}
+    cpu = load.get("cpu", 0.01 + 0.2 * seed * seed + wave * 0.1)
+    return cpu, load.get("memory", 0.25 + 0.5 * seed)
+
+
+def used_inside(guest: Guest, root: Volume | None) -> int:
+    """Return the used space of the file system on a running guest's root volume."""
+    if root is None or guest.run is None:
+        return 0
+    share = guest.run.load.get("disk")
+    return root.used_bytes if share is None else int(root.size_bytes * share)
+
+
+def used_disk(world: World, guest: Guest) -> int:
+    """Return the used space that PVE shows. It only knows that of running containers."""
+    if guest.kind is not Kind.LXC or guest.run is None:
+        return 0
+    volid = drives.parse(guest.config.get("rootfs", "")).get("file", "")
+    return used_inside(guest, volumes.find(world, volid, guest.node))
 
 
 def current(call: Call) -> Json:
@@ -232,7 +250,7 @@ def _add_details(
             free_mem=free,
             total_mem=int(memory * 0.85),
             last_update=world.stamp(),
-            major_page_faults=0,
+            major_page_faults=int(500 * (world.now - run.started_at)) if share > 0.95 else 0,
             minor_page_faults=2128,
             mem_swapped_in=0,
             mem_swapped_out=0,
@@ -290,15 +308,12 @@ def _ct_row(world: World, guest: Guest) -> Row:
         cpu, share = load_of(guest, world.now)
         uptime = int(world.now - run.started_at)
         row.update(dict.fromkeys(_PRESSURES, None))
-        root = volumes.find(
-            world, drives.parse(guest.config.get("rootfs", "")).get("file", ""), guest.node
-        )
         row.update(
             pid=run.pid,
             uptime=uptime,
             cpu=round(cpu, 6),
             mem=int(maxmem(guest) * share),
-            disk=root.used_bytes if root else 0,
+            disk=used_disk(world, guest),
             **counters.totals(world, guest, run.work, world.now),
         )
     return row

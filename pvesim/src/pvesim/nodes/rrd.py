@@ -103,8 +103,13 @@ def node(call: Call) -> Json:
 def storage(call: Call) -> Json:
     """Answer ``GET /nodes/{node}/storage/{storage}/rrddata``."""
     entry = volumes.on_node(call.world, call.params["storage"], call.node)
-    point: Row = {"total": entry.total_bytes, "used": volumes.used_bytes(entry, call.node)}
-    return _series(call, call.world.started_at, lambda _: point)
+    used, growth = volumes.used_bytes(entry, call.node), entry.daily_growth_bytes
+
+    def point(time: float) -> Row:
+        since = int(growth * (call.world.now - time) / 86_400)
+        return {"total": entry.total_bytes, "used": max(0, used - since)}
+
+    return _series(call, float("-inf") if growth else call.world.started_at, point)
 
 
 HANDLERS: Handlers = {

@@ -10,7 +10,7 @@ from ipaddress import IPv6Address
 from pvesim.core.call import Call, Handler, Handlers
 from pvesim.core.software import Software
 from pvesim.core.state import Guest, Run
-from pvesim.guests import applications, counters, files, power
+from pvesim.guests import applications, counters, files, power, status
 from pvesim.messages import ApiError, Row
 from pvesim.outside import Json
 from pvesim.qemu import options as qemu_options
@@ -222,7 +222,7 @@ def _file_system(call: Call, guest: Guest, mount: str) -> Json:
                 "pci-controller": {"bus": 1, "slot": 1, "domain": 0, "function": 0},
             }
         ],
-        "used-bytes": root.used_bytes if root else 0,
+        "used-bytes": status.used_inside(guest, root),
         "total-bytes": root.size_bytes if root else 0,
     }
 
