@@ -110,6 +110,7 @@ class Components:
                 if self.executor is not None:
                     self.executor.resume(group)
                 group.create_task(self.observer.refresh_forever(), name="audit")
+                group.create_task(self.observer.usage.run(), name="usage")
                 group.create_task(self.health_monitor.run(), name="rounds")
                 watching = self.engine.ordering.watch(self.triggers.request_cycle, self.clock)
                 group.create_task(watching, name="orders")

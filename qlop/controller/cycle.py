@@ -320,6 +320,7 @@ class CycleRunner:
             cluster_ahead=source.cluster_ahead,
             gaps=observed.gaps,
             skipped=observed.skipped,
+            usage=observed.usage,
             orders=status.orders(source),
             awaiting_approval=plan.awaiting_approval,
             fuses=plan.fuses,

@@ -17,6 +17,7 @@ from qlop.model.ids import CycleId, GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.node import ObservedNode
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.observed.usage import Usage
 from qlop.model.orders import (
     Approve,
     ConfirmMissing,
@@ -31,7 +32,7 @@ from qlop.model.orders import (
 )
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Act, SubjectVerdict
-from qlop.model.status import NodeStatus, ObjectStatus, Status, SubjectStatus
+from qlop.model.status import BEFORE_FIRST_CYCLE, NodeStatus, ObjectStatus, Status, SubjectStatus
 from qlop.planner.builder.approvals import is_used
 from qlop.planner.builder.maintenance_windows import next_opening
 from qlop.planner.healing.heal_guests import RESTARTING_TASKS
@@ -198,22 +199,7 @@ def blind(
     before: Status | None,
 ) -> Status:
     """Return the status of a cycle that could not observe, with the last known data."""
-    if before is None:
-        before = Status(
-            at=at,
-            cycle=cycle,
-            revision=None,
-            observed_at=None,
-            reconciled_at=None,
-            leading=leading,
-            stalled=stalled,
-            quorate=False,
-            nodes=(),
-            subjects=(),
-            unmanaged=(),
-            findings=(),
-            gaps=(),
-        )
+    before = before or BEFORE_FIRST_CYCLE
     return replace(
         before,
         at=at,
@@ -228,6 +214,7 @@ def blind(
         windows=(),
         cluster_ahead=timedelta(),
         skipped=0,
+        usage=Usage(),
     )
 
 

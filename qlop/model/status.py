@@ -1,7 +1,7 @@
 """Describe the status that the daemon publishes after each cycle."""
 
-from dataclasses import dataclass
-from datetime import datetime, timedelta
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
 
 from qlop.model.backup_status import BackupStatus
 from qlop.model.desired.commit import Commit
@@ -13,6 +13,7 @@ from qlop.model.guest.health import NO_GUEST_ANSWERS, Condition, Health
 from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import CycleId, GuestName, NodeName, ObjectId, Revision, ServiceName, VmId
 from qlop.model.observed.unmanaged import Unmanaged
+from qlop.model.observed.usage import Usage
 from qlop.model.orders import Order
 from qlop.model.plan.plan import Planned, TrippedFuse
 from qlop.model.plan.verdict import Converged, Verdict
@@ -126,6 +127,7 @@ class Status:
     dumps: tuple[DumpStatus, ...] = ()
     backups: tuple[BackupStatus, ...] = ()
     """The backups of each guest. Empty if no manifest declares any."""
+    usage: Usage = field(default_factory=Usage, compare=False, repr=False)
     commit: Commit | None = None
     """The commit with the active manifests, None if they come from a directory."""
     zone: str = "UTC"
@@ -150,3 +152,21 @@ class Status:
     def ready(self) -> int:
         """Return how many guests match their manifests."""
         return sum(subject.is_ready for subject in self.subjects)
+
+
+BEFORE_FIRST_CYCLE = Status(
+    at=datetime(1970, 1, 1, tzinfo=UTC),
+    cycle=CycleId(""),
+    revision=None,
+    observed_at=None,
+    reconciled_at=None,
+    leading=False,
+    stalled="",
+    quorate=False,
+    nodes=(),
+    subjects=(),
+    unmanaged=(),
+    findings=(),
+    gaps=(),
+)
+"""The status of a daemon that knows nothing yet."""

@@ -29,6 +29,7 @@ from qlop.observer.cluster.silence import SilenceWatch
 from qlop.observer.limits import ObserverLimits, WantedReads
 from qlop.observer.plan_questions.answer import AnswerReader
 from qlop.observer.plan_questions.backups import BackupReader
+from qlop.observer.usage.reader import UsageReader
 from qlop.ports import Clock, Json, PveApi, RemoteShell
 from qlop.pve import calls, parse, parse_resources, versions
 from qlop.pve.parse_resources import ClusterStatus
@@ -72,6 +73,7 @@ class Observer:
         self._backups = BackupReader(api, self._options)
         self._answers = AnswerReader(api)
         self._silence = SilenceWatch()
+        self.usage = UsageReader(api, clock)
         self._missing_privilege = ""
         self._privileges_due: datetime | None = None
         self.remark = ""
@@ -125,6 +127,9 @@ class Observer:
             number = counted(self._events.skipped, "row")
             gaps.append(f"{number} of the task list or the cluster log could not be read")
         observed = self._observed(now, overview, gaps, listed=rows is not None)
+        observed = self.usage.added_to(
+            observed, cluster=interest.cluster, rows=rows or (), node_rows=others or ()
+        )
         if rows is None or not interest.silence_of:
             return observed
         return replace(observed, silent_s=self._silence.take(rows, interest.silence_of))

@@ -352,6 +352,17 @@ def agent_info(node: NodeName, vmid: VmId) -> PveCall:
     return _guest_read(GuestKind.VM, node, vmid, "agent/info")
 
 
+def agent_file_systems(node: NodeName, vmid: VmId) -> PveCall:
+    """Read the sizes of the file systems in a VM from its guest agent."""
+    return _guest_read(GuestKind.VM, node, vmid, "agent/get-fsinfo")
+
+
+def storage_history(node: NodeName, storage: StorageId) -> PveCall:
+    """Read the used space of a storage during the last week."""
+    at = {"node": node, "storage": storage}
+    return _read("/nodes/{node}/storage/{storage}/rrddata", at, timeframe="week")
+
+
 def agent_exec(node: NodeName, vmid: VmId, command: tuple[str, ...]) -> PveCall:
     """Start a program in a VM through its guest agent. The answer has its process id."""
     return PveCall(

@@ -14,6 +14,7 @@ from qlop.model.observed.last_known import ArchivedGuest
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.node_offers import Site
 from qlop.model.observed.reading import Reading
+from qlop.model.observed.usage import Usage
 from qlop.model.observed.verification import Verification
 from qlop.model.observed.vmid_uses import VmidUses
 from qlop.model.subject import SubjectKind
@@ -39,6 +40,12 @@ class GuestConfig:
     hardware_id: str
     running_nics: Mapping[str, Nic] = field(default_factory=dict)
     """The current NICs of the running guest, for those with a pending change."""
+
+    @property
+    def has_agent(self) -> bool:
+        """Return whether the guest agent is enabled. Containers have none."""
+        agent = self.options.get("agent", "")
+        return (agent if isinstance(agent, str) else agent.get("enabled")) == "1"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -164,6 +171,8 @@ class Observed:
     """For how many seconds a running guest has written nothing to its disks and sent nothing over
     the network. Guests without data about this are missing."""
     backups: Mapping[VmId, Reading[tuple[ObservedBackup, ...]]] = field(default_factory=dict)
+    usage: Usage = field(default_factory=Usage, compare=False, repr=False)
+    """For people and metrics only. The planner does not use it."""
     skipped: int = 0
     """Number of unreadable entries in PVE's lists."""
     guest_tasks: Mapping[VmId, Reading[tuple[ObservedTask, ...]]] = field(default_factory=dict)

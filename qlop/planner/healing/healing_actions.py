@@ -10,7 +10,7 @@ from qlop.model.guest.health import Health
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_CHECK, EXPECTS_HEALING
 from qlop.model.ids import OrderId
-from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.observed.state import ObservedGuest
 from qlop.planner.builder.proposal import ProposedAction, precondition_of
 from qlop.planner.healing.next_step import NextStep
 from qlop.planner.ownership.ownership import config_of
@@ -48,13 +48,6 @@ def restart_action(
     )
 
 
-def _has_agent(have: GuestConfig) -> bool:
-    """Return whether a guest has a guest agent. Containers have none."""
-    agent = have.options.get("agent", "")
-    enabled = agent if isinstance(agent, str) else agent.get("enabled", "")
-    return enabled == "1"
-
-
 def _action(
     want: DesiredGuest, guest: ObservedGuest, step: HealingStep, order: OrderId | None
 ) -> RestartUnit | RestartGuest | ResetGuest:
@@ -67,7 +60,7 @@ def _action(
                 kind=kind,
                 node=node,
                 unit=step.unit,
-                over_ssh=not _has_agent(config_of(guest)),
+                over_ssh=not config_of(guest).has_agent,
             )
         case StepKind.RESTART:
             grace_s = int(want.shutdown_timeout.total_seconds())

@@ -1,0 +1,106 @@
+"""Describe how much CPU, memory and space is in use.
+
+These figures change in every cycle. They are for people and metrics: no plan depends on them.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from statistics import median
+
+from qlop.model.ids import NodeName, StorageId, VmId
+
+DAY_S = 86_400
+
+HISTORY_DAYS_MIN = 3
+"""With a shorter history, one new disk would look like daily growth."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FileSystem:
+    """A file system of a guest or node. ``total_bytes`` is more than 0."""
+
+    mountpoint: str
+    used_bytes: int
+    total_bytes: int
+
+    @property
+    def used_share(self) -> float:
+        """Return how full the file system is, from 0 to 1."""
+        return self.used_bytes / self.total_bytes
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VmDetails:
+    """The figures of a VM that are not in PVE's list of guests."""
+
+    file_systems: tuple[FileSystem, ...] = ()
+    agent_answers: bool | None = None
+    """None if the guest agent was not asked."""
+    page_faults_per_s: float | None = None
+    """How often the VM reads memory pages back from its disks. None if this was not measured."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Load:
+    """The usage of a running guest or of a node. ``cpu`` is from 0 to 1, for all cores together.
+
+    The used memory of a VM includes its file cache. ``file_systems`` is empty if they are unknown.
+    """
+
+    cpu: float
+    memory_used_bytes: int
+    memory_bytes: int
+    file_systems: tuple[FileSystem, ...] = ()
+
+    @property
+    def memory_share(self) -> float:
+        """Return how much of the memory is used, from 0 to 1."""
+        return min(1.0, self.memory_used_bytes / self.memory_bytes)
+
+    @property
+    def fullest(self) -> FileSystem | None:
+        """Return the fullest file system, None if none is known."""
+        return max(self.file_systems, key=lambda found: found.used_share, default=None)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StorageUsage:
+    """The space of an active storage. ``node`` is None for a shared storage."""
+
+    storage: StorageId
+    node: NodeName | None
+    used_bytes: int
+    total_bytes: int
+    growth_bytes_per_day: float | None = None
+    """None if the history of the storage is unknown or too short."""
+
+    @property
+    def days_until_full(self) -> float | None:
+        """Return the days until the storage is full, None if it is not known to grow."""
+        if self.growth_bytes_per_day is None or self.growth_bytes_per_day <= 0:
+            return None
+        return max(0, self.total_bytes - self.used_bytes) / self.growth_bytes_per_day
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Usage:
+    """The usage of the cluster. Stopped guests, offline nodes and unknown figures are missing."""
+
+    guests: Mapping[VmId, Load] = field(default_factory=dict)
+    details: Mapping[VmId, VmDetails] = field(default_factory=dict)
+    nodes: Mapping[NodeName, Load] = field(default_factory=dict)
+    storages: tuple[StorageUsage, ...] = ()
+    inactive_storages: tuple[tuple[StorageId, NodeName], ...] = ()
+    """Storages that an online node can't use."""
+
+
+def daily_growth(used_bytes: Mapping[int, int]) -> float | None:
+    """Return the usual growth in a day, from the used space at times in seconds.
+
+    Each figure is compared with that of the day before, so nightly backups that are pruned again
+    do not count. The median ignores single jumps. None if the history is too short.
+    """
+    later = [at for at in used_bytes if at - DAY_S in used_bytes]
+    if not later or max(later) - min(later) < (HISTORY_DAYS_MIN - 1) * DAY_S:
+        return None
+    return float(median(used_bytes[at] - used_bytes[at - DAY_S] for at in later))

@@ -1,0 +1,1 @@
+"""Read how much CPU, memory and space is in use."""

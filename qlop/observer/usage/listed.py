@@ -1,0 +1,76 @@
+"""Take the usage from PVE's list of resources, which every cycle reads anyway."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
+
+from typing_extensions import override
+
+from qlop.model.guest.guest import Power
+from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.observed.node import ObservedStorage
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.observed.usage import Load, VmDetails
+from qlop.pve.parse_resources import vmid_in
+from qlop.pve.parse_usage import parse_load
+from qlop.pve.payload import Row
+
+StorageKey = tuple[StorageId, NodeName | None]
+"""A storage and its node, None for a shared storage."""
+
+
+class GuestLoads(Mapping[VmId, Load]):
+    """The loads of the running guests. They are parsed on first use, so a cycle pays nothing."""
+
+    def __init__(
+        self,
+        rows: Sequence[Row],
+        guests: Mapping[VmId, ObservedGuest],
+        details: Mapping[VmId, VmDetails],
+    ) -> None:
+        self._rows, self._guests, self._details = rows, guests, details
+
+    @cached_property
+    def _loads(self) -> dict[VmId, Load]:
+        loads: dict[VmId, Load] = {}
+        for row in self._rows:
+            vmid = vmid_in(row)
+            guest = self._guests.get(vmid) if vmid is not None else None
+            # PVE lists the last figures of an offline node for minutes.
+            if guest is None or guest.power is not Power.RUNNING:
+                continue
+            details = self._details.get(guest.vmid)
+            load = parse_load(row, details.file_systems if details is not None else ())
+            if load is not None:
+                loads[guest.vmid] = load
+        return loads
+
+    @override
+    def __getitem__(self, vmid: VmId) -> Load:
+        return self._loads[vmid]
+
+    @override
+    def __iter__(self) -> Iterator[VmId]:
+        return iter(self._loads)
+
+    @override
+    def __len__(self) -> int:
+        return len(self._loads)
+
+
+def node_loads(rows: Sequence[Row], observed: Observed) -> dict[NodeName, Load]:
+    """Return the loads of the online nodes."""
+    loads = {
+        NodeName(str(row.get("node"))): parse_load(row)
+        for row in rows
+        if row.get("type") == "node"
+    }
+    return {name: load for name, load in loads.items() if load and observed.is_online(name)}
+
+
+def active_storages(observed: Observed) -> dict[StorageKey, ObservedStorage]:
+    """Return the storages with a known size. A shared storage is included once."""
+    found: dict[StorageKey, ObservedStorage] = {}
+    for _, store in sorted(observed.storages.items()):
+        if store.active and store.total_bytes > 0 and observed.is_online(store.node):
+            found.setdefault((store.storage, None if store.shared else store.node), store)
+    return found

@@ -1,0 +1,63 @@
+"""The gauges of the cluster, its nodes and its objects."""
+
+from collections import Counter
+from collections.abc import Callable
+
+from qlop.model.plan.verdict import Act, Converged, Held
+from qlop.model.status import NodeStatus, Status
+from qlop.model.subject import OBJECT_KINDS
+from qlop.telemetry.gauges.gauge import Series, StatusGauge, single
+
+_STATES = {Converged: "converged", Act: "acting", Held: "held"}
+
+
+def _objects(status: Status) -> Series:
+    counts = Counter(
+        (found.name.partition("/")[0], _STATES[type(found.verdict)]) for found in status.objects
+    )
+    for kind in OBJECT_KINDS:
+        for state in _STATES.values():
+            yield (kind.value, state), counts[kind.value, state]
+
+
+def _of_nodes(name: str, text: str, value: Callable[[NodeStatus], float | None]) -> StatusGauge:
+    return StatusGauge(
+        f"node_{name}",
+        text,
+        ("node",),
+        lambda status: (((node.name,), value(node)) for node in status.nodes),
+    )
+
+
+GAUGES = (
+    single("cluster_quorate", "1 while the cluster has a quorum.", lambda status: status.quorate),
+    single("observation_gaps", "Things that could not be read.", lambda status: len(status.gaps)),
+    single(
+        "observation_skipped_entries",
+        "Unreadable entries in lists of PVE.",
+        lambda status: status.skipped,
+    ),
+    single(
+        "clock_difference_seconds",
+        "How far the cluster's clock is ahead of this machine's; 0 if they agree.",
+        lambda status: status.cluster_ahead.total_seconds(),
+    ),
+    StatusGauge(
+        "objects",
+        "Declared objects of the cluster, such as pools, by kind and state.",
+        ("kind", "state"),
+        _objects,
+    ),
+    _of_nodes(
+        "online",
+        "1 while the node is online; no series while this is unknown.",
+        lambda node: node.online if node.seen else None,
+    ),
+    _of_nodes("guests", "Guests on the node.", lambda node: node.guests),
+    _of_nodes("memory_bytes", "Memory of the node.", lambda node: node.memory_bytes),
+    _of_nodes(
+        "memory_promised_bytes",
+        "Memory configured for the guests on the node.",
+        lambda node: node.memory_promised_bytes,
+    ),
+)

@@ -1,0 +1,71 @@
+"""Define gauges as functions of the status, and write them in the text format of Prometheus.
+
+prometheus-client is not used for them: it is too slow for the series of thousands of guests.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from datetime import datetime
+from enum import Enum
+
+from qlop.model.status import Status
+
+Series = Iterable[tuple[tuple[str, ...], float | None]]
+"""Label values with a value each. None means that the value is unknown: there is no series."""
+
+_ESCAPES = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})
+
+
+@dataclass(frozen=True, slots=True)
+class StatusGauge:
+    """A gauge. ``name`` is without ``qlop_``."""
+
+    name: str
+    help: str
+    labels: tuple[str, ...]
+    series: Callable[[Status], Series]
+
+
+def single(name: str, text: str, value: Callable[[Status], float]) -> StatusGauge:
+    """Return a gauge without labels."""
+    return StatusGauge(name, text, (), lambda status: [((), value(status))])
+
+
+def counting(
+    name: str, text: str, members: Callable[[Status], Iterable[Enum]], **label: type[Enum]
+) -> StatusGauge:
+    """Return a gauge that counts ``members``. Its one label has all values of their enum."""
+    (enum,) = label.values()
+
+    def series(status: Status) -> Series:
+        counts = Counter(members(status))
+        return [((member.value,), counts[member]) for member in enum]
+
+    return StatusGauge(name, text, tuple(label), series)
+
+
+def timestamp(at: datetime | None) -> float:
+    """Return a time in seconds since 1970, 0 for None."""
+    return at.timestamp() if at is not None else 0
+
+
+def render(gauges: Iterable[StatusGauge], status: Status) -> bytes:
+    """Return the series of all ``gauges``."""
+    lines: list[str] = []
+    label_texts: dict[tuple[str, ...], dict[tuple[str, ...], str]] = {}
+    for gauge in gauges:
+        name, texts = f"qlop_{gauge.name}", label_texts.setdefault(gauge.labels, {(): ""})
+        lines.append(f"# HELP {name} {gauge.help}\n# TYPE {name} gauge\n")
+        for values, number in gauge.series(status):
+            if number is None:
+                continue
+            if values not in texts:
+                texts[values] = _label_text(gauge.labels, values)
+            lines.append(f"{name}{texts[values]} {float(number)}\n")
+    return "".join(lines).encode(errors="replace")
+
+
+def _label_text(names: tuple[str, ...], values: tuple[str, ...]) -> str:
+    pairs = sorted(zip(names, values, strict=True))
+    return "{" + ",".join([f'{name}="{value.translate(_ESCAPES)}"' for name, value in pairs]) + "}"

@@ -1,0 +1,73 @@
+"""The gauges of qlop's own work: cycles, manifests and orders."""
+
+from qlop.model.finding import Severity
+from qlop.model.orders import OrderKind, kind_of
+from qlop.model.status import Status
+from qlop.telemetry.gauges.gauge import Series, StatusGauge, counting, single, timestamp
+
+
+def _seconds_left(status: Status) -> Series:
+    for kind in OrderKind:
+        ends = [order.until for order in status.orders if kind_of(order) is kind]
+        yield (kind.value,), (max(ends, default=status.at) - status.at).total_seconds()
+
+
+GAUGES = (
+    single(
+        "last_observation_timestamp_seconds",
+        "Time of the last complete observation of the cluster; 0 if none.",
+        lambda status: timestamp(status.observed_at),
+    ),
+    single(
+        "last_reconcile_timestamp_seconds",
+        "Time of the last successful cycle; 0 if none.",
+        lambda status: timestamp(status.reconciled_at),
+    ),
+    single(
+        "stalled",
+        "1 while qlop can't change anything; `qlop status` says why.",
+        lambda status: bool(status.stalled),
+    ),
+    single("leading", "1 while this qlop holds the lease.", lambda status: status.leading),
+    StatusGauge(
+        "desired_revision_info",
+        "Always 1; the label is the active revision of the manifests.",
+        ("revision",),
+        lambda status: [((status.revision,), 1)] if status.revision is not None else [],
+    ),
+    StatusGauge(
+        "desired_commit_info",
+        "Always 1; the labels have the commit with the active manifests, and its author.",
+        ("commit", "author"),
+        lambda status: [((status.commit.id, status.commit.author), 1)] if status.commit else [],
+    ),
+    counting(
+        "findings",
+        "Findings of the newest manifests and plan, by severity.",
+        lambda status: (finding.severity for finding in status.findings),
+        severity=Severity,
+    ),
+    single(
+        "actions_inflight",
+        "Running actions, and actions with unknown result.",
+        lambda status: sum(guest.inflight is not None for guest in status.subjects),
+    ),
+    counting(
+        "orders",
+        "Active orders of people, by kind.",
+        lambda status: map(kind_of, status.orders),
+        kind=OrderKind,
+    ),
+    StatusGauge(
+        "orders_seconds_left",
+        "Seconds until the last order of this kind ends; 0 if there is none.",
+        ("kind",),
+        _seconds_left,
+    ),
+    single(
+        "approvals_wanted",
+        "Actions waiting for an approval.",
+        lambda status: len(status.awaiting_approval),
+    ),
+    single("fuses_blown", "Fuses that hold the plan.", lambda status: len(status.fuses)),
+)
