@@ -12,6 +12,7 @@ RUN python -m venv /opt/qlop \
 COPY pyproject.toml README.md LICENSE ./
 COPY qlop qlop
 COPY systemd systemd
+COPY prometheus prometheus
 RUN /tmp/build/bin/python -m hatchling build -t wheel -d /tmp/wheels \
     && /opt/qlop/bin/pip install --no-cache-dir --no-deps /tmp/wheels/*.whl \
     && /opt/qlop/bin/pip uninstall --yes pip

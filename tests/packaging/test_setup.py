@@ -13,6 +13,7 @@ NEEDED = {
     "sshd": "openssh-server",
     "ssh-keygen": "openssh-client",
     "promtool": "prometheus",
+    "amtool": "prometheus-alertmanager",
     "systemd-analyze": "systemd",
     "pg_createcluster": "postgresql",
     "mariadbd": "mariadb-server-core",
@@ -72,6 +73,7 @@ def test_all_missing_packages_are_in_one_command(machine: Path) -> None:
     program(machine / "bin" / "sshd")
 
     assert set_up(machine, "--test").stderr.endswith(
-        "apt-get install curl git openssh-client prometheus systemd postgresql mariadb-client zstd"
+        "apt-get install curl git openssh-client prometheus prometheus-alertmanager"
+        " systemd postgresql mariadb-client zstd"
         " age\n"
     )

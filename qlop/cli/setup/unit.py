@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
 
-import qlop
 from qlop import paths
 from qlop.cli.setup import files
+from qlop.cli.support.shipped_files import shipped_file
 from qlop.cli.support.terminal import CommandError
 
 UNIT = "qlop.service"
@@ -63,7 +63,7 @@ def install(installation: Installation, now: datetime) -> Path | None:
     if target.exists() and target.read_text(encoding="utf-8") != text:
         copy = files.keep_copy(target, now)
     files.write(target, text, files.PUBLIC_MODE)
-    group = _source("qlop.sysusers").read_text(encoding="utf-8")
+    group = shipped_file("systemd/qlop.sysusers").read_text(encoding="utf-8")
     files.write(installation.groups / "qlop.conf", group, files.PUBLIC_MODE)
     _run("systemd-sysusers")
     _run("systemctl", "daemon-reload")
@@ -74,22 +74,13 @@ def install(installation: Installation, now: datetime) -> Path | None:
 
 def unit_text(installation: Installation) -> str:
     """Return the unit for the paths of this installation."""
-    text = _source(UNIT).read_text(encoding="utf-8")
+    text = shipped_file(f"systemd/{UNIT}").read_text(encoding="utf-8")
     text = text.replace(_PROGRAM, str(installation.program))
     text = text.replace(_SECRET, str(installation.secret))
     if installation.config != paths.SETTINGS:
         line = f"Environment=QLOP_CONFIG={installation.config}\nStateDirectory="
         text = text.replace("StateDirectory=", line, 1)
     return text
-
-
-def _source(name: str) -> Path:
-    """Return a file of ``systemd/``: in the installed package, or in the source directory."""
-    package = Path(qlop.__file__).parent
-    for directory in (package / "systemd", package.parent / "systemd"):
-        if (directory / name).is_file():
-            return directory / name
-    raise CommandError(f"This installation of qlop does not contain {name}.", "Install it again.")
 
 
 def _run(*command: str) -> None:

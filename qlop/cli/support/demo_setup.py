@@ -8,7 +8,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING
 import yaml
 
 from qlop import paths
-from qlop.cli.support import simulator, terminal
+from qlop.cli.support import demo_monitoring, simulator, terminal
+from qlop.cli.support.demo_monitoring import Changes, Monitoring
 from qlop.cli.support.terminal import CommandError
 from qlop.render.formats.line import line
 from qlop.settings import DEFAULT_LISTEN_PORT, Address
@@ -42,6 +43,7 @@ class DemoSetup:
     listen: Address
     daemon: subprocess.Popen[bytes]
     log: Path
+    monitoring: Monitoring | None = None
 
     @property
     def settings(self) -> Path:
@@ -61,7 +63,13 @@ class DemoSetup:
 
 @contextmanager
 def set_up(
-    *, manifests: Path, home: Path | None, port: int, speed: float, keep: bool
+    *,
+    manifests: Path,
+    home: Path | None,
+    port: int,
+    speed: float,
+    keep: bool,
+    monitoring: bool = False,
 ) -> Iterator[DemoSetup]:
     """Start a demo. Afterwards remove its directory, unless ``keep``.
 
@@ -75,6 +83,8 @@ def set_up(
 
     if not manifests.is_dir():
         raise CommandError(f"no manifests in {manifests.absolute()} (--desired-state)")
+    if monitoring:
+        demo_monitoring.programs()
     directory = home or Path(tempfile.mkdtemp(prefix="qlop-demo-"))
     running.private(directory)
     copied = directory / "desired-state"
@@ -85,7 +95,13 @@ def set_up(
         before = _contents(copied)
         with _cluster(directory, speed) as connection:
             listen = Address(host="127.0.0.1", port=_free_port(port))
-            with _daemon(directory, copied, listen, connection) as daemon:
+            servers = demo_monitoring.running(
+                directory / "monitoring", listen.authority, Changes()
+            )
+            with (
+                _daemon(directory, copied, listen, connection) as daemon,
+                servers if monitoring else nullcontext() as started,
+            ):
                 yield DemoSetup(
                     home=directory,
                     manifests=copied,
@@ -93,6 +109,7 @@ def set_up(
                     listen=listen,
                     daemon=daemon,
                     log=directory / "daemon.log",
+                    monitoring=started,
                 )
     finally:
         if not keep:

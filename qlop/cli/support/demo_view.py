@@ -159,12 +159,24 @@ def hints(setup: DemoSetup, vmid: int | None) -> list[Line]:
         ),
         line("use any other command  ", Span(f"export QLOP_CONFIG={setup.settings}", Tone.STRONG)),
         line("open the status page   ", Span(setup.page, Tone.STRONG)),
+        *_monitoring_hints(setup),
         line(
             "list all commands      ",
             Span(f"{qlop} sim do help", Tone.STRONG),
             "   Ctrl-C ends the demo",
         ),
     ]
+
+
+def _monitoring_hints(setup: DemoSetup) -> list[Line]:
+    if setup.monitoring is None:
+        return []
+    commands = {
+        "cause an alert": f'{program()} sim do "storage nas fill 97%"',
+        "open Prometheus": setup.monitoring.prometheus,
+        "ask Alertmanager": f"amtool alert --alertmanager.url={setup.monitoring.alertmanager}",
+    }
+    return [line(f"{name:<23}", Span(text, Tone.STRONG)) for name, text in commands.items()]
 
 
 def program() -> str:

@@ -23,6 +23,9 @@ HELD_PATIENCE_S = 90.0
 
 Once = Annotated[bool, typer.Option("--once", help="End when all guests are converged.")]
 Keep = Annotated[bool, typer.Option("--keep", help="Keep the working directory.")]
+WithMonitoring = Annotated[
+    bool, typer.Option("--monitoring", help="Also run Prometheus and Alertmanager.")
+]
 Port = Annotated[
     int,
     typer.Option("--port", metavar="PORT", min=0, max=65535, help="Port of the status page."),
@@ -59,6 +62,7 @@ def demo(
     *,
     once: Once = False,
     keep: Keep = False,
+    monitoring: WithMonitoring = False,
     port: Port = DEFAULT_LISTEN_PORT,
     speed: Speed = 1.0,
     desired_state: Manifests = Path("desired-state"),
@@ -75,6 +79,7 @@ def demo(
         home=directory,
         port=port,
         speed=speed,
+        monitoring=monitoring,
         keep=keep or directory is not None,
     ) as setup:
         with view_for(terminal.console(), setup) as view:
@@ -97,6 +102,8 @@ def _run(setup: DemoSetup, view: View, *, once: bool) -> tuple[int, str]:
     while True:
         if setup.daemon.poll() is not None:
             return options.ERROR, f"the daemon ended by itself:\n{setup.log_end()}"
+        if setup.monitoring is not None and (failure := setup.monitoring.failure()):
+            return options.ERROR, failure
         _update(setup, view, progress)
         result = _result(progress) if once else None
         if result is not None:

@@ -1,0 +1,155 @@
+"""Run Prometheus and Alertmanager on this machine, with the example files in ``prometheus/``."""
+
+import shutil
+import socket
+import subprocess
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import yaml
+
+from qlop.cli.support.shipped_files import shipped_file
+from qlop.cli.support.terminal import CommandError
+
+_PROGRAMS = {
+    "prometheus": ("prometheus",),
+    "prometheus-alertmanager": ("prometheus-alertmanager", "alertmanager"),
+}
+"""The names of the program in each Debian package. Other systems use the second name."""
+
+LATE_ALERTS = frozenset({"QlopBackupMissing", "QlopDumpTooOld", "QlopGuestsNotReady"})
+"""These alerts keep their waiting time, because their causes are normal in a new cluster."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Changes:
+    """How the configuration differs from the examples."""
+
+    interval: str = "5s"
+    """The time between scrapes, evaluations and notifications."""
+    wait: str = "20s"
+    """How long the cause of an alert must last."""
+    receiver: Mapping[str, object] = field(default_factory=dict)
+    """The settings of every receiver. By default nothing is sent."""
+    scrapes_guests: bool = False
+    """The addresses of simulated guests may belong to real machines, so the default is no."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Monitoring:
+    """The URLs of both servers, and their processes by the path of the log."""
+
+    prometheus: str
+    alertmanager: str
+    processes: Mapping[Path, subprocess.Popen[bytes]]
+
+    def failure(self) -> str:
+        """Return the end of the log of a server that has ended, empty while both run."""
+        for log, process in self.processes.items():
+            if process.poll() is not None:
+                return f"{log.stem} ended by itself:\n{log.read_text(errors='replace')[-1500:]}"
+        return ""
+
+
+def programs() -> list[str]:
+    """Return the paths of Prometheus and Alertmanager.
+
+    Raises:
+        CommandError: if one is not installed.
+    """
+    found = {
+        package: next(filter(None, map(shutil.which, names)), "")
+        for package, names in _PROGRAMS.items()
+    }
+    if missing := [package for package, path in found.items() if not path]:
+        raise CommandError(
+            f"--monitoring requires {' and '.join(missing)}.",
+            f"As root: apt-get install --no-install-recommends {' '.join(missing)}",
+        )
+    return list(found.values())
+
+
+@contextmanager
+def running(directory: Path, daemon: str, changes: Changes) -> Iterator[Monitoring]:
+    """Run both servers on free ports, for the daemon at ``host:port``."""
+    prometheus, alertmanager = programs()
+    first, second = _free_addresses()
+    directory.mkdir(parents=True, exist_ok=True)
+    for name, content in {
+        "prometheus.yml": _prometheus_config(daemon, second, changes),
+        "qlop-alerts.yaml": _rules(changes),
+        "alertmanager.yml": _alertmanager_config(changes),
+    }.items():
+        (directory / name).write_text(yaml.safe_dump(content, sort_keys=False), encoding="utf-8")
+    commands = {
+        "prometheus": (first, [prometheus, "--storage.tsdb.path=series"]),
+        "alertmanager": (
+            second,
+            [alertmanager, "--storage.path=alerts", "--cluster.listen-address="],
+        ),
+    }
+    with ExitStack() as stack:
+        processes = {}
+        for name, (address, command) in commands.items():
+            log = directory / f"{name}.log"
+            options = [f"--config.file={name}.yml", f"--web.listen-address={address}"]
+            processes[log] = stack.enter_context(_process([*command, *options], log))
+        yield Monitoring(
+            prometheus=f"http://{first}", alertmanager=f"http://{second}", processes=processes
+        )
+
+
+def _free_addresses() -> list[str]:
+    anywhere = ("127.0.0.1", 0)
+    with socket.create_server(anywhere) as first, socket.create_server(anywhere) as second:
+        return [f"127.0.0.1:{server.getsockname()[1]}" for server in (first, second)]
+
+
+def _example(name: str) -> str:
+    return shipped_file(f"prometheus/{name}").read_text(encoding="utf-8")
+
+
+def _prometheus_config(daemon: str, alertmanager: str, changes: Changes) -> object:
+    text = _example("prometheus.yml").replace("127.0.0.1:9093", alertmanager)
+    config = yaml.safe_load(text.replace("127.0.0.1:9650", daemon))
+    config["global"] = dict.fromkeys(("scrape_interval", "evaluation_interval"), changes.interval)
+    own, guests = config["scrape_configs"]
+    guests["http_sd_configs"][0]["refresh_interval"] = changes.interval
+    config["scrape_configs"] = [own, guests] if changes.scrapes_guests else [own]
+    return config
+
+
+def _rules(changes: Changes) -> object:
+    groups = [
+        group
+        for group in yaml.safe_load(_example("alerts.yaml"))["groups"]
+        if changes.scrapes_guests or group["name"] != "qlop-exporters"
+    ]
+    for rule in (rule for group in groups for rule in group["rules"]):
+        if "for" in rule and rule["alert"] not in LATE_ALERTS:
+            rule["for"] = changes.wait
+    return {"groups": groups}
+
+
+def _alertmanager_config(changes: Changes) -> object:
+    config = yaml.safe_load(_example("alertmanager.yml"))
+    config["route"] |= dict.fromkeys(("group_wait", "group_interval"), changes.interval)
+    config["receivers"] = [
+        {"name": one["name"], **changes.receiver} for one in config["receivers"]
+    ]
+    return config
+
+
+@contextmanager
+def _process(command: list[str], log: Path) -> Iterator[subprocess.Popen[bytes]]:
+    with log.open("ab") as output:
+        process = subprocess.Popen(  # noqa: S603  # constant commands
+            command, cwd=log.parent, stdin=subprocess.DEVNULL, stdout=output, stderr=output
+        )
+    try:
+        yield process
+    finally:
+        process.kill()  # Both servers recover their data after this.
+        process.wait()
