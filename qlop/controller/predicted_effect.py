@@ -41,7 +41,9 @@ from qlop.model.action.action import (
     ShutdownGuest,
     StartGuest,
     StopCopy,
+    WriteFile,
 )
+from qlop.model.guest import guest_file
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, disk_text, nic_text
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
@@ -112,6 +114,10 @@ def _after(
         case DestroyGuest() | DeleteCopy():
             rest = {vmid: guest for vmid, guest in observed.guests.items() if vmid != action.vmid}
             return replace(observed, guests=rest)
+        case WriteFile(vmid=vmid, node=node, file=file):
+            location = guest_file.FileLocation(vmid=vmid, node=node, path=file.path)
+            written = Known(guest_file.observed_file(guest_file.with_mark(file)))
+            return replace(observed, guest_files={**observed.guest_files, location: written})
         case ReassignDisk():
             return _with_moved_disk(observed, action, at)
         case BackUpGuest() | DeleteBackup() | ProtectBackup():
@@ -206,7 +212,9 @@ def _changed(  # noqa: C901 - one case for each action
             return replace(guest, power=Power.RUNNING)
         case ShutdownGuest() | StopCopy():
             return replace(guest, power=Power.STOPPED, config=settled)
-        case RegenerateCloudInit() | RollbackSnapshot() | RestartUnit() | ResetGuest():
+        case (
+            RegenerateCloudInit() | RollbackSnapshot() | RestartUnit() | WriteFile() | ResetGuest()
+        ):
             return guest
         case (
             CloneGuest()

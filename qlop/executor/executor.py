@@ -15,11 +15,13 @@ from functools import partial
 import structlog
 
 from qlop.executor import confirm_effect, guard, intent, ready_actions
+from qlop.executor.guest_agent import CommandRunner, GuestAgent
 from qlop.executor.quorum import QuorumCheck
-from qlop.executor.restart_unit import CommandRunner, GuestAgent, restart_unit
+from qlop.executor.restart_unit import restart_unit
 from qlop.executor.tasks import TaskWatch
+from qlop.executor.write_file import write_file
 from qlop.journal.ledger import Ledger
-from qlop.model.action.action import RestartUnit
+from qlop.model.action.action import RestartUnit, WriteFile
 from qlop.model.desired.site_policy import Limits
 from qlop.model.event import Event, EventKind
 from qlop.model.history.records import (
@@ -274,8 +276,8 @@ class Executor:
             return self._not_sent(intended, "qlop is stopping")
         if not self._may_dispatch():
             return self._not_sent(intended, "this qlop no longer holds the lease")
-        if isinstance(planned.action, RestartUnit):
-            return await self._restart_unit(running, planned.action)
+        if isinstance(planned.action, RestartUnit | WriteFile):
+            return await self._run_in_guest(running, planned.action)
         call = calls.call_for(planned.action)
         running.was_sent = running.is_sending = True
         try:
@@ -294,15 +296,20 @@ class Executor:
             return self._finished(intended, Outcome.SUCCEEDED)
         return await self._follow(intended, upid)
 
-    async def _restart_unit(self, running: _RunningAction, action: RestartUnit) -> Finished:
-        """Restart a unit in a guest. If the guest does not react, the action has failed."""
+    async def _run_in_guest(
+        self, running: _RunningAction, action: RestartUnit | WriteFile
+    ) -> Finished:
+        """Carry out an action in a guest. If the guest does not react, the action has failed."""
         intended = running.intended
         running.was_sent = running.is_sending = True
         try:
             async with self._commands_in(action) as runner:
-                await restart_unit(runner, self._clock, action)
+                if isinstance(action, WriteFile):
+                    await write_file(runner, action)
+                else:
+                    await restart_unit(runner, self._clock, action)
         except PortError as error:
-            if error.is_unsent and not action.over_ssh:
+            if error.is_unsent and not _uses_ssh(action):
                 return self._not_sent(intended, str(error), error.kind)
             raise
         finally:
@@ -311,8 +318,8 @@ class Executor:
         return self._finished(intended, Outcome.SUCCEEDED)
 
     @asynccontextmanager
-    async def _commands_in(self, action: RestartUnit) -> AsyncIterator[CommandRunner]:
-        if not action.over_ssh:
+    async def _commands_in(self, action: RestartUnit | WriteFile) -> AsyncIterator[CommandRunner]:
+        if not _uses_ssh(action):
             yield GuestAgent(self._api, self._clock, action)
             return
         if self._guest_shells is None:
@@ -450,3 +457,7 @@ class Executor:
                 action=intended.action,
             )
         )
+
+
+def _uses_ssh(action: RestartUnit | WriteFile) -> bool:
+    return isinstance(action, RestartUnit) and action.over_ssh

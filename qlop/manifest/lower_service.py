@@ -9,7 +9,7 @@ from typing import Literal
 
 from qlop.manifest.checks.service import check_service
 from qlop.manifest.inherit.resolve import Resolved, ValueOrigins
-from qlop.manifest.lower import copies, devices, health_and_updates, options
+from qlop.manifest.lower import copies, devices, guest_files, health_and_updates, options
 from qlop.manifest.schema import windows
 from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE, ClusterSpec, PolicyPart, ServiceSpec
 from qlop.manifest.schema.lifecycle import Changes, Placement, Shutdown
@@ -99,6 +99,7 @@ def _service(
         rollback=health_and_updates.rollback(spec),
         depends_on=frozenset(map(ServiceName, spec.depends_on or ())),
         backup=copies.backup_policy(spec, cluster) if is_valid else None,
+        files=guest_files.files(spec) if is_valid else (),
         fingerprint=health_and_updates.fingerprint(spec),
         labels=entry.text_map("labels"),
         annotations=entry.text_map("annotations"),

@@ -120,7 +120,8 @@ GRANTS: Final = (
         privileges=("VM.GuestAgent.Unrestricted",),
         path="/vms",
         role="QlopAgents",
-        use="restart units in guests; only for [`restartUnit`](healing.md#the-steps)",
+        use="run commands in VMs; only for [`restartUnit`](healing.md#the-steps) and"
+        " [`files`](files.md)",
     ),
     Grant(
         feature=Feature.READ,

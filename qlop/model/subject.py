@@ -1,4 +1,4 @@
-"""Name the subjects of actions and messages: guests, services, nodes and objects of the cluster.
+"""Name the subjects of actions and messages: guests, services, nodes, objects and files.
 
 The text form has the kind and the name: ``pool/hospital``, ``node/pve2``. For guests the name
 alone is enough, as in journals, plans and approvals.
@@ -20,6 +20,7 @@ class SubjectKind(Enum):
     NODE = "node"
     POOL = "pool"
     BACKUP_JOB = "backup-job"
+    FILE = "file"
 
 
 OBJECT_KINDS = frozenset({SubjectKind.POOL, SubjectKind.BACKUP_JOB})
@@ -28,7 +29,7 @@ OBJECT_KINDS = frozenset({SubjectKind.POOL, SubjectKind.BACKUP_JOB})
 
 @dataclass(frozen=True, slots=True, order=True)
 class Subject:
-    """A guest, service, node or object of the cluster."""
+    """A guest, service, node, object of the cluster, or file in a guest."""
 
     kind: SubjectKind
     name: str
@@ -39,8 +40,8 @@ class Subject:
 
     @property
     def object_id(self) -> ObjectId:
-        """Return the id of an object of the cluster, as in plans and journals."""
-        assert self.kind in OBJECT_KINDS, "guests are known by their names"
+        """Return the id of an object of the cluster or of a file, as in plans and journals."""
+        assert self.kind is not SubjectKind.GUEST, "guests are known by their names"
         return ObjectId(str(self))
 
 

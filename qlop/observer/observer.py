@@ -80,8 +80,9 @@ class Observer:
         """A warning about the version of PVE, empty if there is none."""
 
     def touch(self, vmid: VmId) -> None:
-        """Read this guest again in the next observation, including its power."""
+        """Read this guest again in the next observation, including its power and its files."""
         self._reader.touch(vmid)
+        self._answers.forget_files(vmid)
 
     def note_end(self, intended: AnyIntended) -> None:
         """Read the subject of a finished action again in the next observation.
@@ -97,7 +98,7 @@ class Observer:
         if intended.verb in _ON_BACKUPS:
             self._answers.forget_archives()
         for vmid in intended.touches:
-            self._reader.touch(vmid)
+            self.touch(vmid)
 
     async def observe(self, interest: WantedReads) -> Observed:
         """Return the current state of the cluster. What could not be read is ``Unknown``."""

@@ -13,6 +13,7 @@ from qlop.model.action.traits import TRAITS, Effect
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import (
     EXPECTS_DIGEST,
+    EXPECTS_FILE,
     EXPECTS_HARDWARE_ID,
     EXPECTS_SLOT,
     EXPECTS_SUCCESSOR,
@@ -48,6 +49,7 @@ the drive only from the configuration (``vmconfig_update_cloudinit_drive`` in PV
 PVE/QemuServer/Cloudinit.pm)."""
 
 
+_FILE_NOT_SEEN = "the answer was lost, and the new file was not found in the guest"
 _UNKNOWN_RESTART = "it is unknown whether the unit was restarted; the health check shows it"
 """The restart counts as a step, so it is not simply repeated."""
 
@@ -78,7 +80,11 @@ def settle(in_flight: Inflight, observed: Observed, now: datetime) -> FollowTask
     if intended.verb in {Verb.CREATE, Verb.RESTORE} and len(running) == 1:
         # A container has its owner mark before it is complete (`create_vm` in PVE/API2/LXC.pm).
         return FollowTask(upid=running[0].upid)
-    if _is_effect_seen(intended, guest) or _is_disk_moved(intended, observed):
+    if (
+        _is_effect_seen(intended, guest)
+        or _is_disk_moved(intended, observed)
+        or _is_file_written(intended, observed)
+    ):
         return Settled(ending=Outcome.SUCCEEDED, message=_SEEN)
     if len(tasks) == 1:
         return FollowTask(upid=tasks[0].upid)
@@ -91,6 +97,8 @@ def settle(in_flight: Inflight, observed: Observed, now: datetime) -> FollowTask
         return None
     if intended.verb is Verb.RESTART_UNIT:
         return Settled(ending=Outcome.FAILED, message=_UNKNOWN_RESTART)
+    if intended.verb is Verb.WRITE_FILE:
+        return Settled(ending=Outcome.FAILED, message=_FILE_NOT_SEEN)
     is_visible = TRAITS[intended.verb].effect is not Effect.NOTHING
     return Settled(ending=Outcome.FAILED, message=_NOT_ARRIVED if is_visible else _REPEATED)
 
@@ -175,7 +183,14 @@ def _is_effect_seen(intended: Intended, guest: ObservedGuest | None) -> bool:
             return guest.power is Power.STOPPED
         case Effect.MOVED:
             return guest.node == intended.target and not guest.lock
-        case Effect.TASK | Effect.NOTHING | Effect.OPTIONS | Effect.DELETED | Effect.DISK_MOVED:
+        case (
+            Effect.TASK
+            | Effect.NOTHING
+            | Effect.FILE
+            | Effect.OPTIONS
+            | Effect.DELETED
+            | Effect.DISK_MOVED
+        ):
             return False
 
 
@@ -215,4 +230,13 @@ def _has_our_mark(intended: Intended, guest: ObservedGuest) -> bool:
         mark is not None
         and (mark.service, mark.index) == (intended.service, intended.index)
         and mark.vmid == guest.vmid
+    )
+
+
+def _is_file_written(intended: Intended, observed: Observed) -> bool:
+    """Return whether the guest has the new file. Its digest also depends on its path."""
+    return TRAITS[intended.verb].effect is Effect.FILE and any(
+        isinstance(found, Known) and found.value.digest == intended.expects.get(EXPECTS_FILE)
+        for file, found in observed.guest_files.items()
+        if file.vmid == intended.vmid
     )

@@ -11,7 +11,8 @@
 6. *Removed guests*: they come last, so that nothing is removed before its successor has a node.
    If a guest looks renamed, a person is asked.
 7. *Copies* on the test network: they only use resources that no other guest needs.
-8. *Unhealthy guests*: only if they match their manifests, because other changes may repair them.
+8. *Files in guests*, then *unhealthy guests*: only if the guests match their manifests, because
+   other changes may repair them.
 9. *Gates*: suspensions and freezes, then address conflicts, dependencies and the order of
    rollouts, then budgets. The fuse comes last, because it counts the remaining actions.
 """
@@ -26,7 +27,7 @@ from qlop.planner.builder.proposal import replica_of
 from qlop.planner.copies import plan_copies
 from qlop.planner.creation import create_guest
 from qlop.planner.existence import journal_gap, last_seen, unreadable_guest
-from qlop.planner.facets import cluster_objects
+from qlop.planner.facets import cluster_objects, guest_files
 from qlop.planner.gates import (
     address_conflicts,
     budgets,
@@ -95,6 +96,7 @@ def plan(source: PlanInput) -> Plan:
     unreadable_guest.hold_orphans(builder)
     journal_gap.hold(builder)
     ordered_restarts.plan_restarts(builder)
+    differing_files = guest_files.plan_files(builder)
     heal_guests.heal_guests(builder)
     predecessor.hold_unhealthy(builder)
     suspend.hold_suspended(builder)
@@ -107,6 +109,7 @@ def plan(source: PlanInput) -> Plan:
     rollout.hold_rollout(builder)
     budgets.hold_over_budget(builder)
     fuse.trip(builder, disruptions)
+    guest_files.set_verdicts(builder, differing_files)
     builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
     return builder.build(unmanaged_guests.unmanaged(builder), unreadable_guest.unknown(builder))
 

@@ -50,7 +50,7 @@ def _features_of_guest(guest: DesiredGuest, desired: Desired) -> Iterator[Featur
     ):
         yield Feature.AGENT
     steps = {step.kind for rule in service.healing for step in rule.steps}
-    if StepKind.RESTART_UNIT in steps and "agent" in guest.options:
+    if service.files or (StepKind.RESTART_UNIT in steps and "agent" in guest.options):
         yield Feature.AGENT_COMMANDS
 
 

@@ -46,6 +46,7 @@ def _is_same(before: Observed, now: Observed) -> bool:
         and now.vmid_uses == before.vmid_uses
         and now.site == before.site
         and now.archives == before.archives
+        and now.guest_files == before.guest_files
         and now.pruned == before.pruned
         and now.backup_contents == before.backup_contents
         and _objects(now) == _objects(before)

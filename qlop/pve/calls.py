@@ -41,6 +41,7 @@ from qlop.model.action.action import (
     ShutdownGuest,
     StartGuest,
     StopCopy,
+    WriteFile,
     verb_of,
 )
 from qlop.model.guest.device import pve_size
@@ -48,7 +49,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.archive import PruneRequest
 from qlop.ports import Method, PveCall, Scalar
-from qlop.pve import object_calls
+from qlop.pve import file_script, object_calls
 
 LOG_LINES = 200
 """The number of lines in one read of the cluster's log. PVE keeps a few thousand."""
@@ -116,6 +117,8 @@ def call_for(action: Action) -> PveCall:  # noqa: C901, PLR0912 - one case for e
             return _on_guest(action, Method.POST, "/status/reset", {})
         case RestartUnit():
             return agent_exec(action.node, action.vmid, ("systemctl", "restart", action.unit))
+        case WriteFile():
+            return agent_exec(action.node, action.vmid, file_script.command_for(action))
         case MigrateGuest():
             return _on_guest(action, Method.POST, "/migrate", _migration(action))
         case CreateSnapshot():
@@ -361,6 +364,12 @@ def storage_history(node: NodeName, storage: StorageId) -> PveCall:
     """Read the used space of a storage during the last week."""
     at = {"node": node, "storage": storage}
     return _read("/nodes/{node}/storage/{storage}/rrddata", at, timeframe="week")
+
+
+def agent_file(node: NodeName, vmid: VmId, path: str) -> PveCall:
+    """Read a file in a VM through its guest agent."""
+    route = "/nodes/{node}/qemu/{vmid}/agent/file-read"
+    return _read(route, {"node": node, "vmid": vmid}, file=path)
 
 
 def agent_exec(node: NodeName, vmid: VmId, command: tuple[str, ...]) -> PveCall:

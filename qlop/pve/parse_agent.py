@@ -1,8 +1,10 @@
-"""Read the addresses of a guest, and the results of programs in it. Pure."""
+"""Read the addresses and files of a guest, and the results of programs in it. Pure."""
 
 from ipaddress import ip_address
 
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest_file import ObservedFile, observed_file
+from qlop.model.observed.reading import Absent, Unknown
 from qlop.ports import CommandResult, Json
 from qlop.pve.payload import flag, integer, reading_of, row_of, rows_of, text
 
@@ -62,3 +64,15 @@ def parse_program_result(payload: Json) -> CommandResult | None:
         output=text(row, "out-data"),
         errors=text(row, "err-data"),
     )
+
+
+@reading_of("file")
+def parse_file(payload: Json) -> ObservedFile:
+    """Return the file in ``GET …/agent/file-read``. PVE sends one character for each byte."""
+    return observed_file(text(row_of(payload), "content").encode("latin-1", "replace"))
+
+
+def parse_file_error(message: str) -> Absent | Unknown:
+    """Return whether an error of ``file-read`` proves that the file does not exist."""
+    is_missing = "failed to open file" in message and "No such file or directory" in message
+    return Absent() if is_missing else Unknown(message)

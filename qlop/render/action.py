@@ -37,6 +37,7 @@ from qlop.model.action.action import (
     ShutdownGuest,
     StartGuest,
     StopCopy,
+    WriteFile,
     verb_of,
 )
 from qlop.model.desired.source_name import source_text
@@ -81,6 +82,8 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
             return f"replace {guest} by a guest built from {source_text(action.build)}"
         case ReassignDisk():
             return f"move {action.slot} of {guest} to {action.successor}"
+        case WriteFile():
+            return f"write {action.file.path} in {guest}"
         case RestartUnit():
             return f"restart {action.unit} in {guest}"
         case StartGuest() | ResumeGuest() | RebootGuest() | RestartGuest() | ResetGuest():

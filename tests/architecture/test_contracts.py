@@ -21,7 +21,14 @@ from tests.executor.planned import GUEST_VERBS, action_of, planned
 
 ROOT = Path(__file__).parents[2]
 POOL = Subject(SubjectKind.POOL, "web")
-SHARED = {Verb.REPLACE, Verb.ASSIGN_POOL, Verb.RESTART, Verb.RESTORE, Verb.DELETE_COPY}
+SHARED = {
+    Verb.WRITE_FILE,
+    Verb.REPLACE,
+    Verb.ASSIGN_POOL,
+    Verb.RESTART,
+    Verb.RESTORE,
+    Verb.DELETE_COPY,
+}
 ACTIONS = (
     *map(action_of, GUEST_VERBS),
     AddObject(about=POOL, options={"comment": "x"}),

@@ -7,6 +7,7 @@ from qlop.model.action import action as act
 from qlop.model.action.action import GuestAction, MigrationMode, Verb, verb_of
 from qlop.model.desired.backup import BackupMode
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest_file import DesiredFile
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark, signed_description
 from qlop.model.ids import (
@@ -152,6 +153,13 @@ def _restart_unit(name: GuestName, vmid: VmId) -> GuestAction:
     )
 
 
+def _write_file(name: GuestName, vmid: VmId) -> GuestAction:
+    file = DesiredFile(path="/etc/app.conf", content="port 80\n")
+    return act.WriteFile(
+        subject=name, vmid=vmid, kind=GuestKind.VM, node=NODE, file=file, digest=""
+    )
+
+
 def _restart(name: GuestName, vmid: VmId) -> GuestAction:
     return act.RestartGuest(subject=name, vmid=vmid, kind=GuestKind.VM, node=NODE, grace_s=60)
 
@@ -269,6 +277,7 @@ _MAKERS = {
     Verb.SHUTDOWN: _shutdown,
     Verb.REBOOT: _reboot,
     Verb.RESTART_UNIT: _restart_unit,
+    Verb.WRITE_FILE: _write_file,
     Verb.RESTART: _restart,
     Verb.RESET: _reset,
     Verb.MIGRATE: _migrate,
@@ -292,6 +301,7 @@ POWERS: Mapping[Verb, Power] = {
     Verb.SHUTDOWN: Power.RUNNING,
     Verb.REBOOT: Power.RUNNING,
     Verb.RESTART_UNIT: Power.RUNNING,
+    Verb.WRITE_FILE: Power.RUNNING,
     Verb.RESTART: Power.RUNNING,
     Verb.RESET: Power.RUNNING,
     Verb.MIGRATE: Power.RUNNING,
@@ -310,6 +320,7 @@ WITHOUT_TASK = frozenset(
         Verb.REGENERATE,
         Verb.ASSIGN_POOL,
         Verb.RESTART_UNIT,
+        Verb.WRITE_FILE,
         Verb.PROTECT_BACKUP,
     }
 )

@@ -66,9 +66,11 @@ CONFIGS = {
         "description": NOTES[CT],
     },
 }
-IN_GUEST = frozenset({Verb.RESTART_UNIT, Verb.RESTART, Verb.RESET})
+IN_GUEST = frozenset({Verb.RESTART_UNIT, Verb.WRITE_FILE, Verb.RESTART, Verb.RESET})
 RUNNING = IN_GUEST | {Verb.RESUME, Verb.SHUTDOWN, Verb.REBOOT, Verb.MIGRATE, Verb.STOP_COPY}
-NOT_OF_CONTAINERS = frozenset({Verb.RESUME, Verb.REGENERATE, Verb.RESTART_UNIT, Verb.RESET})
+NOT_OF_CONTAINERS = frozenset(
+    {Verb.RESUME, Verb.REGENERATE, Verb.RESTART_UNIT, Verb.WRITE_FILE, Verb.RESET}
+)
 CASES = [
     pytest.param(kind, verb, id=f"{kind.value}-{verb.value}")
     for kind in GuestKind
@@ -250,7 +252,7 @@ def mutations(simulation: Simulated) -> int:
 
 def is_lookup(call: PveCall) -> bool:
     command = call.arrays.get("command", ())
-    return bool(command) and "restart" not in command
+    return command[:1] == ("date",) or command[:2] == ("systemctl", "show")
 
 
 @pytest.mark.parametrize(("kind", "verb"), CASES)

@@ -72,6 +72,7 @@ WITHOUT_VISIBLE_EFFECT = {
     Verb.DELETE_BACKUP,
     Verb.PROTECT_BACKUP,
     Verb.RESTART_UNIT,
+    Verb.WRITE_FILE,
 }
 MOVED = replace(GUEST, node=b.PVE2)
 

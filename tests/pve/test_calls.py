@@ -36,12 +36,15 @@ from qlop.model.action.action import (
     ShutdownGuest,
     StartGuest,
     StopCopy,
+    WriteFile,
 )
 from qlop.model.desired.backup import BackupMode
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest_file import DesiredFile
 from qlop.model.ids import GuestName, NodeName, PoolId, StorageId, VmId
 from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import Scalar
+from qlop.pve import file_script
 from qlop.pve.calls import call_for
 
 GIB = 1024**3
@@ -51,6 +54,9 @@ NAME = GuestName("web-1")
 VMID = VmId(110)
 ARCHIVE = "local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst"
 NODE = NodeName("pve1")
+WRITE = WriteFile(
+    subject=NAME, vmid=VMID, kind=VM, node=NODE, file=DesiredFile(path="/a", content=""), digest=""
+)
 
 
 def create(kind: GuestKind, params: dict[str, str]) -> Action:
@@ -200,6 +206,8 @@ ACTIONS: list[tuple[str, Action, str, str, dict[str, Scalar | tuple[str, ...]]]]
      "/nodes/pve1/qemu/110/status/reset", {}),
     ("restart-unit", RestartUnit(subject=NAME, vmid=VMID, kind=VM, node=NODE, unit="a.service"),
      "POST", "/nodes/pve1/qemu/110/agent/exec", {"command": ("systemctl", "restart", "a.service")}),
+    ("write-file", WRITE, "POST", "/nodes/pve1/qemu/110/agent/exec",
+     {"command": file_script.command_for(WRITE)}),
     ("migrate-live", migrate(VM, MigrationMode.ONLINE), "POST", "/nodes/pve1/qemu/110/migrate",
      {"target": "pve2", "online": 1}),
     ("migrate-live-with-disks", migrate(VM, MigrationMode.ONLINE, disks=True), "POST",

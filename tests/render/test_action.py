@@ -33,6 +33,7 @@ TEXTS = {
     Verb.RESUME: "resume web (110) on pve1",
     Verb.SHUTDOWN: "shut down web (110) on pve1, by force if necessary",
     Verb.REBOOT: "reboot web (110) on pve1",
+    Verb.WRITE_FILE: "write /etc/app.conf in web (110)",
     Verb.RESTART_UNIT: "restart app.service in web (110)",
     Verb.RESTART: "restart web (110) on pve1",
     Verb.RESET: "reset web (110) on pve1",

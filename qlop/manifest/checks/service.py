@@ -6,6 +6,7 @@ from qlop.manifest.checks.changes import check_changes
 from qlop.manifest.checks.container import check_container
 from qlop.manifest.checks.copies import check_copies
 from qlop.manifest.checks.each_guest import check_each_guest
+from qlop.manifest.checks.guest_files import check_files
 from qlop.manifest.checks.healing import check_healing
 from qlop.manifest.checks.health_and_updates import check_health_and_updates
 from qlop.manifest.checks.network import check_networks
@@ -39,6 +40,7 @@ def check_service(
     yield from _check_placement(origins, spec)
     yield from check_changes(origins, spec, cluster)
     yield from check_health_and_updates(origins, spec)
+    yield from check_files(origins, spec)
     yield from check_healing(origins, spec, cluster)
     yield from check_replacement(origins, spec)
     yield from check_copies(origins, spec)

@@ -9,6 +9,7 @@ from qlop.manifest.schema import (
     cluster_objects,
     database_dump,
     field_types,
+    guest_files,
     hardware,
     health_and_updates,
     lifecycle,
@@ -131,6 +132,9 @@ class GuestSpec(ManifestModel):
     snapshots: lifecycle.Snapshots | None = Field(None, description="Snapshots of the guest.")
     backup: backups.Backup | None = Field(
         None, description="Regular backups of the guests. See [backups](backups.md)."
+    )
+    files: list[guest_files.GuestFile] | None = Field(
+        None, description="Configuration files in the VMs. See [files](files.md)."
     )
     shutdown: lifecycle.Shutdown | None = Field(None, description="How the guest is shut down.")
     changes: lifecycle.Changes | None = Field(

@@ -11,6 +11,7 @@ from enum import Enum
 
 from qlop.model.desired.backup import BackupMode
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest_file import DesiredFile
 from qlop.model.ids import GuestName, NodeName, ObjectId, OrderId, PoolId, StorageId, VmId
 from qlop.model.subject import Subject
 
@@ -158,6 +159,14 @@ class RestartUnit(_OnGuest):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class WriteFile(_OnGuest):
+    """Write a file in a VM, if it still has this ``digest``. Empty means that it must not exist."""
+
+    file: DesiredFile
+    digest: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RestartGuest(_OnGuest):
     """Shut the guest down and start it again, because it does not work.
 
@@ -292,6 +301,7 @@ GuestAction = (
     | ShutdownGuest
     | RebootGuest
     | RestartUnit
+    | WriteFile
     | RestartGuest
     | ResetGuest
     | MigrateGuest
@@ -358,6 +368,7 @@ class Verb(Enum):
     SHUTDOWN = "shutdown"
     REBOOT = "reboot"
     RESTART_UNIT = "restart-unit"
+    WRITE_FILE = "write-file"
     RESTART = "restart"
     RESET = "reset"
     MIGRATE = "migrate"
@@ -390,6 +401,7 @@ _VERBS: Mapping[type, Verb] = {
     ShutdownGuest: Verb.SHUTDOWN,
     RebootGuest: Verb.REBOOT,
     RestartUnit: Verb.RESTART_UNIT,
+    WriteFile: Verb.WRITE_FILE,
     RestartGuest: Verb.RESTART,
     ResetGuest: Verb.RESET,
     MigrateGuest: Verb.MIGRATE,

@@ -44,6 +44,8 @@ class Effect(Enum):
     DISK_MOVED = "disk-moved"
     OPTIONS = "options"
     """The object has the options that were written."""
+    FILE = "file"
+    """The file in the guest has the digest of what was written."""
     TASK = "task"
     """Only the task in PVE's task list shows the result."""
     NOTHING = "nothing"
@@ -170,6 +172,9 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         downtime=Downtime.ALWAYS,
         brings_up=True,
         channel=Channel.GUEST,
+    ),
+    Verb.WRITE_FILE: ActionTraits(
+        effect=Effect.FILE, downtime=Downtime.BY_IMPACT, is_change=True, channel=Channel.GUEST
     ),
     Verb.RESTART: ActionTraits(
         effect=Effect.TASK,

@@ -17,6 +17,7 @@ from qlop.model.desired.schedule import Schedule
 from qlop.model.desired.site_policy import Policy
 from qlop.model.finding import Origin
 from qlop.model.guest.guest import GuestKind, OptionValue, Power, Properties
+from qlop.model.guest.guest_file import DesiredFile
 from qlop.model.guest.health import Check
 from qlop.model.ids import (
     ClusterName,
@@ -254,6 +255,7 @@ class DesiredService:
     rollback: Rollback = field(default_factory=Rollback)
     depends_on: frozenset[ServiceName] = frozenset()
     backup: BackupPolicy | None = None
+    files: tuple[DesiredFile, ...] = ()
     fingerprint: str = ""
     labels: Mapping[str, str]
     annotations: Mapping[str, str]

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power
+from qlop.model.guest.guest_file import FileLocation, ObservedFile
 from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import NodeName, PoolId, StorageId, Upid, VmId
@@ -190,6 +191,8 @@ class Observed:
     """The guests in backups, by volume id, for the backups that were read."""
     objects: Mapping[SubjectKind, ObservedObjects] = field(default_factory=dict)
     """Objects of the cluster, for the kinds that were read."""
+    guest_files: Mapping[FileLocation, Reading[ObservedFile]] = field(default_factory=dict)
+    """The files in guests that were read."""
     archives: Archives | None = None
     """The backups of all guests. None if not read."""
     pruned: Mapping[PruneRequest, Reading[tuple[str, ...]]] = field(default_factory=dict)

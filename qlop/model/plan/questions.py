@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from qlop.model.guest.guest_file import FileLocation
 from qlop.model.ids import VmId
 from qlop.model.observed.archive import PruneRequest
 from qlop.model.subject import OBJECT_KINDS, SubjectKind
@@ -32,6 +33,8 @@ class Questions:
     could be that guest, and PVE's task list does not show every change of a configuration."""
     objects: frozenset[SubjectKind] = frozenset()
     """Read the objects of the cluster of these kinds."""
+    guest_files: frozenset[FileLocation] = frozenset()
+    """Read these files in guests."""
     archives: bool = False
     """Read the backups of all guests, because manifests declare backups."""
     previews: frozenset[PruneRequest] = frozenset()
@@ -50,6 +53,7 @@ class Questions:
             backup_contents=self.backup_contents | other.backup_contents,
             configurations=self.configurations | other.configurations,
             objects=self.objects | other.objects,
+            guest_files=self.guest_files | other.guest_files,
             archives=self.archives or other.archives,
             previews=self.previews | other.previews,
         )
@@ -67,6 +71,7 @@ class Questions:
             and self.backup_contents <= other.backup_contents
             and self.configurations <= other.configurations
             and self.objects <= other.objects
+            and self.guest_files <= other.guest_files
             and self.archives <= other.archives
             and self.previews <= other.previews
         )

@@ -11,6 +11,7 @@ from qlop.observer.plan_questions.archives import ArchiveReader
 from qlop.observer.plan_questions.backup_contents import BackupContentReader
 from qlop.observer.plan_questions.cluster_objects import ObjectReader
 from qlop.observer.plan_questions.earlier_qlop import PastReader
+from qlop.observer.plan_questions.guest_files import GuestFileReader
 from qlop.observer.plan_questions.guest_tasks import GuestTaskReader
 from qlop.observer.plan_questions.node_offers import SiteReader
 from qlop.observer.plan_questions.vmid_uses import VmidUseReader
@@ -28,6 +29,11 @@ class AnswerReader:
         self._objects = ObjectReader(api)
         self._archives = ArchiveReader(api)
         self._backup_contents = BackupContentReader(api)
+        self._guest_files = GuestFileReader(api)
+
+    def forget_files(self, vmid: VmId) -> None:
+        """Read the files of a guest again in the next observation."""
+        self._guest_files.forget(vmid)
 
     def forget_objects(self) -> None:
         """Read cluster objects again in the next observation, because qlop has changed one."""
@@ -72,6 +78,7 @@ class AnswerReader:
             overview=overview,
         )
         await self._backup_contents.read_due(now, asked.backup_contents, overview)
+        await self._guest_files.read_due(now, asked.guest_files)
         if asked.past_of:
             await self._past.read_tasks(asked.past_of, online)
         if asked.archived:
@@ -88,6 +95,7 @@ class AnswerReader:
             site=self._site.found,
             objects=self._objects.found,
             archives=self._archives.found,
+            guest_files=self._guest_files.found,
             pruned=self._archives.pruned,
             backup_contents=self._backup_contents.found,
         )

@@ -31,6 +31,7 @@ from qlop.planner.audit.copies import check_copies, removes_remains
 from qlop.planner.audit.creations import check_creations
 from qlop.planner.audit.deleted_copies import check_deleted_copies
 from qlop.planner.audit.finding import broken, refused
+from qlop.planner.audit.guest_files import check_files
 from qlop.planner.audit.guest_running_qlop import check_own_guest
 from qlop.planner.audit.healing import check_healing
 from qlop.planner.audit.identity import check_duplicates, only_marks
@@ -68,6 +69,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *_check_destruction(source, plan),
         *_check_removals(source, plan),
         *check_objects(source, plan),
+        *check_files(source, plan),
         *check_deleted_copies(source, plan),
         *check_budgets(source, plan),
         *check_rollbacks(source, plan),

@@ -11,6 +11,7 @@ from qlop.model.action.action import (
     MigrateGuest,
     RebootGuest,
     ShutdownGuest,
+    WriteFile,
     nodes_of,
 )
 from qlop.model.action.action_id import approval_key, subject_and_verb
@@ -159,6 +160,8 @@ def _mode(want: DesiredGuest, planned: PlannedAction, *, is_replaced: bool) -> C
             modes = {policy.of(name, Impact.REBOOT) for name in fields}
             modes |= {policy.of(change.field, change.impact) for change in planned.changes}
             return strictest(ChangeMode.DO, *(modes - {ChangeMode.WARN, ChangeMode.IGNORE}))
+        case WriteFile():
+            return policy.hot
         case MigrateGuest():
             return policy.of(PLACEMENT, planned.impact)
         case ShutdownGuest() if is_replaced:  # Its replacement was approved before.

@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 from qlop.model.plan.verdict import Act, Converged, Held
 from qlop.model.status import NodeStatus, Status
-from qlop.model.subject import OBJECT_KINDS
+from qlop.model.subject import OBJECT_KINDS, SubjectKind
 from qlop.telemetry.gauges.gauge import Series, StatusGauge, single
 
 _STATES = {Converged: "converged", Act: "acting", Held: "held"}
@@ -15,7 +15,7 @@ def _objects(status: Status) -> Series:
     counts = Counter(
         (found.name.partition("/")[0], _STATES[type(found.verdict)]) for found in status.objects
     )
-    for kind in OBJECT_KINDS:
+    for kind in (*OBJECT_KINDS, SubjectKind.FILE):
         for state in _STATES.values():
             yield (kind.value, state), counts[kind.value, state]
 

@@ -23,6 +23,8 @@ def test(session: Session, words: list[str], streams: Streams) -> int:
     world, guest = session.world, session.guest
     if operator in {"-z", "-n"}:
         return int(bool(value) == (operator == "-z"))
+    if operator in {"-L", "-h"}:  # Simulated guests have no links.
+        return 1
     if operator == "-d":
         return int(not files.is_directory(world, guest, value))
     try:

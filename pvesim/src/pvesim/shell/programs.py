@@ -149,7 +149,9 @@ _BUILT_IN = frozenset({"[", "echo", "false", "kill", "printf", "test", "true"})
 
 ALL: Mapping[str, Program] = {
     "[": file_programs.test,
+    "base64": text_programs.base64,
     "cat": text_programs.cat,
+    "chmod": _true,  # Simulated files have no permissions.
     "cp": file_programs.cp,
     "curl": _curl,
     "date": _date,
@@ -170,6 +172,7 @@ ALL: Mapping[str, Program] = {
     "printf": text_programs.printf,
     "reboot": _reboot,
     "rm": file_programs.rm,
+    "sha256sum": text_programs.sha256sum,
     "shutdown": _power,
     "sleep": _sleep,
     "sync": _true,

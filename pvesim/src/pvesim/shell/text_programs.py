@@ -1,6 +1,8 @@
 """Simulate programs that write, read and search text."""
 
 import re
+from base64 import b64decode, encodebytes
+from hashlib import sha256
 
 from pvesim.guests import files
 from pvesim.shell.session import Session, Streams
@@ -124,3 +126,22 @@ def tr(_: Session, words: list[str], streams: Streams) -> int:
         streams.write(streams.stdin.translate(table))
     streams.stdin = ""
     return 0
+
+
+def base64(session: Session, words: list[str], streams: Streams) -> int:
+    """Encode data, or decode it with ``-d``."""
+    text, status = inputs(session, [word for word in words if word != "-d"], streams, "base64")
+    data = text.encode("latin-1")
+    streams.write((b64decode(data) if "-d" in words else encodebytes(data)).decode("latin-1"))
+    return status
+
+
+def sha256sum(session: Session, words: list[str], streams: Streams) -> int:
+    """Write the digest of each file, or of standard input."""
+    failed = 0
+    for name in words or ["-"]:
+        text, status = inputs(session, [] if name == "-" else [name], streams, "sha256sum")
+        failed |= status
+        if not status:
+            streams.write(f"{sha256(text.encode('latin-1')).hexdigest()}  {name}\n")
+    return failed

@@ -1,0 +1,65 @@
+"""Run commands in a VM through its guest agent."""
+
+from collections.abc import Sequence
+from datetime import timedelta
+from typing import Protocol
+
+from qlop.executor import live_guest
+from qlop.model.action.action import GuestAction
+from qlop.ports import Clock, CommandResult, ErrorKind, PortError, PveApi
+from qlop.pve import calls
+from qlop.pve.parse_agent import parse_process_id, parse_program_result
+
+SENT = 200
+"""The status of errors after a command was sent. Without a status it would count as unsent."""
+
+POLL_S = 0.5
+ERROR_CHARS = 300
+
+
+class CommandRunner(Protocol):
+    """Runs commands in one guest, as ``ports.GuestShell`` does."""
+
+    async def run(self, command: Sequence[str], *, timeout_s: float) -> CommandResult:
+        """Run ``command``, and return its result.
+
+        Raises:
+            PortError: ``AMBIGUOUS`` if the command may have run, or still runs.
+        """
+        ...
+
+
+def error_text(result: CommandResult) -> str:
+    """Return the beginning of a command's error output, as one line."""
+    return " ".join(result.errors.split())[:ERROR_CHARS]
+
+
+class GuestAgent:
+    """Runs commands in a VM through its guest agent."""
+
+    def __init__(self, api: PveApi, clock: Clock, action: GuestAction) -> None:
+        self._api = api
+        self._clock = clock
+        self._node, self._vmid = action.node, action.vmid
+
+    async def run(self, command: Sequence[str], *, timeout_s: float) -> CommandResult:
+        """Run ``command``, as described in ``CommandRunner``."""
+        answer = await self._api.call(calls.agent_exec(self._node, self._vmid, tuple(command)))
+        try:
+            pid = live_guest.value_of(parse_process_id(answer))
+            return await self._result_of(pid, timeout_s)
+        except PortError as error:
+            raise PortError(ErrorKind.AMBIGUOUS, str(error), status=SENT) from error
+
+    async def _result_of(self, pid: int, timeout_s: float) -> CommandResult:
+        call = calls.agent_exec_status(self._node, self._vmid, pid)
+        waited_s = 0.0
+        while waited_s < timeout_s:
+            result = live_guest.value_of(parse_program_result(await self._api.call(call)))
+            if result is not None:
+                return result
+            await self._clock.sleep(timedelta(seconds=POLL_S))
+            waited_s += POLL_S
+        raise PortError(
+            ErrorKind.AMBIGUOUS, f"the command did not end within {timeout_s:.0f} s", status=SENT
+        )

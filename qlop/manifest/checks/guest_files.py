@@ -1,0 +1,34 @@
+"""Check the configuration files of a service."""
+
+from collections.abc import Iterator
+
+from qlop.manifest.inherit.resolve import ValueOrigins
+from qlop.manifest.schema.documents import ServiceSpec
+from qlop.manifest.yaml.positions import Path
+from qlop.model.finding import Finding
+from qlop.model.guest.guest_file import NEW_FILE
+
+CONTENT_BYTES_MAX = 32 * 1024
+"""The encoded file must fit into one request. Older versions of PVE accept 64 KiB."""
+
+
+def check_files(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
+    """Yield the errors in ``files``."""
+    paths: set[str] = set()
+    for position, file in enumerate(spec.files or ()):
+        at: Path = ("files", position)
+        if file.path in paths:
+            message = f"{file.path} is declared twice"
+            yield origins.error((*at, "path"), "duplicate", message, "remove one of them")
+        paths.add(file.path)
+        if len(file.content.encode()) > CONTENT_BYTES_MAX:
+            message = "the file is larger than 32 KiB"
+            yield origins.error((*at, "content"), "too-large", message, "split it")
+        if file.content.startswith("#!"):
+            message = "a script would not work, because qlop writes its mark into the first line"
+            hint = "install scripts with the template"
+            yield origins.error((*at, "content"), "malformed", message, hint)
+        if file.check and not any(NEW_FILE in word for word in file.check):
+            message = "this command would not check the new file"
+            hint = f'write "{NEW_FILE}" where the command expects the path'
+            yield origins.error((*at, "check"), "no-effect", message, hint)

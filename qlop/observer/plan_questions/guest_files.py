@@ -1,0 +1,62 @@
+"""Read the files in guests that a plan asks for, through the guest agent.
+
+No list shows changes of files. So they are read again regularly, and after each action on their
+guest.
+"""
+
+import asyncio
+import contextlib
+from collections.abc import Collection, Mapping
+from datetime import datetime, timedelta
+
+from qlop.model.guest.guest_file import FileLocation, ObservedFile
+from qlop.model.ids import VmId
+from qlop.model.observed.reading import Reading, Unknown
+from qlop.ports import PortError, PveApi
+from qlop.pve import calls, parse_agent
+
+PERIOD = timedelta(minutes=5)
+"""After this time a change by hand is noticed."""
+
+RETRY = timedelta(seconds=30)
+"""The pause after a failed read. A silent agent blocks a worker of PVE for three seconds."""
+
+DEADLINE_S = 5.0
+"""The time for all reads of one observation. Remaining files come first in the next one."""
+
+
+class GuestFileReader:
+    """Reads files in guests, and keeps the results as long as a plan asks for them."""
+
+    def __init__(self, api: PveApi) -> None:
+        self._api = api
+        self._due_at: dict[FileLocation, datetime] = {}
+        self.found: Mapping[FileLocation, Reading[ObservedFile]] = {}
+
+    def forget(self, vmid: VmId) -> None:
+        """Read the files of a guest again in the next observation."""
+        self.found = {file: found for file, found in self.found.items() if file.vmid != vmid}
+
+    async def read_due(self, now: datetime, wanted: Collection[FileLocation]) -> None:
+        """Read wanted files that are new or old, and forget the others."""
+        self.found = {file: found for file, found in self.found.items() if file in wanted}
+        self._due_at = {file: self._due_at[file] for file in self.found}
+        old = sorted((at, file) for file, at in self._due_at.items() if at <= now)
+        due = [*sorted({*wanted} - self.found.keys()), *(file for _, file in old)]
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(DEADLINE_S):
+                for file in due:
+                    if file == due[0]:  # A guest that takes all the time is not first again.
+                        self._keep(file, Unknown(f"no answer in {DEADLINE_S:.0f} s"), now)
+                    self._keep(file, await self._read(file), now)
+
+    def _keep(self, file: FileLocation, found: Reading[ObservedFile], now: datetime) -> None:
+        self.found = {**self.found, file: found}
+        self._due_at[file] = now + (RETRY if isinstance(found, Unknown) else PERIOD)
+
+    async def _read(self, file: FileLocation) -> Reading[ObservedFile]:
+        try:
+            answer = await self._api.call(calls.agent_file(file.node, file.vmid, file.path))
+        except PortError as error:
+            return parse_agent.parse_file_error(str(error))
+        return parse_agent.parse_file(answer)

@@ -1,0 +1,29 @@
+"""Check that a plan writes only declared files, and overwrites only managed ones."""
+
+from collections.abc import Iterator
+
+from qlop.model.action.action import WriteFile
+from qlop.model.finding import Finding
+from qlop.model.guest.guest_file import FileLocation, is_ours
+from qlop.model.observed.reading import Absent, Known
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.planner.audit.finding import refused
+
+
+def check_files(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield the writes of files that are not declared, not known, or not managed."""
+    for planned in plan.on_guests:
+        action = planned.action
+        if not isinstance(action, WriteFile):
+            continue
+        service = source.desired.services.get(planned.service)
+        if service is None or action.file not in service.files:
+            yield refused(planned, "unwanted", "writes a file that no manifest declares")
+        location = FileLocation(vmid=action.vmid, node=action.node, path=action.file.path)
+        found = source.observed.guest_files.get(location)
+        if not isinstance(found, Known | Absent):
+            yield refused(planned, "no-evidence", "writes a file that could not be read")
+        elif isinstance(found, Known) and not is_ours(found.value, action.file.path):
+            yield refused(planned, "not-ours", "overwrites a file that qlop does not manage")
+        elif action.digest != (found.value.digest if isinstance(found, Known) else ""):
+            yield refused(planned, "premise", "expects another content of the file")

@@ -1,0 +1,127 @@
+"""Keep configuration files in VMs as the manifests declare them.
+
+Each file has its own verdict, so an unreadable file never holds its guest: a hung guest must still
+be healed. A write is an action on the guest, so rollouts, approvals and suspensions apply to it.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+
+from qlop.model.action.action import WriteFile
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_file import (
+    DesiredFile,
+    FileLocation,
+    file_subject,
+    is_ours,
+    observed_file,
+    with_mark,
+)
+from qlop.model.guest.impact import Impact
+from qlop.model.history.records import EXPECTS_FILE
+from qlop.model.ids import GuestName, ObjectId
+from qlop.model.observed.reading import Absent, Known, Unknown
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import Change
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.text import sentence
+from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of, replica_of
+from qlop.planner.config import allowed_changes
+from qlop.planner.ownership.ownership import config_of
+
+
+def plan_files(builder: PlanBuilder) -> Mapping[ObjectId, GuestName]:
+    """Plan the files of all running guests. Return the files that differ, with their guests."""
+    differing: dict[ObjectId, GuestName] = {}
+    asked: set[FileLocation] = set()
+    for want, guest in _guests_with_files(builder):
+        writes = []
+        for file in builder.source.desired.services[want.service].files:
+            subject = file_subject(want.name, file.path).object_id
+            location = FileLocation(vmid=guest.vmid, node=guest.node, path=file.path)
+            asked.add(location)
+            result = _compare(builder, want, file, location)
+            if isinstance(result, WriteFile):
+                writes.append(result)
+                differing[subject] = want.name
+            else:
+                builder.set_object_verdict(subject, result)
+        # Other changes of the guest come first.
+        if writes and isinstance(builder.verdicts[want.name].verdict, Converged):
+            proposal = _allowed(builder, want, guest, writes)
+            builder.add_actions(want.name, guest.vmid, replica_of(want), proposal)
+    builder.ask(Questions(guest_files=frozenset(asked)))
+    return differing
+
+
+def set_verdicts(builder: PlanBuilder, differing: Mapping[ObjectId, GuestName]) -> None:
+    """Give each file that differs the final verdict of its guest: it is written, or waits."""
+    for subject, name in differing.items():
+        builder.set_object_verdict(subject, builder.verdicts[name].verdict)
+
+
+def _guests_with_files(builder: PlanBuilder) -> Iterator[tuple[DesiredGuest, ObservedGuest]]:
+    desired = builder.source.desired
+    services = (service for service in desired.services.values() if service.files)
+    for name in sorted(name for service in services for name in service.guests):
+        want = desired.guests[name]
+        guest = builder.ownership.owned.get(replica_of(want))
+        if guest is not None and guest.power is Power.RUNNING and guest.kind is want.kind:
+            yield want, guest
+
+
+def _compare(
+    builder: PlanBuilder, want: DesiredGuest, file: DesiredFile, location: FileLocation
+) -> Converged | Held | WriteFile:
+    match builder.source.observed.guest_files.get(location, Unknown("not read yet")):
+        case Unknown(reason=reason):
+            return Held(
+                reason=Hold.OBSERVATION_INCOMPLETE,
+                message=sentence(f"The file could not be read: {reason}"),
+                remedy=f"Check that the guest agent runs in {want.name}: `qlop doctor`.",
+            )
+        case Known(value=have) if not is_ours(have, file.path):
+            return Held(
+                reason=Hold.NOT_OURS,
+                message="The file exists and is not managed by qlop, so it is left as it is.",
+                remedy=f"To hand it over, move it away in {want.name}: `mv -i {file.path} /root/`.",
+            )
+        case Known(value=have) if have == observed_file(with_mark(file)):
+            return Converged()
+        case found:
+            return WriteFile(
+                subject=want.name,
+                vmid=location.vmid,
+                kind=want.kind,
+                node=location.node,
+                file=file,
+                digest="" if isinstance(found, Absent) else found.value.digest,
+            )
+
+
+def _allowed(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, writes: Iterable[WriteFile]
+) -> Proposal:
+    """Return the writes in the order of the manifest, up to the first one that must wait."""
+    steps: tuple[ProposedAction, ...] = ()
+    warnings = builder.verdicts[want.name].warnings
+    for write in writes:
+        state = "differs from the manifest" if write.digest else "does not exist"
+        digest = observed_file(with_mark(write.file)).digest
+        step = ProposedAction(
+            action=write,
+            reason=f"{write.file.path} {state}",
+            impact=Impact.HOT,
+            precondition=precondition_of(config_of(guest), Power.RUNNING),
+            expects={EXPECTS_FILE: digest},
+            changes=(
+                Change(field="sha256", old=write.digest[:12], new=digest[:12], impact=Impact.HOT),
+            ),
+        )
+        allowed = allowed_changes.apply_policy(builder, want, step, want.change_policy.hot)
+        steps, warnings = steps + allowed.steps, warnings + allowed.warnings
+        if allowed.held is not None:
+            return Proposal(steps=steps, held=allowed.held, warnings=warnings)
+    return Proposal(steps=steps, warnings=warnings)
