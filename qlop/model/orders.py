@@ -12,7 +12,7 @@ from enum import Enum
 from itertools import chain
 
 from qlop.model.guest.guest_copy import Purpose
-from qlop.model.ids import ActionId, ClusterName, GuestName, OrderId, ServiceName, VmId
+from qlop.model.ids import ActionId, ClusterName, GuestName, NodeName, OrderId, ServiceName, VmId
 
 NO_END = datetime(9999, 12, 31, tzinfo=UTC)
 """The end of an order without a time limit. The order applies until somebody revokes it."""
@@ -43,6 +43,8 @@ class OrderKind(Enum):
     RENAME = "rename"
     RENAME_CLUSTER = "rename-cluster"
     CONFIRM_MISSING = "confirm-missing"
+    DRAIN = "drain"
+    CANCEL_RETURN = "cancel-return"
     REVOKE = "revoke"
 
 
@@ -292,6 +294,24 @@ class ConfirmMissing(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Drain(_Order):
+    """Move all guests away from ``node``. They return when all such orders are revoked.
+
+    ``unmanaged`` has the hardware ids of the unmanaged guests that may be moved too, by VMID.
+    """
+
+    node: NodeName
+    unmanaged: Mapping[VmId, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CancelReturn(_Order):
+    """Leave the guests where they are that an earlier drain moved away from ``node``."""
+
+    node: NodeName
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Revoke(_Order):
     """End another order early. This is permanent, whatever ``until`` says."""
 
@@ -318,6 +338,8 @@ Order = (
     | Rename
     | RenameCluster
     | ConfirmMissing
+    | Drain
+    | CancelReturn
     | Revoke
 )
 
@@ -341,6 +363,8 @@ KINDS: Mapping[type[Order], OrderKind] = {
     Rename: OrderKind.RENAME,
     RenameCluster: OrderKind.RENAME_CLUSTER,
     ConfirmMissing: OrderKind.CONFIRM_MISSING,
+    Drain: OrderKind.DRAIN,
+    CancelReturn: OrderKind.CANCEL_RETURN,
     Revoke: OrderKind.REVOKE,
 }
 
@@ -378,6 +402,8 @@ class Orders:
     renames: tuple[Rename | RenameCluster, ...] = ()
     """Oldest first. If two are about the same guest, the later one counts."""
     confirmed: ConfirmMissing | None = None
+    drains: tuple[Drain, ...] = ()
+    cancelled_returns: tuple[CancelReturn, ...] = ()
 
     def __iter__(self) -> Iterator[Order]:
         """Yield all orders, grouped by kind. Within a kind, the oldest comes first."""
@@ -398,6 +424,8 @@ class Orders:
             self.claims.values(),
             self.not_ours.values(),
             self.renames,
+            self.drains,
+            self.cancelled_returns,
         )
         yield from chain.from_iterable(kinds)
         if self.confirmed is not None:
@@ -481,6 +509,8 @@ def orders_of(orders: Iterable[Order]) -> Orders:
         releases={vmid: order for vmid, order in owners.items() if isinstance(order, Release)},
         claims={vmid: order for vmid, order in owners.items() if isinstance(order, Claim)},
         not_ours=not_ours,
+        drains=tuple(order for order in given if isinstance(order, Drain)),
+        cancelled_returns=tuple(order for order in given if isinstance(order, CancelReturn)),
         renames=tuple(order for order in given if isinstance(order, Rename | RenameCluster)),
     )
 

@@ -15,6 +15,7 @@ from qlop.model.ids import CycleId, GuestName, NodeName, ObjectId, Revision, Ser
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.usage import Usage
 from qlop.model.orders import Order
+from qlop.model.plan.drain import NodeDrain
 from qlop.model.plan.plan import Planned, TrippedFuse
 from qlop.model.plan.verdict import Converged, Verdict
 
@@ -124,6 +125,7 @@ class Status:
     objects: tuple[ObjectStatus, ...] = ()
     unhealthy: frozenset[GuestName] = frozenset()
     """Guests that were reported as unhealthy, and have not been healthy since."""
+    drains: tuple[NodeDrain, ...] = ()
     dumps: tuple[DumpStatus, ...] = ()
     backups: tuple[BackupStatus, ...] = ()
     """The backups of each guest. Empty if no manifest declares any."""

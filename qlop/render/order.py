@@ -11,9 +11,11 @@ from qlop.model.orders import (
     Adopt,
     Approve,
     BreakGlass,
+    CancelReturn,
     Claim,
     ConfirmMissing,
     DeleteCopy,
+    Drain,
     Freeze,
     MakeCopy,
     NotOurs,
@@ -48,6 +50,8 @@ def subject_of(order: Order) -> str:
             return f"{order.service}-{order.index}"
         case Restore() | UndoRestore() | MakeCopy() | DeleteCopy():
             return f"{order.service}-{order.index}"
+        case Drain() | CancelReturn():
+            return order.node
         case Rename():
             return order.new
         case NotOurs() | RenameCluster() | ConfirmMissing() | Freeze() | Acknowledge() | Revoke():
@@ -104,6 +108,11 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
         case ConfirmMissing(replicas=replicas):
             names = ", ".join(f"{service}-{index}" for service, index in sorted(replicas))
             return f"confirm the list of missing guests; create {names or 'none'}"
+        case Drain(node=node, unmanaged=unmanaged):
+            more = f", with {counted(len(unmanaged), 'unmanaged guest')}" if unmanaged else ""
+            return f"drain node {node}{more}"
+        case CancelReturn(node=node):
+            return f"do not return guests to node {node}"
         case Revoke(order=revoked):
             return f"cancel order {revoked}"
         case _ as never:

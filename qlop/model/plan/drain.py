@@ -1,0 +1,63 @@
+"""Describe the progress of a drain, and of the return of the guests afterwards."""
+
+from dataclasses import dataclass
+from enum import Enum
+
+from qlop.model.action.action import MigrationMode
+from qlop.model.ids import NodeName, VmId
+
+
+class DrainState(Enum):
+    """The state of a node in maintenance. Only ``DRAINED`` means that no guest is left."""
+
+    DRAINING = "draining"
+    BLOCKED = "blocked"
+    """Guests are left, and none of them can move now."""
+    DRAINED = "drained"
+    RETURNING = "returning"
+    """The drain has ended, and some guests are not back yet."""
+    UNKNOWN = "unknown"
+
+
+class MoveState(Enum):
+    """The state of a guest that has to leave a node, or return to it."""
+
+    MOVING = "moving"
+    WAITING = "waiting"
+    """The guest will move without the help of a person."""
+    BLOCKED = "blocked"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GuestMove:
+    """A guest that has not arrived yet. ``target`` is None if it has none, or PVE HA chooses it."""
+
+    name: str
+    vmid: VmId
+    is_managed: bool
+    state: MoveState
+    mode: MigrationMode
+    target: NodeName | None = None
+    copy_bytes: int = 0
+    message: str = ""
+    remedy: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeDrain:
+    """A node in maintenance. ``moved`` guests have arrived, ``guests`` have not."""
+
+    node: NodeName
+    state: DrainState
+    cause: str = ""
+    """Who ordered the drain, and why."""
+    moved: int = 0
+    guests: tuple[GuestMove, ...] = ()
+    expected_s: int = 0
+    """The expected time for the guests that are not blocked."""
+    warning: str = ""
+
+    @property
+    def copy_bytes(self) -> int:
+        """Return the memory and the local disks of the guests that have not arrived."""
+        return sum(guest.copy_bytes for guest in self.guests)
