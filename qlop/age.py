@@ -1,11 +1,13 @@
 """Encrypt and decrypt with age. This is the only file that imports pyrage."""
 
+import io
 from collections.abc import Sequence
 from typing import Protocol
 
 import pyrage
 
 _PRIVATE = "AGE-SECRET-KEY-"
+_BEGINNINGS = (b"age-encryption.org/v1\n", b"-----BEGIN AGE ENCRYPTED FILE-----")
 
 
 class AgeError(Exception):
@@ -81,6 +83,30 @@ def decrypt(reader: Reader, writer: Writer, key_file: str) -> None:
         raise AgeError(str(error).lower()) from None
     except OSError:
         raise AgeError("the encrypted data is damaged or incomplete") from None
+
+
+def new_key() -> str:
+    """Return the text of a new key file."""
+    identity = pyrage.x25519.Identity.generate()
+    return f"# public key: {identity.to_public()}\n{identity}\n"
+
+
+def is_encrypted(content: bytes) -> bool:
+    """Return whether ``content`` begins like a file of age, in its binary or text form."""
+    return content.startswith(_BEGINNINGS)
+
+
+def encrypt_small(content: bytes, recipients: Sequence[str]) -> bytes:
+    """Return ``content`` encrypted in the text form, which is suitable for git."""
+    keys = [pyrage.x25519.Recipient.from_str(one) for one in recipients]
+    return bytes(pyrage.encrypt(content, keys, armored=True))
+
+
+def decrypt_small(content: bytes, key_file: str) -> bytes:
+    """Return the decrypted ``content``. Errors are those of ``decrypt``."""
+    output = io.BytesIO()
+    decrypt(io.BytesIO(content), output, key_file)
+    return output.getvalue()
 
 
 def _identities(key_file: str) -> list[pyrage.x25519.Identity]:

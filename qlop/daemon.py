@@ -13,6 +13,7 @@ import structlog
 
 from qlop import __version__, wiring
 from qlop.controller import preview
+from qlop.controller.background import in_background
 from qlop.controller.cycle import CycleResult
 from qlop.controller.git_watch import GitWatch
 from qlop.controller.lease import FileLease
@@ -31,6 +32,7 @@ from qlop.model.plan.preview import Preview
 from qlop.ports import ErrorKind, PortError
 from qlop.render.commit_report import CommitReport
 from qlop.render.preview_markdown import preview_markdown
+from qlop.secrets.rotation import Rotation
 from qlop.settings import Settings
 from qlop.sources import git_tree
 from qlop.sources.forge import Forge, PullRequest
@@ -39,7 +41,7 @@ from qlop.telemetry import log as logs
 from qlop.telemetry import systemd
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.telemetry.metrics import CycleOutcome, Metrics
-from qlop.web import server
+from qlop.web import secret_requests, server
 from qlop.web.listening import Listener, LocalSocket, Port, listening
 from qlop.web.tokens import Tokens
 from qlop.web.view import View
@@ -76,13 +78,6 @@ async def run(settings: Settings, *, act: bool) -> None:
     Raises:
         PortError: if the journal can't be opened.
     """
-    secrets = [settings.api.token_secret.get_secret_value()]
-    optional = [settings.web.token]
-    if settings.git is not None:
-        git = settings.git
-        optional += [git.token, git.webhook_secret, git.comments_token]
-    secrets += [secret.get_secret_value() for secret in optional if secret is not None]
-    logs.set_up(form=settings.log.format, level=settings.log.level, secrets=secrets)
     await Daemon(settings, act=act).run()
 
 
@@ -92,6 +87,7 @@ class Daemon:
     def __init__(self, settings: Settings, *, act: bool) -> None:
         self._settings = settings
         self._act = act
+        self._secrets = Rotation(settings, self._on_new_secret)
         self._metrics = Metrics(
             version=__version__,
             endpoints=[endpoint.authority for endpoint in settings.api.endpoints],
@@ -117,8 +113,9 @@ class Daemon:
 
     async def run(self) -> None:
         """Run until a signal stops the daemon."""
+        self._set_up_log()
         self._handle_signals()
-        async with self._listening() as self._listeners:
+        async with self._listening() as self._listeners, in_background(self._secrets.run()):
             ports = [listener.port for listener in self._listeners if listener.port]
             log.info("daemon started", version=__version__, ports=ports, acting=self._act)
             lease = FileLease(self._settings.lease_file)
@@ -151,6 +148,7 @@ class Daemon:
             clock=self._clock,
         ) as parts:
             self._parts = parts
+            parts.secrets.local = self._secrets.local
             self._manifests.on_end = parts.triggers.request_read
             self._manifests.on_result = parts.triggers.request_cycle
             if self._git is not None:
@@ -167,15 +165,15 @@ class Daemon:
     async def _listening(self) -> AsyncIterator[tuple[Listener, Listener]]:
         """Answer requests on the Unix socket and the port until the context ends."""
         settings, loop = self._settings, asyncio.get_running_loop()
-        token = settings.web.token.get_secret_value() if settings.web.token else None
-        tokens = Tokens(directory=settings.web.tokens, common=token, now=loop.time)
+        tokens = Tokens(directory=settings.web.tokens, common=settings.web.token, now=loop.time)
         local = server.local_application(self)
+        secret_requests.add_route(local, self._secrets)
         secret = settings.git.webhook_secret if settings.git is not None else None
         remote = server.network_application(
             self,
             listen=settings.web.listen,
             tokens=tokens,
-            webhook_secret=secret.get_secret_value() if secret is not None else None,
+            webhook_secret=secret,
         )
         socket = LocalSocket(path=settings.socket_file, group=settings.socket_group)
         port = Port(address=settings.web.listen)
@@ -196,6 +194,15 @@ class Daemon:
             return False
         self._started_at, self._waits_for = self._clock.now(), ""
         return not self._stopping.is_set()
+
+    def _set_up_log(self) -> None:
+        chosen = self._settings.log
+        logs.set_up(form=chosen.format, level=chosen.level, secrets=self._secrets.to_mask())
+
+    def _on_new_secret(self, name: str) -> None:
+        self._set_up_log()
+        log.info("secret replaced", name=name)
+        self.trigger()
 
     def _handle_signals(self) -> None:
         loop = asyncio.get_running_loop()
@@ -281,7 +288,7 @@ class Daemon:
             return recent_reports(self._parts.records(), self._last.status, self._clock.now())
 
         return PullRequestComments(
-            forge=Forge(git.comments_url, git.comments_token.get_secret_value(), git.ca_file),
+            forge=Forge(git.comments_url, git.comments_token, git.ca_file),
             branch=git.branch,
             interval=git.interval,
             predict=predict,
@@ -330,7 +337,7 @@ class Daemon:
         socket, port = self._listeners
         self._metrics.listening(socket=not socket.error, port=not port.error)
         not_listening = self._not_listening()
-        findings = (*result.status.findings, *not_listening)
+        findings = (*result.status.findings, *not_listening, *self._secrets.findings())
         status = replace(result.status, findings=findings, dumps=self._dumps())
         result = replace(result, status=status)
         self._last = result

@@ -9,6 +9,7 @@ from typing import Final
 SETTINGS: Final = Path("/etc/qlop/qlop.yaml")
 DESIRED_STATE: Final = Path("/etc/qlop/desired-state")
 TOKENS: Final = Path("/etc/qlop/tokens")
+SECRETS: Final = Path("/etc/qlop/secrets")
 JOURNAL: Final = Path("/var/lib/qlop/journal.sqlite3")
 SOCKET: Final = Path("/run/qlop/qlop.sock")
 

@@ -360,6 +360,17 @@ class WebSettings(_Section):
     """Directory of the tokens that `qlop token` creates. If any token exists, all requests need one, except for metrics and health."""
 
 
+class SecretSettings(_Section):
+    """The secrets that manifests use."""
+
+    key: SecretStr | None = None
+    """Private keys of age for the files `secrets/NAME.age`, one on each line. Not allowed in the settings file: use the variable, `key_file`, the systemd credential `age-key`, or a file `age-key` beside the settings file."""
+    key_file: Path | None = None
+    """File with these keys. Other users must not be able to read it."""
+    directory: Path = paths.SECRETS
+    """Directory with one file for each `localSecret`. A systemd credential `secret_NAME` replaces the file `NAME`."""
+
+
 class LogSettings(_Section):
     """The log."""
 
@@ -389,6 +400,7 @@ class Settings(_Section):
     """Unix socket for the commands. Default: `/run/qlop/qlop.sock`, or `qlop.sock` beside the journal if `journal` is set."""
     socket_group: str = "qlop-admin"
     """Group that may use the socket and give orders. If the group does not exist, only root and the daemon's user may."""
+    secrets: SecretSettings = Field(default_factory=SecretSettings)
     web: WebSettings = Field(default_factory=WebSettings)
     log: LogSettings = Field(default_factory=LogSettings)
     interval: Interval | None = None

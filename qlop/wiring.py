@@ -38,6 +38,7 @@ from qlop.observer.observer import Observer
 from qlop.ports import ErrorKind, Method, PortError
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.remote.ssh import SshShell
+from qlop.secrets.store import SecretStore
 from qlop.settings import GitSettings, GuestSshSettings, Settings
 from qlop.sources import git_tree
 from qlop.sources.git_command import GitError
@@ -77,6 +78,7 @@ class Components:
     prober: NetworkProber
     health_monitor: HealthMonitor
     book: SqliteOrderBook
+    secrets: SecretStore
     executor: Executor | None = None
     dumps: DumpRunner | None = None
     """None if qlop must not change anything."""
@@ -267,7 +269,10 @@ def _assemble(
     shell = _shell(settings)
     observer = Observer(api, clock, shell=shell)
     prober = NetworkProber()
-    health_monitor = HealthMonitor(api, prober, clock, on_change=triggers.request_cycle)
+    secrets = SecretStore(settings.secrets)
+    health_monitor = HealthMonitor(
+        api, prober, clock, on_change=triggers.request_cycle, secrets=secrets
+    )
     book = SqliteOrderBook(settings.orders_file)
     engine = CycleRunner(
         manifests=manifests,
@@ -281,6 +286,7 @@ def _assemble(
         ordering=OrderWatch(book.orders),
         caller=settings.api.token_id,
         cluster_clock=cluster_clock,
+        use_secrets=secrets.use,
         machine=own_machine(settings.own_guest),
         health_monitor=health_monitor,
     )
@@ -297,6 +303,7 @@ def _assemble(
         prober=prober,
         health_monitor=health_monitor,
         book=book,
+        secrets=secrets,
     )
 
 
@@ -324,6 +331,7 @@ def _add_executor(
         clock=parts.clock,
         on_event=parts.engine.on_event,
         on_end=on_end,
+        secrets=parts.secrets,
         may_dispatch=lambda: lease.is_held,
         guest_shells=_guest_shells(parts, api, guest_ssh),
     )

@@ -20,6 +20,7 @@ COMMANDS: Final[Mapping[str, str]] = {
     "doctor": "installation.doctor.doctor",
     "run": "installation.run.run",
     "token": "installation.token.token",
+    "secret": "installation.secret.application",
     "validate": "manifests.validate.validate",
     "plan": "manifests.plan.plan",
     "apply": "manifests.apply.apply",
@@ -62,7 +63,7 @@ COMMANDS: Final[Mapping[str, str]] = {
 
 The folder of a command is its heading in the help text.
 Only the module of the command that runs is imported. To import all takes over a second."""
-_GROUPS: Final = frozenset({"heal", "sim"})
+_GROUPS: Final = frozenset({"heal", "secret", "sim"})
 """Commands with subcommands. Their functions return a ``typer.Typer``."""
 
 

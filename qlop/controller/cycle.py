@@ -28,6 +28,7 @@ from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import FIRST, Questions
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
+from qlop.model.secret import SecretRef
 from qlop.model.status import NodeStatus, Status
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.observer import WantedReads
@@ -91,6 +92,8 @@ class CycleRunner:
     """Returns whether this qlop holds the lease."""
     on_event: Callable[[Event], None]
     ordering: OrderWatch = field(default_factory=OrderWatch)
+    use_secrets: Callable[[Desired], Mapping[SecretRef, str]] = lambda _: {}
+    """Provides the secrets of these manifests, and returns those that can't be used."""
     caller: str = ""
     """The id of the API token. Messages about missing privileges name it."""
     machine: OwnMachine = field(default_factory=OwnMachine)
@@ -229,6 +232,7 @@ class CycleRunner:
             checks_journal=self.checks_journal and executor is not None,
             reads=active.reads,
             cluster_ahead=ahead,
+            unusable_secrets=self.use_secrets(desired),
         )
 
     def _wanted_reads(self, desired: Desired, now: datetime) -> WantedReads:
@@ -314,6 +318,7 @@ class CycleRunner:
                 *self.source_findings(),
                 *_warnings(self.observer, source.history),
                 *_failed_tests(source),
+                *_unusable_secrets(source),
                 *(self.cluster_clock.findings() if self.cluster_clock is not None else ()),
                 *plan.findings,
             ),
@@ -429,6 +434,11 @@ def _failed_tests(source: PlanInput) -> Iterator[Finding]:
                 message=f"The last restore test of {name} has failed: {results[-1].message}. Check"
                 f" its backups, then run `qlop restore-test {name}`",
             )
+
+
+def _unusable_secrets(source: PlanInput) -> Iterator[Finding]:
+    for reason in source.unusable_secrets.values():
+        yield Finding(severity=Severity.WARNING, code="secret-unusable", message=reason)
 
 
 def _stalled(active: ActiveManifests, observed: Observed, plan: Plan, *, leading: bool) -> str:

@@ -43,6 +43,7 @@ from qlop.ports import Clock, ErrorKind, GuestShell, PortError, PveApi, PveCall
 from qlop.pve import calls
 from qlop.pve.parse import parse_dispatched
 from qlop.render.action import ending_text, started_text
+from qlop.secrets.store import SecretStore
 
 JOURNAL_PAUSE_FIRST_S = 1.0
 JOURNAL_PAUSE_MAX_S = 30.0
@@ -89,6 +90,7 @@ class Executor:
         on_end: Callable[[AnyIntended, Finished], None],
         may_dispatch: Callable[[], bool] = lambda: True,
         guest_shells: GuestShells | None = None,
+        secrets: SecretStore | None = None,
     ) -> None:
         """Prepare. Before each request, ``may_dispatch`` returns whether qlop holds the lease.
 
@@ -101,6 +103,7 @@ class Executor:
         self._on_end = on_end
         self._may_dispatch = may_dispatch
         self._guest_shells = guest_shells
+        self._secrets = secrets or SecretStore()
         self._watch = TaskWatch(api, clock)
         self._quorum = QuorumCheck(api, clock)
         self._group: asyncio.TaskGroup | None = None
@@ -278,7 +281,7 @@ class Executor:
             return self._not_sent(intended, "this qlop no longer holds the lease")
         if isinstance(planned.action, RestartUnit | WriteFile):
             return await self._run_in_guest(running, planned.action)
-        call = calls.call_for(planned.action)
+        call = self._secrets.with_values(calls.call_for(planned.action))
         running.was_sent = running.is_sending = True
         try:
             upid = await self._send(call)

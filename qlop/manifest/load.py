@@ -18,6 +18,7 @@ from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.desired.state import Desired, DesiredCluster
 from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.ids import Revision
+from qlop.model.secret import name_of_file
 
 MAX_VALUES = 2_000_000
 """Values in all manifests, with expanded aliases: twice as many as 10,000 services need."""
@@ -47,6 +48,7 @@ class Memory:
 
     files: Mapping[str, CheckedFile] = field(default_factory=dict)
     services: Mapping[str, Lowered] = field(default_factory=dict)
+    secrets: Mapping[str, bytes] = field(default_factory=dict)
     tree_findings: tuple[Finding, ...] | None = None
     """The findings of the ``SourceTree``. None if loading stopped early."""
 
@@ -88,7 +90,8 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
     if cluster is not None and spec is not None:
         findings.extend(check_cluster(cluster, spec))
         findings.extend(crosscheck.check_pruned_services(cluster, spec, known))
-    services = _services(entries, cluster, spec, memory)
+    secrets = _secrets(tree, memory)
+    services = _services(entries, cluster, spec, memory, secrets)
     if sum(len(lowered.guests) for lowered in services.values()) > MAX_GUESTS:
         findings.append(_too_much(f"more than {MAX_GUESTS} guests in all manifests"))
     for lowered in services.values():
@@ -102,8 +105,10 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
     is_valid = all(finding.severity is not Severity.ERROR for finding in ordered)
     desired = None
     if is_valid and cluster is not None and spec is not None:
-        desired = _desired(lower_cluster(cluster, spec), spec, services, tests, dumps)
-    memory = Memory(files=files, services=services, tree_findings=tree.findings)
+        desired = _desired(
+            lower_cluster(cluster, spec), spec, services, tests, dumps, secrets=secrets
+        )
+    memory = Memory(files=files, services=services, secrets=secrets, tree_findings=tree.findings)
     return Loaded(desired=desired, findings=ordered, memory=memory)
 
 
@@ -144,6 +149,8 @@ def _shortened(findings: list[Finding]) -> tuple[Finding, ...]:
 def _check_file(file: SourceFile, known: CheckedFile | None) -> CheckedFile:
     if known is not None and known.digest == digest_of(file):
         return known
+    if name_of_file(file.path) is not None:
+        return CheckedFile(digest=digest_of(file), entries=(), findings=())
     parsed = parse_file(file)
     entries: list[Entry] = []
     findings = list(parsed.findings)
@@ -155,13 +162,23 @@ def _check_file(file: SourceFile, known: CheckedFile | None) -> CheckedFile:
     return CheckedFile(digest=parsed.digest, entries=tuple(entries), findings=tuple(findings))
 
 
+def _secrets(tree: SourceTree, memory: Memory) -> Mapping[str, bytes]:
+    """Return the encrypted files by name: the same object as before if none has changed."""
+    found = {name: file.content for file in tree.files if (name := name_of_file(file.path))}
+    return memory.secrets if found == memory.secrets else found
+
+
 def _zone_of(spec: ClusterSpec | None) -> str:
     policy = spec.policy if spec is not None else None
     return (policy.timezone if policy is not None else None) or windows.DEFAULT_ZONE
 
 
 def _services(
-    entries: Iterable[Entry], cluster: Entry | None, spec: ClusterSpec | None, memory: Memory
+    entries: Iterable[Entry],
+    cluster: Entry | None,
+    spec: ClusterSpec | None,
+    memory: Memory,
+    secrets: Mapping[str, bytes],
 ) -> dict[str, Lowered]:
     """Return the valid services by name. If a name is there twice, the first one counts."""
     profiles: dict[str, Entry] = {}
@@ -178,12 +195,12 @@ def _services(
         entry = candidates[name]
         if not entry.valid:
             continue
-        inputs = resolver.inputs(entry)
+        inputs = (*resolver.inputs(entry), secrets)
         known = memory.services.get(name)
         if known is not None and _are_same_objects(known.inputs, inputs):
             found[name] = known
         else:
-            found[name] = lower_service(resolver.resolve(entry), spec, inputs)
+            found[name] = lower_service(resolver.resolve(entry), spec, inputs, secrets)
         guests += len(found[name].guests)
         if guests > MAX_GUESTS:
             break  # ``load`` reports this.
@@ -205,6 +222,8 @@ def _desired(
     services: Mapping[str, Lowered],
     tests: LoweredTests,
     dumps: LoweredDumps,
+    *,
+    secrets: Mapping[str, bytes],
 ) -> Desired:
     digest = sha256(cluster.name.encode())
     digest.update(spec.model_dump_json(exclude_none=True, exclude={"defaults"}).encode())
@@ -212,6 +231,8 @@ def _desired(
         digest.update(lowered.digest)
     digest.update(tests.digest)
     digest.update(dumps.digest)
+    for secret in sorted(secrets.items()):
+        digest.update(repr(secret).encode())
     return Desired(
         revision=Revision(digest.hexdigest()[:_REVISION_DIGITS]),
         cluster=cluster,
@@ -219,4 +240,5 @@ def _desired(
         guests={guest.name: guest for lowered in services.values() for guest in lowered.guests},
         restore_tests=tests.tests,
         dumps=dumps.dumps,
+        secrets=secrets,
     )

@@ -7,9 +7,10 @@ from hashlib import sha256
 from ipaddress import ip_address
 from typing import Literal
 
+from qlop.manifest.checks.secrets import check_secrets
 from qlop.manifest.checks.service import check_service
 from qlop.manifest.inherit.resolve import Resolved, ValueOrigins
-from qlop.manifest.lower import copies, devices, guest_files, health_and_updates, options
+from qlop.manifest.lower import copies, devices, guest_files, health_and_updates, options, secrets
 from qlop.manifest.schema import windows
 from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE, ClusterSpec, PolicyPart, ServiceSpec
 from qlop.manifest.schema.lifecycle import Changes, Placement, Shutdown
@@ -58,20 +59,30 @@ class Lowered:
 
 
 def lower_service(
-    resolved: Resolved, cluster: ClusterSpec | None, inputs: tuple[object, ...]
+    resolved: Resolved,
+    cluster: ClusterSpec | None,
+    inputs: tuple[object, ...],
+    secret_files: Mapping[str, bytes],
 ) -> Lowered:
     """Return the desired service and its guests, with all findings."""
     origins, spec = resolved.origins, resolved.spec
-    findings = (*resolved.findings, *check_service(origins, spec, cluster))
+    findings = (
+        *resolved.findings,
+        *check_service(origins, spec, cluster),
+        *check_secrets(origins, spec, secret_files),
+    )
     names = options.guest_names(origins.entry.name, spec.replicas)
     is_valid = origins.complete and all(f.severity is not Severity.ERROR for f in findings)
     placement = _placement(spec.placement or Placement.model_construct())
-    guests = _guests(origins, spec, cluster, placement, names) if is_valid else ()
+    password = secrets.password_option(spec, secret_files) if is_valid else {}
+    guests = (
+        _guests(origins, spec, cluster, placement, names, password=password) if is_valid else ()
+    )
     clone = spec.source.clone if spec.source is not None else None
     return Lowered(
         inputs=inputs,
         origins=origins,
-        service=_service(origins, spec, cluster, names, is_valid=is_valid),
+        service=_service(origins, spec, cluster, names, is_valid=is_valid, password=password),
         guests=guests,
         placement=placement,
         template=None if clone is None else clone.template,
@@ -88,6 +99,7 @@ def _service(
     names: tuple[GuestName, ...],
     *,
     is_valid: bool,
+    password: Mapping[str, str],
 ) -> DesiredService:
     entry = origins.entry
     return DesiredService(
@@ -100,7 +112,8 @@ def _service(
         depends_on=frozenset(map(ServiceName, spec.depends_on or ())),
         backup=copies.backup_policy(spec, cluster) if is_valid else None,
         files=guest_files.files(spec) if is_valid else (),
-        fingerprint=health_and_updates.fingerprint(spec),
+        fingerprint=health_and_updates.fingerprint(spec, password),
+        secrets=secrets.used_secrets(spec),
         labels=entry.text_map("labels"),
         annotations=entry.text_map("annotations"),
         profiles=tuple(spec.profiles or ()),
@@ -115,9 +128,11 @@ def _guests(
     cluster: ClusterSpec | None,
     placement: state.Placement,
     names: tuple[GuestName, ...],
+    *,
+    password: Mapping[str, str],
 ) -> tuple[DesiredGuest, ...]:
     first = _first_guest(origins, spec, cluster, placement, names[0])
-    shared = options.shared_options(spec)
+    shared = options.shared_options(spec) | dict(password)
     disks = devices.vm_disks(spec)
     found = []
     for index, name in enumerate(names, start=1):

@@ -24,6 +24,7 @@ def is_unchanged(before: PlanInput, plan: Plan, now: PlanInput) -> bool:
         or plan.needs_room
         or now.desired is not before.desired
         or now.history is not before.history
+        or now.unusable_secrets != before.unusable_secrets
         or now.orders != before.orders
         or now.cluster_ahead != before.cluster_ahead
         or now.reads.busy != before.reads.busy

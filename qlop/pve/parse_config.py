@@ -14,6 +14,7 @@ from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Properties
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.ids import StorageId
 from qlop.model.observed.state import GuestConfig, ObservedSnapshot
+from qlop.model.secret import PASSWORD_OPTION
 from qlop.model.units import parse_pve_size
 from qlop.ports import Json
 from qlop.pve.payload import (
@@ -117,6 +118,9 @@ def _config(kind: GuestKind, row: Row) -> GuestConfig:
         else:
             options[sys.intern(key)] = _compact(option.canonical(kind, key, value))
     description = options.get("description", "")
+    mark = owner_mark.parse_mark(description) if isinstance(description, str) else None
+    if mark is not None and mark.login and PASSWORD_OPTION in options:
+        options[PASSWORD_OPTION] = mark.login  # PVE shows only asterisks.
     return GuestConfig(
         digest=text(row, "digest"),
         options=options,
@@ -124,7 +128,7 @@ def _config(kind: GuestKind, row: Row) -> GuestConfig:
         nics=nics,
         unused=unused,
         pending=frozenset(),
-        mark=owner_mark.parse_mark(description) if isinstance(description, str) else None,
+        mark=mark,
         hardware_id=_hardware_id(kind, options, disks, nics),
     )
 

@@ -12,6 +12,7 @@ from typing import Final
 
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, MAX_FILES, SourceFile, SourceTree
 from qlop.model.finding import Finding, Origin, Severity
+from qlop.model.secret import name_of_file
 from qlop.sources import git
 
 SUFFIXES: Final = (".yaml", ".yml")
@@ -53,6 +54,11 @@ def load(root: Path) -> SourceTree:
     return refused(
         root, "manifests-changing", f"the manifests in {root} keep changing while they are read"
     )
+
+
+def is_read(path: str) -> bool:
+    """Return whether the file at ``path`` below the root is a manifest or an encrypted secret."""
+    return path.endswith(SUFFIXES) or name_of_file(path) is not None
 
 
 def is_hidden(name: str) -> bool:
@@ -130,16 +136,16 @@ class _Walk:
             try:
                 seen = (self.root / path).stat()
             except OSError as error:
-                if name.endswith(SUFFIXES):
+                if is_read(path):
                     hint = _link_hint(self.root / path)
                     self._refuse(path, "manifest-unreadable", f"{path}: {error.strerror}", hint)
                 continue
             is_directory = stat.S_ISDIR(seen.st_mode)
-            if (is_directory or name.endswith(SUFFIXES)) and self._is_outside(path):
+            if (is_directory or is_read(path)) and self._is_outside(path):
                 self._refuse(path, "manifest-outside", _OUTSIDE.format(path=path), _OUTSIDE_HINT)
             elif is_directory:
                 yield from self._descend(path, seen, above)
-            elif name.endswith(SUFFIXES):
+            elif is_read(path):
                 self.signatures[path] = _signature(seen)
                 yield path
 

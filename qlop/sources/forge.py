@@ -19,6 +19,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 import aiohttp
+from pydantic import SecretStr
 
 TIMEOUT_S: Final = 30.0
 ANSWER_BYTES_MAX: Final = 16 * 1024**2
@@ -51,7 +52,7 @@ class Comment:
 class Forge:
     """One repository on a Forgejo or Gitea server. ``url`` is its address in a browser."""
 
-    def __init__(self, url: str, token: str, ca_file: Path | None = None) -> None:
+    def __init__(self, url: str, token: SecretStr, ca_file: Path | None = None) -> None:
         parts = urlsplit(url)
         above, owner, name = f"/{parts.path.strip('/')}".rsplit("/", 2)
         self._api = f"{parts.scheme}://{parts.netloc}{above}/api/v1/repos/{owner}/{name}"
@@ -59,7 +60,8 @@ class Forge:
 
     def mark(self, number: int) -> str:
         """Return the first line of qlop's comment. Other people can't invent it."""
-        digest = hmac.new(self._token.encode(), f"{self._api}#{number}".encode(), sha256)
+        key = self._token.get_secret_value().encode()
+        digest = hmac.new(key, f"{self._api}#{number}".encode(), sha256)
         return f"<!-- qlop {digest.hexdigest()[:24]} -->"
 
     async def open_pull_requests(self) -> tuple[PullRequest, ...]:
@@ -95,7 +97,10 @@ class Forge:
         Raises:
             ForgeError: if there is no valid answer.
         """
-        headers = {"Authorization": f"token {self._token}", "Accept": "application/json"}
+        headers = {
+            "Authorization": f"token {self._token.get_secret_value()}",
+            "Accept": "application/json",
+        }
         try:
             context = ssl.create_default_context(cafile=self._ca_file)
             async with (

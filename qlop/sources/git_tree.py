@@ -104,7 +104,7 @@ def _load(source: GitSource, commit: Commit) -> SourceTree:
     manifests = {
         path: entry
         for path, entry in entries.items()
-        if path.endswith(files.SUFFIXES) and entry.mode not in {_LINK, _SUBMODULE}
+        if files.is_read(path) and entry.mode not in {_LINK, _SUBMODULE}
     }
     if len(manifests) > MAX_FILES:
         return files.refused(name, "manifests-too-many", f"{name} has more than {MAX_FILES} files")
@@ -154,7 +154,7 @@ def _links(source: GitSource, entries: Mapping[str, _Entry]) -> Iterator[Finding
         is_other_file = posixpath.normpath(target) in entries and not target.endswith(
             files.SUFFIXES
         )
-        if path.endswith(files.SUFFIXES) or not is_other_file:
+        if files.is_read(path) or not is_other_file:
             message = f"{path} is a symlink, and qlop does not follow symlinks in git"
             hint = "replace the symlink by the file or directory itself"
             yield files.file_error(path, "manifest-link", message, hint)

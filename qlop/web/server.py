@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 
 from aiohttp import web
+from pydantic import SecretStr
 
 from qlop.journal import order_json
 from qlop.journal.json_values import RecordError
@@ -58,7 +59,7 @@ _FindCaller = Callable[[web.Request], Awaitable[Caller | Refusal]]
 
 
 def network_application(
-    control: Control, *, listen: Address, tokens: Tokens, webhook_secret: str | None = None
+    control: Control, *, listen: Address, tokens: Tokens, webhook_secret: SecretStr | None = None
 ) -> web.Application:
     """Return the application for the TCP port. ``access`` decides which requests are allowed.
 
@@ -98,7 +99,7 @@ def local_application(control: Control) -> web.Application:
 
 
 def _application(
-    control: Control, find_caller: _FindCaller, webhook_secret: str | None = None
+    control: Control, find_caller: _FindCaller, webhook_secret: SecretStr | None = None
 ) -> web.Application:
     pages = _Pages(control=control, find_caller=find_caller, webhook_secret=webhook_secret)
     app = web.Application(middlewares=[_guard(find_caller)], client_max_size=BODY_BYTES_MAX)
@@ -161,7 +162,7 @@ def _guard(find_caller: _FindCaller) -> Callable[..., Awaitable[web.StreamRespon
 class _Pages:
     control: Control
     find_caller: _FindCaller
-    webhook_secret: str | None
+    webhook_secret: SecretStr | None
     planning: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Held during a preview, so that only the manifests of one request are in memory."""
 
@@ -309,7 +310,7 @@ class _Pages:
                 body = await request.read()
         except TimeoutError:
             return _text(f"The request did not arrive within {BODY_S:.0f} s.\n", 408)
-        if not webhook.is_authentic(self.webhook_secret, request.headers, body):
+        if not webhook.is_authentic(self.webhook_secret.get_secret_value(), request.headers, body):
             return _text("The secret of the webhook is not the one in git.webhook_secret.\n", 403)
         self.control.fetch()
         return _text("The repository is being fetched.\n", 202)

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 import structlog
+from pydantic import SecretStr
 
 from qlop.web.access import Right, Token, digest_of
 
@@ -40,7 +41,7 @@ class Tokens:
     """
 
     directory: Path
-    common: str | None
+    common: SecretStr | None
     now: Callable[[], float]
     _read_at: float | None = None
     _found: Sequence[Token] | None = None
@@ -60,7 +61,8 @@ class Tokens:
     def _read(self) -> Sequence[Token] | None:
         found = []
         if self.common is not None:
-            found.append(Token(name="", right=Right.OPERATE, digest=digest_of(self.common)))
+            digest = digest_of(self.common.get_secret_value())
+            found.append(Token(name="", right=Right.OPERATE, digest=digest))
         problems = set()
         files: list[Path] = []
         try:

@@ -21,6 +21,7 @@ from qlop.settings import (
     GitSettings,
     GuestSshSettings,
     LogSettings,
+    SecretSettings,
     Settings,
     SshSettings,
     WebSettings,
@@ -33,6 +34,7 @@ _SECTIONS: Final[tuple[tuple[str, type[BaseModel]], ...]] = (
     ("dumps", DumpSettings),
     ("git", GitSettings),
     ("", Settings),
+    ("secrets", SecretSettings),
     ("web", WebSettings),
     ("log", LogSettings),
 )

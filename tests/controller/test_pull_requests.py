@@ -7,6 +7,7 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
+from pydantic import SecretStr
 
 from qlop.controller.pull_requests import PullRequestComments, recent_reports
 from qlop.model.history.commits import CommitActive, CommitDone
@@ -59,7 +60,7 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
             return found.reports
 
         comments = PullRequestComments(
-            forge=Forge(url, TOKEN, certificate.ca_file),
+            forge=Forge(url, SecretStr(TOKEN), certificate.ca_file),
             branch="main",
             interval=timedelta(minutes=1),
             predict=predict,
@@ -156,6 +157,6 @@ def test_refused_comments_are_a_warning(site: Site, answer: Answer, text: str) -
 
 def test_mark_of_the_comment_is_secret_and_only_for_one_pull_request() -> None:
     url = f"https://git.example/{REPOSITORY}"
-    ours, other = Forge(url, TOKEN), Forge(url, "another token")
+    ours, other = Forge(url, SecretStr(TOKEN)), Forge(url, SecretStr("another token"))
 
     assert len({ours.mark(7), ours.mark(8), other.mark(7)}) == 3

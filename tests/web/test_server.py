@@ -8,6 +8,7 @@ from pathlib import Path
 
 import aiohttp
 import pytest
+from pydantic import SecretStr
 
 from qlop.model.orders import Order
 from qlop.ports import ErrorKind, PortError
@@ -43,7 +44,7 @@ def ask(
     body: object = None,
 ) -> Answer:
     listen = Address(host="127.0.0.1", port=0)
-    tokens = Tokens(directory=Path("/nowhere"), common="hush", now=float)
+    tokens = Tokens(directory=Path("/nowhere"), common=SecretStr("hush"), now=float)
     app = server.network_application(control or Obedient(seen=view), listen=listen, tokens=tokens)
 
     async def run() -> Answer:

@@ -3,6 +3,8 @@
 from dataclasses import dataclass
 from pathlib import Path
 
+from pydantic import SecretStr
+
 from qlop.web.access import Right, Token, digest_of
 from qlop.web.tokens import KEPT_S, Tokens, line_of
 
@@ -19,7 +21,9 @@ class Clock:
 
 
 def tokens(directory: Path, common: str | None = None) -> Tokens:
-    return Tokens(directory=directory, common=common, now=Clock().now)
+    return Tokens(
+        directory=directory, common=SecretStr(common) if common else None, now=Clock().now
+    )
 
 
 def test_tokens_are_not_in_use_without_a_directory(tmp_path: Path) -> None:

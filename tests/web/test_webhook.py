@@ -8,6 +8,7 @@ from pathlib import Path
 
 import aiohttp
 import pytest
+from pydantic import SecretStr
 
 from qlop.settings import Address
 from qlop.web import server, webhook
@@ -24,8 +25,10 @@ SIGNATURE = hmac.new(SECRET.encode(), BODY, sha256).hexdigest()
 
 def send(control: Obedient, headers: Mapping[str, str], secret: str | None = SECRET) -> int:
     listen = Address(host="127.0.0.1", port=0)
-    tokens = Tokens(directory=Path("/nowhere"), common="hush", now=float)
-    app = server.network_application(control, listen=listen, tokens=tokens, webhook_secret=secret)
+    tokens = Tokens(directory=Path("/nowhere"), common=SecretStr("hush"), now=float)
+    app = server.network_application(
+        control, listen=listen, tokens=tokens, webhook_secret=SecretStr(secret) if secret else None
+    )
 
     async def run() -> int:
         async with (

@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 
 from qlop import wiring
-from qlop.cli.doctor import cluster, connection, guest_agents, machine, token
+from qlop.cli.doctor import cluster, connection, guest_agents, machine, secrets, token
 from qlop.cli.doctor.connection import Connection
 from qlop.cli.support import read_site
 from qlop.controller.manifests.active import ActiveManifests
@@ -39,6 +39,7 @@ async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
         areas += found
     local = await asyncio.to_thread(_machine_results, settings)
     about_manifests = cluster.check_manifests(manifests.desired, manifests.findings, observed)
+    about_manifests += secrets.check(settings.secrets, manifests.desired)
     if settings.git is not None:
         if manifests.commit is not None:
             text = f"{settings.git.url} can be fetched. The newest commit is {manifests.commit.id[:12]}."

@@ -7,11 +7,10 @@ systemd credential, never from the settings file.
 """
 
 import difflib
-import os
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Final
+from typing import Final, cast
 
 from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails
@@ -24,12 +23,15 @@ from qlop.manifest.yaml.paths import put, value_at
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.manifest_files import SourceFile
 from qlop.model.finding import Finding, Severity
+from qlop.secrets import secret_file
+from qlop.secrets.secret_file import RotatingSecret
 from qlop.settings import (
     ApiSettings,
     DumpSettings,
     GitSettings,
     GuestSshSettings,
     LogSettings,
+    SecretSettings,
     Settings,
     SshSettings,
     WebSettings,
@@ -45,6 +47,7 @@ _SECTIONS: Final[Mapping[str, type[BaseModel]]] = {
     "guest_ssh": GuestSshSettings,
     "dumps": DumpSettings,
     "git": GitSettings,
+    "secrets": SecretSettings,
     "web": WebSettings,
     "log": LogSettings,
 }
@@ -83,9 +86,9 @@ class _Inputs:
     """The variable, flag or file that set a path. Paths from the settings file are not in it."""
     errors: list[Finding] = field(default_factory=list)
 
-    def set(self, path: str, text: str, source: str) -> None:
+    def set(self, path: str, text: str | RotatingSecret, source: str) -> None:
         self.sources[path] = source
-        put(self.values, tuple(path.split(".")), text)
+        put(self.values, tuple(path.split(".")), cast("Yaml", text))
 
     def value(self, path: str) -> Yaml:
         return value_at(self.values, tuple(path.split(".")))
@@ -215,21 +218,16 @@ def _read_secrets(inputs: _Inputs, environ: Mapping[str, str]) -> list[Finding]:
             )
             continue
         own_file = inputs.value(f"{secret.path}_file")
-        if own_file is not None:
-            file = Path(str(own_file))
-            found = secrets.read(file, secret.path)
-        elif credentials and (file := Path(credentials, secret.credential)).exists():
-            found = secrets.read_credential(file, secret.path)
-        elif secret.is_beside_settings and os.path.exists(  # noqa: PTH110 - never raises an error
-            file := inputs.file.with_name(secret.credential)
-        ):
-            found = secrets.read(file, secret.path)
-        else:
+        file = None if own_file is None else secret.file(Path(str(own_file)))
+        if file is None and (not secret.only_with or inputs.value(secret.only_with)):
+            file = secrets.find_file(secret, inputs.file, credentials)
+        if file is None:
             continue
+        found = secret_file.read(file)
         if found.refusal:
             inputs.refuse("secret-unusable", found.refusal, f"{secret.path}_file", found.remedy)
         else:
-            inputs.set(secret.path, found.text, str(file))
+            inputs.set(secret.path, RotatingSecret(found.text, file), str(file.path))
         warnings += found.warnings
     return warnings
 

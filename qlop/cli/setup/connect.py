@@ -8,7 +8,6 @@ from pathlib import Path
 
 from pydantic import SecretStr, TypeAdapter, ValidationError
 
-from qlop.cli.settings import secrets
 from qlop.cli.settings.setting_text import variable_of
 from qlop.cli.setup import files, join_cluster, pasted
 from qlop.cli.setup.dialog import Dialog
@@ -19,6 +18,7 @@ from qlop.ports import PortError
 from qlop.pve.http import certificate, no_answer
 from qlop.pve.http.certificate import ServerCertificate
 from qlop.render.formats.line import Span, Tone, line
+from qlop.secrets.secret_file import SecretFile, read
 from qlop.settings import Address, ApiSettings, Endpoint
 
 ATTEMPTS = 3
@@ -205,7 +205,7 @@ def _known_secret(request: Request, environ: Mapping[str, str]) -> tuple[str, Pa
     if file is None and not os.path.exists(request.kept_secret):  # noqa: PTH110 - no exceptions
         return "", ""
     path = Path(file or request.kept_secret)
-    found = secrets.read(path, _SECRET)
+    found = read(SecretFile(path=path, name=_SECRET))
     if found.refusal:
         raise CommandError(found.refusal, found.remedy)
     return pasted.secret_in(found.text) or found.text, path

@@ -1,6 +1,6 @@
 """Send a desired state to another process: only what has changed since the last time."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import islice
 
@@ -38,6 +38,7 @@ class ReadResult:
     cluster: DesiredCluster | None = None
     revision: Revision | None = None
     dumps: tuple[DesiredDump, ...] = ()
+    secrets: Mapping[str, bytes] = field(default_factory=dict)
     removed: tuple[ServiceName, ...] = ()
     digest: bytes = b""
     """The ``digest_of_tree`` of the files, empty if there was an error."""
@@ -103,5 +104,6 @@ class ReceivedState:
             services={service.name: service for service, _ in ordered},
             guests={guest.name: guest for _, guests in ordered for guest in guests},
             dumps=result.dumps,
+            secrets=result.secrets,
         )
         return self.desired

@@ -156,6 +156,7 @@ class _Reader:
             cluster=fresh.cluster if fresh is not None else None,
             revision=fresh.revision if fresh is not None else None,
             dumps=fresh.dumps if fresh is not None else (),
+            secrets=fresh.secrets if fresh is not None else {},
             removed=services_removed(self._sent, fresh) if fresh is not None else (),
             digest=digest_of_tree(tree) if fresh is not None else b"",
             commit=tree.commit,

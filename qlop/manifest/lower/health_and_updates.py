@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from hashlib import sha256
 from typing import Any
 
+from qlop.manifest.lower import secrets
 from qlop.manifest.schema import health_and_updates, windows
 from qlop.manifest.schema.documents import ServiceSpec
 from qlop.model.desired.healing import HealingMode, HealingRule, HealingStep, StepKind
@@ -95,7 +96,7 @@ def rollback(spec: ServiceSpec) -> Rollback:
     )
 
 
-def fingerprint(spec: ServiceSpec) -> str:
+def fingerprint(spec: ServiceSpec, password: Mapping[str, str]) -> str:
     """Return eight hexadecimal digits that identify the configuration of a service's guests.
 
     qlop uses them to remember a bad change. Tags, notes and similar settings are not included, so
@@ -105,7 +106,9 @@ def fingerprint(spec: ServiceSpec) -> str:
         **dict.fromkeys(_NOT_IN_FINGERPRINT, True),
         "health": {"__all__": {"heal"}},
     }
-    meaning = spec.model_dump_json(exclude_none=True, exclude=left_out)
+    meaning = spec.model_dump_json(exclude_none=True, exclude=left_out) + "".join(
+        password.values()
+    )
     return sha256(meaning.encode()).hexdigest()[:8]
 
 
@@ -129,6 +132,7 @@ def _check(part: health_and_updates.Check) -> Check:
             highest=high,
             host=part.http.host or "",
             verify=part.http.verify is not False,
+            headers=tuple(map(secrets.header, part.http.headers or ())),
         )
     if part.tcp is not None:
         return health.TcpCheck(**timing, port=part.tcp.port)

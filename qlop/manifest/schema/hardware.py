@@ -10,6 +10,7 @@ from pydantic import ConfigDict, Field
 
 from qlop.manifest.schema import field_types, pve_limits
 from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.secrets import Password
 
 
 class Clone(ManifestModel):
@@ -298,7 +299,7 @@ class Dns(ManifestModel):
 
 
 class CloudInit(ManifestModel):
-    """Settings for the first boot of a VM. Passwords are not supported: use SSH keys."""
+    """Settings for the first boot of a VM."""
 
     storage: field_types.StorageRef | None = Field(
         None,
@@ -308,6 +309,7 @@ class CloudInit(ManifestModel):
         None, description="Slot of the drive; `ide2` by default."
     )
     user: field_types.UserName | None = Field(None, description="User that gets the keys.")
+    password: Password | None = Field(None, description="Password of this user, from a secret.")
     ssh_keys: list[field_types.SshKey] | None = Field(
         None, description="Public keys, one line each."
     )

@@ -6,6 +6,7 @@ from pydantic import ConfigDict, Field
 
 from qlop.manifest.schema import field_types, value_formats
 from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.secrets import Header
 from qlop.manifest.schema.windows import WindowOrName
 
 _STATUS_PATTERN = r"^[1-5]\d\d-[1-5]\d\d$"
@@ -58,6 +59,7 @@ class Http(ManifestModel):
         None,
         description="Host name, which a certificate must match; the address by default.",
     )
+    headers: list[Header] | None = Field(None, description="Headers of the request.")
     verify: bool | None = Field(
         None, description="Whether an https certificate must be valid; `true` by default."
     )

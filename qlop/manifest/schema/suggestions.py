@@ -17,7 +17,7 @@ _PVE_WORDS: Mapping[str, str] = {
     "balloon": "balloon",
     "boot": "bootOrder",
     "cicustom": "cloudInit.userData, vendorData, networkData or metaData",
-    "cipassword": "cloudInit.sshKeys (passwords have no place in a manifest)",
+    "cipassword": "cloudInit.password",
     "citype": "cloudInit.type",
     "ciupgrade": "cloudInit.upgrade",
     "ciuser": "cloudInit.user",

@@ -27,7 +27,7 @@ class SourceFile:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SourceTree:
-    """All manifests below ``root`` (``*.yaml``, ``*.yml``), in any order.
+    """All manifests below ``root`` (``*.yaml``, ``*.yml``) and encrypted secrets, in any order.
 
     ``findings`` are the problems while reading, for instance a file without read permission.
     With an error among them, the manifests are not used.

@@ -30,6 +30,7 @@ from qlop.model.ids import (
     VmId,
 )
 from qlop.model.observed.cluster_object import DesiredObject
+from qlop.model.secret import SecretRef
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -257,6 +258,7 @@ class DesiredService:
     backup: BackupPolicy | None = None
     files: tuple[DesiredFile, ...] = ()
     fingerprint: str = ""
+    secrets: frozenset[SecretRef] = frozenset()
     labels: Mapping[str, str]
     annotations: Mapping[str, str]
     profiles: tuple[str, ...]
@@ -292,3 +294,5 @@ class Desired:
     restore_tests: tuple[DesiredRestoreTest, ...] = ()
     dumps: tuple[DesiredDump, ...] = ()
     """Which databases are dumped, by name."""
+    secrets: Mapping[str, bytes] = field(default_factory=dict)
+    """The encrypted files, by the name of their secret."""

@@ -9,6 +9,8 @@ from datetime import datetime, timedelta
 from enum import Enum
 from typing import assert_never
 
+from qlop.model.secret import SecretRef
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Check:
@@ -57,6 +59,8 @@ class HttpCheck(_Check):
     highest: int = 399
     host: str = ""
     verify: bool = True
+    headers: tuple[tuple[str, str | SecretRef], ...] = ()
+    """Names and values. A prober gets the values of the secrets instead of references."""
 
 
 NetworkCheck = TcpCheck | HttpCheck

@@ -236,6 +236,7 @@ VM_RULES: Mapping[str, OptionRule] = {
     ),
     "smbios": _properties(Impact.REBOOT, bools="base64", defaults="base64=0", numbered=True),
     "ciuser": _rule(Form.TEXT, _CLOUD_INIT),
+    "cipassword": _rule(Form.TEXT, _CLOUD_INIT),
     "ciupgrade": _rule(Form.BOOL, _CLOUD_INIT, "1"),
     "sshkeys": _rule(Form.URLENCODED, _CLOUD_INIT),
     # No effect before the next boot. Then the guest has another address.

@@ -27,7 +27,7 @@ _MARK = re.compile(
     r"^qlop/v1 cluster=(?P<cluster>\S+) service=(?P<service>\S+) index=(?P<index>\d+) "
     r"vmid=(?P<vmid>\d+)(?: generation=(?P<generation>\d+))?(?: build=(?P<build>\S+))?"
     r"(?: yields=(?P<yields>\S+))?(?: carries=(?P<carries>\S+))?(?P<boots> boots)?"
-    r"(?: until=(?P<until>\S+))? witness=(?P<witness>\S+)$",
+    r"(?: until=(?P<until>\S+))?(?: login=(?P<login>\S+))? witness=(?P<witness>\S+)$",
     re.MULTILINE,
 )
 _SAFE = ":/+@,."
@@ -59,6 +59,9 @@ class OwnerMark:
     boots: bool = False
     until: datetime | None = None
     """When a copy of a guest is deleted (``model.guest.guest_copy``). None for all others."""
+    login: str = ""
+    """The name and version of the secret that qlop wrote as the cloud-init password. PVE never
+    shows a password, so qlop compares this instead. Empty if qlop wrote none."""
 
 
 def is_ours(mark: OwnerMark | None, cluster: ClusterName, vmid: VmId) -> TypeGuard[OwnerMark]:
@@ -80,6 +83,7 @@ def mark_text(mark: OwnerMark) -> str:
         f"carries={','.join(mark.moved_disks)}" if mark.moved_disks else "",
         "boots" if mark.boots else "",
         f"until={mark.until:%Y-%m-%dT%H:%MZ}" if mark.until else "",
+        f"login={mark.login}" if mark.login else "",
         f"witness={mark.hardware_id}",
     ]
     return " ".join(word for word in words if word)
@@ -103,6 +107,7 @@ def parse_mark(description: str) -> OwnerMark | None:
         moved_disks=tuple((found["carries"] or "").split(",")) if found["carries"] else (),
         boots=found["boots"] is not None,
         until=_instant(found["until"] or ""),
+        login=found["login"] or "",
     )
 
 

@@ -32,6 +32,7 @@ from qlop.model.orders import Orders
 from qlop.model.plan import questions
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import SubjectVerdict
+from qlop.model.secret import SecretRef
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,6 +52,8 @@ class PlanInput:
     daemon."""
     placements: Mapping[GuestName, NodeName] = field(default_factory=dict)
     """The only allowed nodes of new guests, if a person has agreed to them."""
+    unusable_secrets: Mapping[SecretRef, str] = field(default_factory=dict)
+    """The secrets whose values are not available, with the reason."""
     cluster_ahead: timedelta = timedelta()
     """How far the cluster's clock is ahead of ``now``. 0 if the clocks agree."""
     reads: ManifestReads = SINGLE_READ

@@ -48,6 +48,7 @@ class Hold(Enum):
     NO_TEMPLATE = "no-template"
     NO_BRIDGE = "no-bridge"
     NO_POOL = "no-pool"
+    SECRET_UNUSABLE = "secret-unusable"  # noqa: S105 - not a secret
     WINDOW = "window"
     APPROVAL = "approval"
     REPLACEMENT = "replacement"

@@ -17,11 +17,14 @@ from qlop.model.guest.health import (
     RunningCheck,
     TcpCheck,
 )
+from qlop.model.masking import Masker
 from qlop.model.observed.reading import Known, Unknown
+from qlop.model.secret import SecretRef
 from qlop.observer.health.checked_guest import CheckedGuest
 from qlop.ports import ErrorKind, Json, PortError, Prober, PveApi, PveCall
 from qlop.pve import calls
 from qlop.pve.parse_agent import parse_addresses
+from qlop.secrets.store import SecretStore
 
 PVE_TIMEOUT_S = 15.0
 """PVE's own timeout for an agent is three seconds. A busy node needs more time."""
@@ -41,6 +44,7 @@ class CheckRunner:
         *,
         probes: int,
         agents: int,
+        secrets: SecretStore,
         copy_prober: Callable[[CheckedGuest], Prober],
     ) -> None:
         """Allow ``probes`` checks over the network and ``agents`` calls of PVE in parallel.
@@ -48,6 +52,7 @@ class CheckRunner:
         ``copy_prober`` returns how a copy on the test network is reached.
         """
         self._api = api
+        self._secrets = secrets
         self._prober = prober
         self._copy_prober = copy_prober
         self._probes = asyncio.Semaphore(probes)
@@ -60,10 +65,30 @@ class CheckRunner:
                 return GOOD  # The list of guests shows this.
             case AgentCheck():
                 return await self._ask_agent(checked)
+            case HttpCheck() if check.headers:
+                return await self._ask_with_headers(checked, check)
             case TcpCheck() | HttpCheck():
                 return await self._ask_network(checked, check)
             case _ as never:
                 assert_never(never)
+
+    async def _ask_with_headers(self, checked: CheckedGuest, check: HttpCheck) -> Answer:
+        """Run a check with the values of its secrets. Without one, the health is unknown."""
+        used = (value for _, value in check.headers if isinstance(value, SecretRef))
+        try:
+            values = {secret: self._secrets.reveal(secret) for secret in used}
+        except PortError as error:
+            return Answer(reply=Reply.UNASKED, text=str(error))
+        headers = tuple(
+            (name, value if isinstance(value, str) else values[value])
+            for name, value in check.headers
+        )
+        answer = await self._ask_network(checked, replace(check, headers=headers))
+        if not answer.text:
+            return answer
+        # An invalid answer may repeat a header, or only the token in ``Bearer TOKEN``.
+        tokens = (value.rpartition(" ")[2] for value in values.values())
+        return replace(answer, text=Masker([*values.values(), *tokens]).masked(answer.text))
 
     async def _ask_network(self, checked: CheckedGuest, check: NetworkCheck) -> Answer:
         address = checked.address or checked.found

@@ -4,6 +4,7 @@ The guest agent of the VM starts ``curl``. For both kinds of check, its report s
 was a connection, and the status of the answer.
 """
 
+from dataclasses import replace
 from datetime import timedelta
 
 from typing_extensions import override
@@ -57,7 +58,10 @@ class GuestProber(Prober):
         Raises:
             PortError: if the agent does not answer.
         """
-        started = parse_process_id(await self._api.call(calls.agent_exec(*self._runner, command)))
+        call = calls.agent_exec(*self._runner, command)
+        if headers := header_lines(check):
+            call = replace(call, params={"input-data": headers})
+        started = parse_process_id(await self._api.call(call))
         if isinstance(started, Unknown):
             return CommandResult(status=-1, errors=started.reason)
         waited = timedelta()
@@ -73,14 +77,29 @@ class GuestProber(Prober):
         return None
 
 
+def header_lines(check: NetworkCheck) -> str:
+    """Return the input of ``curl``. As arguments, secret headers would be in the process list."""
+    headers = check.headers if isinstance(check, HttpCheck) else ()
+    return "".join(f"{name}: {value}\n" for name, value in headers)
+
+
 def command(address: str, check: NetworkCheck) -> tuple[str, ...]:
     """Return the options of ``curl`` for a check."""
     host = f"[{address}]" if ":" in address else address
     limit = f"{check.timeout.total_seconds():g}"
-    common = ("--silent", "--show-error", "--output", "/dev/null", "--max-time", limit)
+    common: tuple[str, ...] = (
+        "--silent",
+        "--show-error",
+        "--output",
+        "/dev/null",
+        "--max-time",
+        limit,
+    )
     report = ("--write-out", "%{http_code} %{time_connect}")
     if not isinstance(check, HttpCheck):
         return (*common, *report, "--http0.9", f"http://{host}:{check.port}/")
+    if check.headers:
+        common += ("--header", "@-")
     url = f"{check.scheme}://{host}:{check.port}{check.path}"
     if not check.host:
         return (*common, *report, *(() if check.verify else ("--insecure",)), url)

@@ -33,6 +33,7 @@ from qlop.observer.health import ask, check_state
 from qlop.observer.health.checked_guest import CheckedGuest, checked_guests
 from qlop.observer.health.guest_prober import GuestProber
 from qlop.ports import Clock, Prober, PveApi
+from qlop.secrets.store import SecretStore
 
 PROBES = 64
 """The number of parallel connections. Each takes milliseconds, or its timeout."""
@@ -65,6 +66,7 @@ class HealthMonitor:
         *,
         on_change: Callable[[], None] = lambda: None,
         copy_prober: Callable[[CheckedGuest], Prober] | None = None,
+        secrets: SecretStore | None = None,
     ) -> None:
         """Check guests with ``prober``, and read agents and addresses with ``api``.
 
@@ -81,6 +83,7 @@ class HealthMonitor:
             prober,
             probes=PROBES,
             agents=AGENTS,
+            secrets=secrets or SecretStore(),
             copy_prober=copy_prober or through_runner,
         )
         self._clock = clock

@@ -38,6 +38,7 @@ class NetworkProber(Prober):
         where = f"[{address}]" if ":" in address else address
         url = f"{check.scheme}://{where}:{check.port}{check.path}"
         headers = {"Host": check.host} if check.host else {}
+        headers |= {name: str(value) for name, value in check.headers}
         try:
             async with session.get(
                 url,

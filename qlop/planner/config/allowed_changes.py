@@ -22,6 +22,7 @@ from qlop.planner.config import (
     config_diff,
     disk_growth,
     node_check,
+    password,
     root_only,
     select_fields,
 )
@@ -55,9 +56,9 @@ def plan_writes(
     Fields with the same policy are written together. Fields without a delay come first.
     """
     modes = dict(want.change_policy.fields)
-    want = without_ignored(want, have)
+    want, holds = password.without_unusable(builder.source, without_ignored(want, have), have)
     diff = _difference(builder, want, guest, have)
-    writes = AllowedWrites()
+    writes = AllowedWrites(holds=holds)
     if diff.changes or diff.grow or diff.holds:
         _add_modes_by_impact(modes, want, guest, have, diff)
     delayed = set(modes.values()) - {ChangeMode.DO, ChangeMode.IGNORE}

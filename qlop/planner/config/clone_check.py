@@ -63,7 +63,8 @@ def _cloned(have: GuestConfig, source: CloneSource) -> GuestConfig:
 def _lacks_cloud_init_drive(want: DesiredGuest, have: GuestConfig) -> bool:
     """Return whether a VM has cloud-init options but no drive that passes them to the guest."""
     is_needed = want.kind is GuestKind.VM and any(
-        key.startswith("ipconfig") or key in {"ciuser", "sshkeys"} for key in want.options
+        key.startswith("ipconfig") or key in {"ciuser", "cipassword", "sshkeys"}
+        for key in want.options
     )
     volumes = [disk.volume for disk in have.disks.values()]
     volumes += [disk.volume or "" for disk in want.disks]

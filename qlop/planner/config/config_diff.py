@@ -12,6 +12,7 @@ from qlop.model.guest.owner_mark import OwnerMark, derived_mac, signed_descripti
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change
 from qlop.model.plan.verdict import Held, Hold
+from qlop.model.secret import PASSWORD_OPTION
 from qlop.model.units import format_size
 from qlop.planner.ownership.ownership import needs_hardware_id
 
@@ -74,6 +75,8 @@ def config_diff(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> 
         _set_hardware_id(diff, want, have, mark, nics)
     if want.kind is GuestKind.CONTAINER:
         mark = replace(mark, hardware_id=_hardware_id_after(have, mark, nics))
+    if PASSWORD_OPTION in diff.set:
+        mark = replace(mark, login=diff.set[PASSWORD_OPTION])
     _compare_description(diff, want, have, mark)
     diff.hardware_id = mark.hardware_id
     return diff

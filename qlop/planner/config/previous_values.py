@@ -2,13 +2,16 @@
 
 import re
 from collections.abc import Mapping
+from dataclasses import replace
 
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.guest.device import disk_text, nic_text, pve_size
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.guest.option import base_of, render
 from qlop.model.guest.option_table import DISK_BASES
+from qlop.model.guest.owner_mark import parse_mark, signed_description
 from qlop.model.observed.state import GuestConfig
+from qlop.model.secret import PASSWORD_OPTION
 
 SECRET = frozenset({"cipassword", "password"})
 """Options whose values are never recorded. They can't be restored."""
@@ -40,6 +43,10 @@ def values_before(
         is_new_disk = base_of(key) in DISK_BASES[write.kind] and not value
         if key not in before and key not in SECRET and not is_new_disk:
             before[key] = value
+    notes = before.get("description", "")
+    if PASSWORD_OPTION in write.set and (mark := parse_mark(notes)) is not None:
+        # The old password does not come back, so the owner mark must not name it.
+        before["description"] = signed_description(notes, replace(mark, login=""))
     return before
 
 

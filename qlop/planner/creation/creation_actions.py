@@ -34,6 +34,7 @@ from qlop.model.ids import ClusterName, NodeName, StorageId, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.verdict import Hold
+from qlop.model.secret import PASSWORD_OPTION
 from qlop.model.units import GIB
 from qlop.planner.builder.capacity import THIN_PLUGINS, Capacity, queue_of, storage_on
 from qlop.planner.builder.proposal import Proposal, ProposedAction
@@ -43,6 +44,7 @@ from qlop.planner.config import (
     config_diff,
     disk_growth,
     node_check,
+    password,
     root_only,
 )
 from qlop.planner.creation import restored_options
@@ -162,8 +164,18 @@ def _description(request: CreationRequest) -> str:
         hardware_id=_hardware_id(request),
         generation=request.generation,
         build=_build(guest.source),
+        login=_restored_login(request),
     )
     return signed_description(text, mark)
+
+
+def _restored_login(request: CreationRequest) -> str:
+    """Return which password is in the backup. To write it again would run cloud-init again."""
+    source = request.guest.source
+    if not isinstance(source, BackupSource):
+        return ""
+    mark = _restored(request, source).content.config.mark
+    return mark.login if mark is not None else ""
 
 
 def _build(source: Source) -> str:
@@ -239,8 +251,12 @@ def _create(request: CreationRequest, node: NodeName) -> Proposal:
         params=_create_params(request),
         storages=storages,
     )
+    following = (
+        *_grow_image(request, node),
+        *password.projected_after_create(guest, request.vmid, node),
+    )
     return _with_following(
-        request, node, action, storages=storages, following=_grow_image(request, node), have=None
+        request, node, action, storages=storages, following=following, have=None
     )
 
 
@@ -311,7 +327,7 @@ def _create_params(request: CreationRequest) -> Mapping[str, str]:
             params[slot] = f"{volume},media=cdrom"
         case CloneSource() | ImageSource() | BackupSource() | EmptySource() | ExistingSource():
             pass
-    for key in root_only.missing(guest, None):
+    for key in (*root_only.missing(guest, None), PASSWORD_OPTION):
         params.pop(key, None)
     return params
 

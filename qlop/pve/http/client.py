@@ -84,6 +84,7 @@ class ProxmoxerApi(PveApi):
             logging.getLogger(name).disabled = True  # It would log parameters, with their secrets.
         self._timeout_s = settings.timeout.total_seconds()
         self._masker = AnswerMasker(settings.token_secret.get_secret_value())
+        self._secret = settings.token_secret
         self._exchanges = _Exchanges(settings)
         self.endpoints = Endpoints(endpoint.authority for endpoint in settings.endpoints)
         self._pool = ThreadPoolExecutor(WORKERS, thread_name_prefix="pve-api")
@@ -188,6 +189,7 @@ class ProxmoxerApi(PveApi):
         time limit, and the whole answer too, so every thread becomes free again.
         """
         started = time.monotonic()
+        self._masker.add(self._secret.get_secret_value())
         answer = await asyncio.wrap_future(
             self._pool.submit(self._exchanges.exchange, authority, call, timeout_s)
         )
@@ -207,6 +209,7 @@ class ProxmoxerApi(PveApi):
         This runs outside the thread. Python runs only one thread at a time, so decoding in the
         thread would not be faster.
         """
+        self._masker.add(self._secret.get_secret_value())
         try:
             if isinstance(answer, HttpAnswer):
                 return self._masker.data(call, answer.body, data_of(call, answer, authority))
@@ -233,10 +236,7 @@ class _Exchanges:
     def __init__(self, settings: ApiSettings) -> None:
         self._context = tls.context_for(settings.ca_file, settings.fingerprints)
         self._pins = settings.fingerprints
-        user, _, token = settings.token_id.partition("!")
-        self._auth = ProxmoxHTTPApiTokenAuth(
-            user, token, settings.token_secret.get_secret_value(), verify_ssl=True
-        )
+        self._token_id, self._secret = settings.token_id, settings.token_secret
         self._of_thread = threading.local()
         self._sessions: list[_Session] = []
 
@@ -245,6 +245,9 @@ class _Exchanges:
     ) -> HttpAnswer | NoAnswerError:
         """Send ``call`` to ``authority``, and return the answer or the error."""
         session = self._session(authority)
+        user, _, token = self._token_id.partition("!")
+        secret = self._secret.get_secret_value()
+        session.auth = ProxmoxHTTPApiTokenAuth(user, token, secret, verify_ssl=True)
         session.begin(call, time.monotonic() + timeout_s)
         resource = ProxmoxResource(
             base_url=f"https://{authority}/api2/json{call.path}",
@@ -274,7 +277,7 @@ class _Exchanges:
     def _session(self, authority: str) -> "_Session":
         sessions: dict[str, _Session] = self._of_thread.__dict__.setdefault("sessions", {})
         if authority not in sessions:
-            session = _Session(tls.TrustingAdapter(self._context, self._pins), self._auth)
+            session = _Session(tls.TrustingAdapter(self._context, self._pins))
             sessions[authority] = session
             self._sessions.append(session)
         return sessions[authority]
@@ -295,10 +298,9 @@ def _lists(arrays: Mapping[str, tuple[str, ...]]) -> dict[str, list[str]]:
 class _Session(ProxmoxHttpSession):  # type: ignore[misc] # proxmoxer has no types
     """The connections of one thread to one endpoint."""
 
-    def __init__(self, adapter: tls.TrustingAdapter, auth: ProxmoxHTTPApiTokenAuth) -> None:
+    def __init__(self, adapter: tls.TrustingAdapter) -> None:
         super().__init__()
         self.trust_env = False  # Ignore CAs and proxies of the environment, and .netrc.
-        self.auth = auth
         self.adapter = adapter
         self.mount("https://", adapter)
         # The cluster is near, so compression would take longer than the transfer.

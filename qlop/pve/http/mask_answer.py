@@ -21,12 +21,18 @@ class AnswerMasker:
 
     def __init__(self, token_secret: str) -> None:
         self._token = Masker([token_secret])
-        self._token_secret = token_secret
+        self._token_secrets = {token_secret}
+
+    def add(self, token_secret: str) -> None:
+        """Also mask the secret after a rotation. Answers to earlier calls may have the old one."""
+        if token_secret not in self._token_secrets:
+            self._token_secrets.add(token_secret)
+            self._token = Masker(self._token_secrets)
 
     def error(self, call: PveCall, error: PortError) -> PortError:
         """Return the same error without secrets in its message and fields."""
         sent = [str(value) for name, value in call.params.items() if is_secret_name(name)]
-        masker = Masker([self._token_secret, *sent])
+        masker = Masker([*self._token_secrets, *sent])
         return type(error)(
             error.kind,
             masker.masked(error.message),

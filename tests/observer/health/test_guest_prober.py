@@ -8,7 +8,7 @@ from typing_extensions import override
 
 from qlop.model.guest.health import Answer, HttpCheck, NetworkCheck, Reply, TcpCheck
 from qlop.model.ids import NodeName, VmId
-from qlop.observer.health.guest_prober import GuestProber
+from qlop.observer.health.guest_prober import GuestProber, command
 from qlop.ports import Clock, ErrorKind, Json, PortError, PveApi, PveCall
 from tests.observer.health.test_network import HOST, Serve, answering, serving, status
 
@@ -29,10 +29,11 @@ class ThisMachine(PveApi):
             return self._ended
         process = await asyncio.create_subprocess_exec(
             *call.arrays["command"],
+            stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
         )
-        out, err = await process.communicate()
+        out, err = await process.communicate(str(call.params.get("input-data", "")).encode())
         self._ended = {
             "exited": 1,
             "exitcode": process.returncode,
@@ -103,3 +104,16 @@ async def test_health_is_unknown_if_the_agent_does_not_answer() -> None:
 
     assert answer.reply is Reply.UNASKED
     assert "guest 800 can't run the check" in answer.text
+
+
+def test_headers_reach_the_guest_but_not_the_process_list() -> None:
+    requests: list[bytes] = []
+    headers = (("Authorization", "Bearer hush"),)
+
+    async def run() -> Answer:
+        async with serving(answering(status(200), requests)) as port:
+            return await ask(HttpCheck(port=port, headers=headers))
+
+    assert asyncio.run(run()).reply is Reply.GOOD
+    assert b"\r\nAuthorization: Bearer hush\r\n" in requests[0]
+    assert "hush" not in " ".join(command(HOST, HttpCheck(port=80, headers=headers)))

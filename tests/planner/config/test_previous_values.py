@@ -78,3 +78,11 @@ def test_restored_disk_keeps_its_current_size() -> None:
     assert (
         previous_values.differing(VM, {"scsi0": "nas:vm-1-disk-0,discard=on,size=2G"}, HAVE) == {}
     )
+
+
+def test_undone_owner_mark_does_not_name_the_old_password() -> None:
+    mark = "qlop/v1 cluster=c service=web index=1 vmid=100 login=secret:a@1 witness=uuid:1"
+
+    before = previous_values.values_before(write(cipassword="new"), HAVE, {"description": mark})
+
+    assert before == {"description": mark.replace(" login=secret:a@1", "")}

@@ -1,0 +1,55 @@
+"""Convert the references of a service to secrets. Nothing is decrypted here."""
+
+from collections.abc import Iterator, Mapping
+from hashlib import sha256
+
+from qlop.manifest.schema.documents import ServiceSpec
+from qlop.manifest.schema.secrets import Header, SecretUse
+from qlop.manifest.yaml.positions import Path
+from qlop.model import secret
+from qlop.model.secret import SecretKind, SecretRef
+
+_VERSION_DIGITS = 10
+
+
+def uses(spec: ServiceSpec) -> Iterator[tuple[Path, SecretUse]]:
+    """Yield each place of a service that may name a secret."""
+    if spec.cloud_init is not None and spec.cloud_init.password is not None:
+        yield ("cloudInit", "password"), spec.cloud_init.password
+    for number, check in enumerate(spec.health or ()):
+        headers = check.http.headers if check.http is not None else None
+        for position, header in enumerate(headers or ()):
+            yield ("health", number, "http", "headers", position), header
+
+
+def used_secrets(spec: ServiceSpec) -> frozenset[SecretRef]:
+    """Return the secrets that a service uses."""
+    return frozenset(filter(None, (_reference(use) for _, use in uses(spec))))
+
+
+def header(part: Header) -> tuple[str, str | SecretRef]:
+    """Return the name and the value of a header."""
+    return part.name, _reference(part) or part.value or ""
+
+
+def password_option(spec: ServiceSpec, files: Mapping[str, bytes]) -> dict[str, str]:
+    """Return the option that stands for the cloud-init password of a valid service.
+
+    The default version is a digest of the encrypted file. Encryption uses a random key, so the
+    digest does not help to guess the password.
+    """
+    part = spec.cloud_init.password if spec.cloud_init is not None else None
+    if part is None or (reference := _reference(part)) is None:
+        return {}
+    version = str(part.version or 1)
+    if part.version is None and reference.kind is SecretKind.ENCRYPTED:
+        version = sha256(files[reference.name]).hexdigest()[:_VERSION_DIGITS]
+    return {secret.PASSWORD_OPTION: secret.option_value(reference, version)}
+
+
+def _reference(use: SecretUse) -> SecretRef | None:
+    if use.secret is not None:
+        return SecretRef(kind=SecretKind.ENCRYPTED, name=use.secret)
+    if use.local_secret is not None:
+        return SecretRef(kind=SecretKind.LOCAL, name=use.local_secret)
+    return None

@@ -1,0 +1,52 @@
+"""The schema of references to secrets."""
+
+from typing import Annotated
+
+from pydantic import Field, model_validator
+
+from qlop.manifest.schema import field_types, value_formats
+from qlop.manifest.schema.base import ManifestModel
+from qlop.model.secret import NAME_PATTERN
+
+SecretName = Annotated[str, field_types.Matching(NAME_PATTERN, "name of a secret")]
+HeaderName = Annotated[str, field_types.Matching(r"[A-Za-z][A-Za-z0-9_-]*", "name of a header")]
+
+
+class SecretUse(ManifestModel):
+    """The keys that name a secret."""
+
+    secret: SecretName | None = Field(
+        None, description="Name of an encrypted file: `NAME` for `secrets/NAME.age`."
+    )
+    local_secret: SecretName | None = Field(
+        None, description="Name of a file in `/etc/qlop/secrets` on the machine of qlop."
+    )
+
+    @model_validator(mode="before")
+    @classmethod
+    def _is_mapping(cls, value: object) -> object:
+        """Refuse other values without quoting them, because they may be the secret itself."""
+        if isinstance(value, dict | cls):
+            return value
+        hint = "run `qlop secret encrypt NAME`, and use the key `secret: NAME` here"
+        message = "expected a mapping; a secret itself is not allowed in a manifest"
+        raise value_formats.invalid_value("secret-in-manifest", message, hint)
+
+
+class Password(SecretUse):
+    """The password of the cloud-init user: `secret` or `localSecret`. See [secrets](secrets.md)."""
+
+    version: Annotated[int, Field(ge=1)] | None = Field(
+        None,
+        description="If set, existing guests get the password again only when this number changes."
+        " By default they get it when the encrypted file changes.",
+    )
+
+
+class Header(SecretUse):
+    """A header of the request, with exactly one of `value`, `secret` and `localSecret`."""
+
+    name: HeaderName = Field(description="Name of the header, such as `Authorization`.")
+    value: Annotated[str, Field(pattern=r"^[ -~]+$")] | None = Field(
+        None, description="A value that is not secret."
+    )

@@ -1,0 +1,59 @@
+"""Describe references to secrets. The desired state, plans and the journal never have a value."""
+
+import re
+from dataclasses import dataclass
+from enum import Enum
+from typing import Final
+
+from typing_extensions import override
+
+NAME_PATTERN: Final = r"[a-z0-9][a-z0-9._-]{0,62}"
+DIRECTORY: Final = "secrets"
+"""The directory of the encrypted files, in the directory of the manifests."""
+PASSWORD_OPTION: Final = "cipassword"  # noqa: S105 - the name of an option
+
+_FILE = re.compile(rf"{DIRECTORY}/({NAME_PATTERN})\.age")
+_REFERENCE = re.compile(rf"(secret|localSecret):({NAME_PATTERN})@\w+")
+
+
+class SecretKind(Enum):
+    """Where a secret is stored. The values are the keys in a manifest."""
+
+    ENCRYPTED = "secret"
+    """An encrypted file among the manifests."""
+    LOCAL = "localSecret"
+    """A file or systemd credential on the machine of qlop."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SecretRef:
+    """A secret that a manifest uses."""
+
+    kind: SecretKind
+    name: str
+
+    @override
+    def __str__(self) -> str:
+        return f"{self.kind.value}:{self.name}"
+
+
+def option_value(secret: SecretRef, version: str) -> str:
+    """Return the text that stands for a secret in the options of a guest: ``secret:admin@3``."""
+    return f"{secret}@{version}"
+
+
+def in_option(value: object) -> SecretRef | None:
+    """Return the secret in the result of ``option_value``, None for any other value."""
+    found = _REFERENCE.fullmatch(value) if isinstance(value, str) else None
+    return SecretRef(kind=SecretKind(found[1]), name=found[2]) if found else None
+
+
+def file_of(name: str) -> str:
+    """Return the path of an encrypted secret, relative to the manifests."""
+    return f"{DIRECTORY}/{name}.age"
+
+
+def name_of_file(path: str) -> str | None:
+    """Return the name of the secret at ``path``, None if this is another file."""
+    found = _FILE.fullmatch(path)
+    return found[1] if found else None

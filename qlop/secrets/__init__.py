@@ -1,0 +1,1 @@
+"""Secrets: their files, their decryption, and their rotation."""
