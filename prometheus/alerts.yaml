@@ -3,6 +3,9 @@
 #   rule_files: [/etc/prometheus/qlop-alerts.yaml]
 #
 # `critical`: act now. `warning`: act on the next working day.
+#
+# A value that qlop does not know has no series. With `last_over_time`, a short gap neither ends an
+# alert nor restarts its waiting time.
 groups:
   - name: qlop
     rules:
@@ -46,67 +49,6 @@ groups:
             Run `qlop status` for the reason. Most often the disk with /var/lib/qlop is full or
             read-only. qlop continues when it can write again.
 
-      - alert: QlopGuestMissing
-        expr: qlop_guests_held{reason="missing"} > 0
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: A guest that has run no longer exists.
-          description: >-
-            Run `qlop status` for its name, then `qlop explain NAME`. This shows who deleted the
-            guest, and the command that restores its newest backup.
-
-      - alert: QlopGuestNotHealed
-        expr: qlop_guests_held{reason="unhealthy"} > 0
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: A guest does not work, and qlop cannot heal it.
-          description: >-
-            Run `qlop status`. The section "Not healthy" has the guest and the failed check. Find the
-            cause, or restart the guest with `qlop restart NAME`.
-
-      - alert: QlopGuestUnhealthy
-        expr: qlop_guest_healthy == 0
-        for: 5m
-        labels: {severity: critical}
-        annotations:
-          summary: Guest {{ $labels.guest }} has not worked for 5 minutes.
-          description: >-
-            Run `qlop explain {{ $labels.guest }}` for the failed health check. To restart the guest:
-            `qlop restart {{ $labels.guest }}`.
-
-      - alert: QlopGuestsUnreachable
-        expr: >-
-          qlop_guests_health{condition="healthy"} == 0
-          and ignoring(condition) qlop_guests_health{condition="unknown"} > 2
-        for: 5m
-        labels: {severity: critical}
-        annotations:
-          summary: No guest answers the health checks of qlop.
-          description: >-
-            Either all services are down, or qlop has no connection to their network. qlop restarts
-            nothing. Open one of the services yourself, then run `qlop status`.
-      - alert: QlopBackupLate
-        expr: qlop_guests_backup{state="late"} > 0
-        for: 10m
-        labels: {severity: critical}
-        annotations:
-          summary: The newest backup of a guest is older than its manifest allows.
-          description: >-
-            Run `qlop backups` for the name of the guest. Then look at the backup tasks of its node
-            in PVE: the storage may be full or offline, or the guest may be locked.
-
-      - alert: QlopBackupDamaged
-        expr: qlop_guests_backup{state="damaged"} > 0
-        for: 10m
-        labels: {severity: critical}
-        annotations:
-          summary: The newest backup of a guest is empty or damaged.
-          description: >-
-            Run `qlop backups` for its name. Make a new backup of the guest in PVE, and check the
-            storage.
-
       - alert: QlopFuseTripped
         expr: qlop_fuses_blown > 0
         for: 1m
@@ -126,66 +68,6 @@ groups:
           description: >-
             Restore guests that were deleted. Then run `qlop confirm-missing`: it lists the guests
             that do not exist and asks you to confirm the list.
-
-      - alert: QlopBackupMissing
-        expr: qlop_guests_backup{state="missing"} > 0
-        for: 1d
-        labels: {severity: critical}
-        annotations:
-          summary: A guest has had no backup for a day, although its manifest declares backups.
-          description: >-
-            Run `qlop backups` for its name, and `qlop status` for the state of its backup job. Then
-            look at the backup tasks of its node in PVE.
-
-      - alert: QlopBackupSmall
-        expr: qlop_guests_backup{state="small"} > 0
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: The newest backup of a guest has less than half of the usual size.
-          description: >-
-            Run `qlop backups` for its name. Check that its data is complete, and that no disk is
-            excluded from backups. Keep the older backups until then.
-
-      - alert: QlopBackupUnknown
-        expr: qlop_guests_backup{state="unknown"} > 0
-        for: 30m
-        labels: {severity: warning}
-        annotations:
-          summary: The storage with the backups of a guest does not answer.
-          description: >-
-            Run `qlop backups` for the name of the storage. New backups fail too until it answers.
-
-      - alert: QlopRestoreTestFailed
-        expr: qlop_restore_tests_failed > 0
-        for: 10m
-        labels: {severity: critical}
-        annotations:
-          summary: A backup could not be restored, or the restored guest did not work in time.
-          description: >-
-            Run `qlop status` for the guest and the reason. Check its backups, then run
-            `qlop restore-test NAME`.
-
-      - alert: QlopGuestsNotReady
-        # A guest with a running task, such as a long dump of its databases, is no problem.
-        expr: >-
-          qlop_guests_ready + ignoring(reason) qlop_guests_held{reason="task-running"}
-          < qlop_guests_wanted
-        for: 30m
-        labels: {severity: warning}
-        annotations:
-          summary: A guest has differed from its manifest for 30 minutes.
-          description: Run `qlop status` for its name, then `qlop explain NAME` for the reason.
-
-      - alert: QlopApprovalWaiting
-        expr: qlop_approvals_wanted > 0
-        for: 1d
-        labels: {severity: warning}
-        annotations:
-          summary: A change has waited for an approval for a day.
-          description: >-
-            Run `qlop status`. Approve the change with `qlop approve ID`, or revert it in the
-            manifests.
 
       - alert: QlopEmergency
         expr: qlop_orders{kind="break-glass"} > 0
@@ -208,7 +90,8 @@ groups:
 
       - alert: QlopEndpointDown
         expr: qlop_api_endpoint_up == 0
-        for: 5m
+        # Longer than the planned reboot of a node.
+        for: 1h
         labels: {severity: warning}
         annotations:
           summary: The API of {{ $labels.endpoint }} does not answer qlop.
@@ -234,6 +117,376 @@ groups:
             qlop tries again. Report the traceback in the log: `journalctl -u qlop -g
             "cycle failed"`.
 
+      - alert: QlopGitFailing
+        expr: qlop_git_failing == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: qlop can't use the newest manifests from git.
+          description: >-
+            The last valid commit stays in force, so newer changes have no effect. Run `qlop status`
+            for the reason.
+
+      - alert: QlopGuestsNotReady
+        # A guest that waits as planned is no problem.
+        expr: >-
+          qlop_guest_ready == 0
+          unless on (instance, guest) (qlop_guest_maintenance or qlop_guest_held{
+          reason=~"task-running|window|approval|rollout|verifying|suspended|frozen|tombstoned"})
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Guest {{ $labels.guest }} has differed from its manifest for 30 minutes.
+          description: Run `qlop explain {{ $labels.guest }}` for the reason.
+
+      - alert: QlopApprovalWaiting
+        expr: last_over_time(qlop_approval_waiting[10m])
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: A change of {{ $labels.subject }} has waited for an approval for a day.
+          description: >-
+            Run `qlop status`. Approve the change with `qlop approve ID`, or revert it in the
+            manifests.
+
+  - name: qlop-outages
+    rules:
+      - alert: QlopNoQuorum
+        expr: qlop_cluster_quorum_lost == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The cluster has no quorum.
+          description: >-
+            No guest can be started or changed. Run `pvecm status` on a node, and bring the missing
+            nodes back.
+
+      - alert: QlopNodeDown
+        expr: last_over_time(qlop_node_down[10m]) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Node {{ $labels.node }} is offline.
+          description: Check the power and the network of the node. `qlop status` shows its guests.
+
+      - alert: QlopGuestDown
+        # A backup can make health checks fail. It prevents a new alert, but does not end one.
+        # Guests on an offline node have no qlop_guest_running, so their backup does not count.
+        expr: >-
+          last_over_time(qlop_guest_down[10m]) == 1
+          unless on (instance, guest) (qlop_guest_maintenance
+          and on (instance, guest) qlop_guest_running
+          unless on (instance, guest) ALERTS{alertname="QlopGuestDown", alertstate="firing"})
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: Guest {{ $labels.guest }} is down.
+          description: >-
+            The guest does not run, or a health check fails. Run `qlop explain {{ $labels.guest }}`
+            for the reason.
+
+      - alert: QlopMaintenanceTooLong
+        expr: >-
+          qlop_guest_maintenance
+          and on (instance, guest) (qlop_guest_running == 0 or qlop_guest_healthy == 0)
+        for: 30m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            Guest {{ $labels.guest }} has not worked for 30 minutes, during a {{ $labels.reason }}.
+          description: >-
+            The task may hang, or may have left its lock. Run `qlop explain {{ $labels.guest }}`,
+            and look at the tasks of the guest in PVE.
+
+      - alert: QlopGuestMissing
+        expr: >-
+          last_over_time(qlop_guest_held{reason="missing"}[10m])
+          unless on (instance, guest) qlop_guest_info
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Guest {{ $labels.guest }} no longer exists.
+          description: >-
+            Run `qlop explain {{ $labels.guest }}`. This shows who deleted the guest, and the
+            command that restores its newest backup.
+
+      - alert: QlopGuestNotHealed
+        expr: qlop_guest_held{reason="unhealthy"}
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Guest {{ $labels.guest }} does not work, and qlop cannot heal it.
+          description: >-
+            Run `qlop explain {{ $labels.guest }}` for the failed check. Find the cause, or restart
+            the guest with `qlop restart {{ $labels.guest }}`.
+
+      - alert: QlopGuestsUnreachable
+        expr: >-
+          qlop_guests_health{condition="healthy"} == 0
+          and ignoring(condition) qlop_guests_health{condition="unknown"} > 2
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: No guest answers the health checks of qlop.
+          description: >-
+            Either all services are down, or qlop has no connection to their network. qlop restarts
+            nothing. Open one of the services yourself, then run `qlop status`.
+
+      - alert: QlopStorageInactive
+        expr: qlop_storage_inactive
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: Node {{ $labels.node }} cannot use storage {{ $labels.storage }}.
+          description: >-
+            Disks and backups on this storage do not work. Run `pvesm status` on {{ $labels.node }}.
+
+  - name: qlop-usage
+    rules:
+      - alert: QlopGuestCpuHigh
+        expr: >-
+          avg_over_time(qlop_guest_cpu_ratio[5m]) > 0.9
+          unless on (instance, guest) qlop_guest_maintenance{reason="backup"}
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Guest {{ $labels.guest }} uses {{ $value | humanizePercentage }} of its CPU.
+          description: >-
+            Run `top` in the guest. If the load is normal, raise `cpu.cores` in the manifest of
+            {{ $labels.service }}.
+
+      - alert: QlopGuestMemoryLow
+        # A healthy VM fills its memory with the file cache, so only its page faults count.
+        expr: >-
+          qlop_guest_memory_used_bytes / qlop_guest_memory_bytes
+          and on (instance, guest) (avg_over_time(qlop_guest_page_faults_per_second[5m]) > 100
+          or (qlop_guest_memory_used_bytes / qlop_guest_memory_bytes > 0.9
+          and on (instance, guest) qlop_guest_info{type="container"}))
+          unless on (instance, guest) qlop_guest_maintenance{reason="backup"}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Guest {{ $labels.guest }} is short of memory.
+          description: >-
+            The guest uses {{ $value | humanizePercentage }} of its memory. Run `free -h` and `top`
+            there. If the load is normal, raise `memory` in the manifest of {{ $labels.service }}.
+
+      - alert: QlopGuestDiskFilling
+        # The last condition ignores a single jump, such as one large file.
+        expr: >-
+          qlop_guest_filesystem_used_bytes / qlop_guest_filesystem_size_bytes > 0.6
+          and predict_linear(qlop_guest_filesystem_used_bytes[6h], 86400) > qlop_guest_filesystem_size_bytes
+          and delta(qlop_guest_filesystem_used_bytes[30m]) > qlop_guest_filesystem_size_bytes / 1000
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            File system {{ $labels.mountpoint }} of guest {{ $labels.guest }} will be full within a
+            day.
+          description: >-
+            Run `du -xh -d2` on this path in the guest, and delete old data. Or raise `size` of the
+            disk in the manifest of {{ $labels.service }}, and grow the file system.
+
+      - alert: QlopGuestDiskLow
+        expr: >-
+          last_over_time(qlop_guest_filesystem_used_bytes[10m])
+          / last_over_time(qlop_guest_filesystem_size_bytes[10m]) > 0.85
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            File system {{ $labels.mountpoint }} of guest {{ $labels.guest }} is
+            {{ $value | humanizePercentage }} full.
+          description: >-
+            Run `du -xh -d2` on this path in the guest, and delete old data. Or raise `size` of the
+            disk in the manifest of {{ $labels.service }}, and grow the file system.
+
+      - alert: QlopGuestDiskFull
+        expr: >-
+          last_over_time(qlop_guest_filesystem_used_bytes[10m])
+          / last_over_time(qlop_guest_filesystem_size_bytes[10m]) > 0.95
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            File system {{ $labels.mountpoint }} of guest {{ $labels.guest }} is
+            {{ $value | humanizePercentage }} full.
+          description: >-
+            Programs fail when it is full. Run `du -xh -d2` on this path in the guest, and delete
+            old data. Or raise `size` of the disk in the manifest of {{ $labels.service }}, and grow
+            the file system.
+
+      - alert: QlopGuestDisksUnknown
+        expr: qlop_guest_agent_up == 0
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          summary: The free space in guest {{ $labels.guest }} is unknown.
+          description: >-
+            There will be no alert if its disks fill up. Run `qlop doctor`: it checks the guest
+            agent and the privileges of the API token.
+
+      - alert: QlopNodeCpuHigh
+        expr: >-
+          avg_over_time(qlop_node_cpu_ratio[5m]) > 0.9
+          unless on (instance, node) (qlop_guest_info
+          and on (instance, guest) qlop_guest_maintenance{reason="backup"})
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.node }} uses {{ $value | humanizePercentage }} of its CPU.
+          description: >-
+            Its guests become slow. Run `top` on the node, and move a guest to another node.
+
+      - alert: QlopNodeMemoryLow
+        expr: qlop_node_memory_used_bytes / qlop_node_memory_bytes > 0.95
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.node }} uses {{ $value | humanizePercentage }} of its memory.
+          description: >-
+            Without free memory, the kernel kills a guest. Run `free -h` on the node, and move a
+            guest to another node.
+
+      - alert: QlopNodeDiskLow
+        expr: qlop_node_root_used_ratio > 0.9
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            The root file system of node {{ $labels.node }} is {{ $value | humanizePercentage }}
+            full.
+          description: >-
+            PVE stops working when it is full. Run `du -xh -d2 /` on the node, and delete old data.
+
+      - alert: QlopStorageFilling
+        expr: last_over_time(qlop_storage_full_in_seconds[10m]) / 86400 < 30
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Storage {{ $labels.storage }}{{ with $labels.node }} on {{ . }}{{ end }} will be full in
+            {{ $value | printf "%.0f" }} days.
+          description: >-
+            This forecast uses the growth of the last week. Run `pvesm list {{ $labels.storage }}`
+            on the node. Delete old snapshots and backups, or add space.
+
+      - alert: QlopStorageFillingFast
+        expr: >-
+          predict_linear(qlop_storage_used_bytes[1h], 4 * 3600) > qlop_storage_size_bytes
+          and delta(qlop_storage_used_bytes[10m]) > qlop_storage_size_bytes / 1000
+          unless on (instance) last_over_time(qlop_guest_maintenance{reason="backup"}[10m])
+        for: 30m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            Storage {{ $labels.storage }}{{ with $labels.node }} on {{ . }}{{ end }} will be full
+            within four hours.
+          description: >-
+            Find the guest or task that writes so much. Run `pvesm list {{ $labels.storage }}` on
+            the node. Delete old snapshots and backups, or add space.
+
+      - alert: QlopStorageLow
+        expr: >-
+          last_over_time(qlop_storage_used_bytes[10m])
+          / last_over_time(qlop_storage_size_bytes[10m]) > 0.85
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Storage {{ $labels.storage }}{{ with $labels.node }} on {{ . }}{{ end }} is
+            {{ $value | humanizePercentage }} full.
+          description: >-
+            Run `pvesm list {{ $labels.storage }}` on the node. Delete old snapshots and backups, or
+            add space.
+
+      - alert: QlopStorageFull
+        expr: >-
+          last_over_time(qlop_storage_used_bytes[10m])
+          / last_over_time(qlop_storage_size_bytes[10m]) > 0.95
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            Storage {{ $labels.storage }}{{ with $labels.node }} on {{ . }}{{ end }} is
+            {{ $value | humanizePercentage }} full.
+          description: >-
+            Guests stop and backups fail when it is full. Run `pvesm list {{ $labels.storage }}` on
+            the node. Delete old snapshots and backups, or add space.
+
+  - name: qlop-backups
+    rules:
+      - alert: QlopBackupLate
+        expr: qlop_guest_backup_state{state="late"}
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            The newest backup of guest {{ $labels.guest }} is older than its manifest allows.
+          description: >-
+            Run `qlop backups`. Then look at the backup tasks of its node in PVE: the storage may be
+            full or offline, or the guest may be locked.
+
+      - alert: QlopBackupDamaged
+        expr: qlop_guest_backup_state{state="damaged"}
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: The newest backup of guest {{ $labels.guest }} is empty or damaged.
+          description: >-
+            Run `qlop backups` for details. Make a new backup of the guest in PVE, and check the
+            storage.
+
+      - alert: QlopBackupMissing
+        expr: last_over_time(qlop_guest_backup_state{state="missing"}[10m])
+        for: 1d
+        labels: {severity: critical}
+        annotations:
+          summary: Guest {{ $labels.guest }} has no backup, although its manifest declares backups.
+          description: >-
+            Run `qlop status` for the state of its backup job. Then look at the backup tasks of its
+            node in PVE.
+
+      - alert: QlopBackupSmall
+        expr: qlop_guest_backup_state{state="small"}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The newest backup of guest {{ $labels.guest }} has less than half of the usual size.
+          description: >-
+            Run `qlop backups`. Check that its data is complete, and that no disk is excluded from
+            backups. Keep the older backups until then.
+
+      - alert: QlopBackupUnknown
+        expr: qlop_guest_backup_state{state="unknown"}
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The storage with the backups of guest {{ $labels.guest }} does not answer.
+          description: >-
+            Run `qlop backups` for the name of the storage. New backups fail too until it answers.
+
+      - alert: QlopBackupStuck
+        expr: qlop_guest_maintenance{reason="backup"}
+        for: 12h
+        labels: {severity: warning}
+        annotations:
+          summary: Guest {{ $labels.guest }} has been locked for a backup for 12 hours.
+          description: >-
+            Some alerts about this guest are off during a backup. Run `qlop explain
+            {{ $labels.guest }}`, and look at the backup task in PVE.
+
+      - alert: QlopRestoreTestFailed
+        expr: qlop_guest_restore_test_failed
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: The last restore test of guest {{ $labels.guest }} has failed.
+          description: >-
+            Run `qlop status` for the reason. Check its backups, then run `qlop restore-test
+            {{ $labels.guest }}`.
+
       - alert: QlopDumpTooOld
         expr: time() - qlop_dump_verified_timestamp_seconds > qlop_dump_max_data_loss_seconds
         # A new dump and its test take their time.
@@ -244,16 +497,6 @@ groups:
           description: >-
             If the database is lost now, more data is lost than its manifest allows. Run `qlop dumps
             {{ $labels.dump }}` for the reason.
-
-      - alert: QlopGitFailing
-        expr: qlop_git_failing == 1
-        for: 1h
-        labels: {severity: warning}
-        annotations:
-          summary: qlop can't use the newest manifests from git.
-          description: >-
-            The last valid commit stays in force, so newer changes have no effect. Run `qlop status`
-            for the reason.
 
       - alert: QlopDumpFailed
         expr: qlop_dump_failed == 1
@@ -275,3 +518,28 @@ groups:
             Free some space, or keep fewer dumps (`keep` in the manifest). `qlop dumps
             {{ $labels.dump }}` shows how much is missing. qlop never deletes the newest verified
             dump.
+
+  - name: qlop-exporters
+    rules:
+      - alert: QlopExporterDown
+        expr: >-
+          up{guest!=""} == 0 and on (guest) qlop_guest_running == 1
+          unless on (guest) qlop_guest_maintenance
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The exporter at {{ $labels.instance }} in guest {{ $labels.guest }} does not answer.
+          description: >-
+            Check the exporter and the firewall of the guest, or correct `exporters` in the manifest
+            of {{ $labels.service }}.
+
+      - alert: QlopExportersNotScraped
+        expr: qlop_scrape_targets > 0 unless on () up{guest!=""}
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Prometheus does not scrape the exporters in the manifests.
+          description: >-
+            Add the job qlop-guests to prometheus.yml. If qlop has tokens, the job needs one too.
+            The log has the reason: `journalctl -u prometheus`.

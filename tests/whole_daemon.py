@@ -47,6 +47,7 @@ class WholeDaemon:
     copy_prober: Callable[[CheckedGuest], Prober] | None = None
     triggers: Triggers = field(default_factory=Triggers)
     seed: int = 1
+    reads_usage: bool = False
     executor: Executor = field(init=False)
     engine: CycleRunner = field(init=False)
     loop: Loop = field(init=False)
@@ -101,6 +102,8 @@ class WholeDaemon:
                 self.executor.resume(group)
                 group.create_task(self._observer.refresh_forever())
                 group.create_task(self._monitor.run())
+                if self.reads_usage:
+                    group.create_task(self._observer.usage.run())
                 await self.loop.run()
                 await self.executor.await_sent(timedelta(seconds=6))
                 raise _Stopped  # noqa: TRY301 - out of the group, not out of the function

@@ -13,6 +13,7 @@ from qlop.model.guest.guest_copy import Purpose, purpose_of, service_of_copy
 from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.history.records import OBSERVATION_TIME_MAX, History
+from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import CycleId, GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.node import ObservedNode
 from qlop.model.observed.reading import Known
@@ -228,12 +229,17 @@ def _subject(
     guest = observed.guests.get(verdict.vmid) if verdict.vmid is not None else None
     in_flight = history.inflight.get(name)
     service, index = (want.service, want.index) if want is not None else _replica_of(name, guest)
+    tests = history.restore_tests.get((want.service, want.index), ()) if want is not None else ()
     return SubjectStatus(
         name=name,
         service=service,
         index=index,
         orphan=want is None and index is not None and purpose_of(service) is None,
         vmid=verdict.vmid,
+        kind=guest.kind if guest is not None else None,
+        is_in_backup=guest is not None and guest.lock == "backup",
+        has_failed_restore_test=bool(tests) and tests[-1].result is TestResult.FAILED,
+        exporters=want.exporters if want is not None else (),
         node=guest.node if guest is not None else None,
         power=guest.power if guest is not None else None,
         verdict=verdict.verdict,

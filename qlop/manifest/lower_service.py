@@ -7,10 +7,12 @@ from hashlib import sha256
 from ipaddress import ip_address
 from typing import Literal
 
+from qlop.manifest.checks.exporters import check_exporters
 from qlop.manifest.checks.secrets import check_secrets
 from qlop.manifest.checks.service import check_service
 from qlop.manifest.inherit.resolve import Resolved, ValueOrigins
 from qlop.manifest.lower import copies, devices, guest_files, health_and_updates, options, secrets
+from qlop.manifest.lower.exporters import with_exporters
 from qlop.manifest.schema import windows
 from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE, ClusterSpec, PolicyPart, ServiceSpec
 from qlop.manifest.schema.lifecycle import Changes, Placement, Shutdown
@@ -78,6 +80,9 @@ def lower_service(
     guests = (
         _guests(origins, spec, cluster, placement, names, password=password) if is_valid else ()
     )
+    guests = _guests(origins, spec, cluster, placement, names) if is_valid else ()
+    if errors := tuple(check_exporters(origins, guests)):
+        findings, guests = (*findings, *errors), ()
     clone = spec.source.clone if spec.source is not None else None
     return Lowered(
         inputs=inputs,
@@ -151,7 +156,7 @@ def _guests(
                 nics=devices.nics(spec, index=index, **names_of_guest),
             )
         )
-    return tuple(found)
+    return tuple(with_exporters(guest, spec) for guest in found)
 
 
 def _first_guest(

@@ -5,10 +5,11 @@ from datetime import UTC, datetime, timedelta
 
 from qlop.model.backup_status import BackupStatus
 from qlop.model.desired.commit import Commit
+from qlop.model.desired.exporter import Exporter
 from qlop.model.desired.maintenance_window import Opening
 from qlop.model.dump_status import DumpStatus
 from qlop.model.finding import Finding
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import NO_GUEST_ANSWERS, Condition, Health
 from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import CycleId, GuestName, NodeName, ObjectId, Revision, ServiceName, VmId
@@ -38,6 +39,11 @@ class SubjectStatus:
     """None if the guest has no health checks, or was not checked yet."""
     index: int | None = None
     """The number of the guest in its service. None if unknown."""
+    kind: GuestKind | None = None
+    """None if the guest does not exist."""
+    is_in_backup: bool = False
+    has_failed_restore_test: bool = False
+    exporters: tuple[Exporter, ...] = ()
     orphan: bool = False
     """The guest is managed, but in no manifest."""
     is_in_service: bool = False
@@ -49,6 +55,11 @@ class SubjectStatus:
     def is_ready(self) -> bool:
         """Return whether the guest matches its manifest."""
         return isinstance(self.verdict, Converged)
+
+    @property
+    def scraped(self) -> tuple[Exporter, ...]:
+        """Return the exporters that should answer. A guest that has stopped keeps them."""
+        return self.exporters if self.is_in_service and self.vmid is not None else ()
 
     @property
     def is_unhealthy(self) -> bool:

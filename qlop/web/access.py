@@ -16,7 +16,7 @@ from hashlib import sha256
 
 from qlop.web import webhook
 
-OPEN_PATHS = frozenset({"/healthz", "/readyz", "/metrics"})
+OPEN_PATHS = frozenset({"/healthz", "/readyz", "/cluster-ok", "/metrics"})
 _FORWARDED = ("Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-IP")
 _LOCAL_NAMES = frozenset({"localhost", "127.0.0.1", "::1"})
 

@@ -2,8 +2,10 @@
 
 from datetime import datetime, timedelta
 
+from qlop.model.outage import outages
 from qlop.model.units import format_span
 from qlop.ports import PortError
+from qlop.render.formats.line import printable
 from qlop.web.view import View
 
 PATIENCE = 3
@@ -54,6 +56,15 @@ def why_not_ready(view: View) -> str:
         or why_old("reconciled", status.reconciled_at, view)
         or status.stalled
     )
+
+
+def cluster_problems(view: View, *, at_most: int) -> list[str]:
+    """Return one sentence for each outage, or why this daemon can't know the outages."""
+    if view.status is None or why_not_alive(view):
+        return [f"The state of the cluster is unknown ({why_not_ready(view)})."]
+    found = outages(view.status)
+    more = [f"And {len(found) - at_most} more."] if len(found) > at_most else []
+    return [*(printable(outage.message) for outage in found[:at_most]), *more]
 
 
 def why_old(done: str, at: datetime | None, view: View) -> str:

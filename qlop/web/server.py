@@ -32,7 +32,7 @@ from qlop.render.formats.line import Line
 from qlop.render.recovery import backups, dumps, healing, restore_report
 from qlop.settings import Address
 from qlop.sources import transfer
-from qlop.web import access, dump_requests, health, local_socket, webhook
+from qlop.web import access, dump_requests, health, local_socket, monitoring, webhook
 from qlop.web.access import Caller, Refusal, Right
 from qlop.web.tokens import Tokens
 from qlop.web.view import Control
@@ -109,6 +109,7 @@ def _application(
             web.get("/healthz", pages.healthz),
             web.get("/readyz", pages.readyz),
             web.get("/metrics", pages.metrics),
+            *monitoring.routes(control.view),
             web.get("/status", pages.status),
             web.get("/backups", pages.backups),
             web.get("/plan", pages.plan),
@@ -184,7 +185,7 @@ class _Pages:
         return _verdict(health.why_not_ready(self.control.view()))
 
     async def metrics(self, _: web.Request) -> web.Response:
-        body = self.control.view().metrics()
+        body = await asyncio.to_thread(self.control.view().metrics)
         return web.Response(body=body, headers={"Content-Type": METRICS_TYPE})
 
     async def status(self, request: web.Request) -> web.Response:

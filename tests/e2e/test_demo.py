@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.guides.guide import Guide
+
 ROOT = Path(__file__).parents[2]
 
 pytestmark = [
@@ -46,15 +48,19 @@ def run_demo(tmp_path: Path, *options: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-def test_demo_creates_all_guests(tmp_path: Path) -> None:
+@pytest.mark.guide("monitoring.md", "Try it")
+def test_demo_creates_all_guests(tmp_path: Path, guide: Guide) -> None:
     home = tmp_path / "home"
+    _, *options = guide.take("scripts/demo").split()
 
-    done = run_demo(tmp_path, "--directory", str(home))
+    done = run_demo(tmp_path, "--directory", str(home), *options)
 
     assert done.returncode == 0, done.stdout[-4000:] + done.stderr
     lines = done.stdout.splitlines()
     assert lines[-1] == "converged: 10/10 guests"
     assert any("action-started" in line for line in lines)
+    assert "open Prometheus" in done.stdout
+    assert "http_sd" not in (home / "monitoring" / "prometheus.yml").read_text()
     assert (home / "journal.sqlite3").exists()
     assert "Traceback" not in (home / "daemon.log").read_text()
 

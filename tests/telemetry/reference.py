@@ -1,6 +1,9 @@
 """Create the documentation of the metrics."""
 
+import re
+
 from qlop.telemetry.metrics import Family, Metrics
+from tests.monitoring.promtool import RULES
 
 _HEAD = """\
 # Metrics
@@ -21,15 +24,24 @@ _TAIL = """
 ## Alerts
 
 [prometheus/alerts.yaml](../prometheus/alerts.yaml) has alerting rules for Prometheus. Each alert says
-what happened and which command to run. [Installing](install.md#the-page-and-the-metrics) shows how to
-load them.
+what happened and which command to run. [Monitoring](monitoring.md) shows how to load them.
+
+| alert | severity | after | summary |
+|---|---|---|---|
 """
 
 
 def metrics_page() -> str:
     """Return the page ``docs/metrics.md``."""
     rows = [_row(family) for family in Metrics(version="").families()]
-    return _HEAD + "".join(rows) + _TAIL
+    return _HEAD + "".join(rows) + _TAIL + "".join(map(_alert_row, RULES))
+
+
+def _alert_row(name: str) -> str:
+    rule = RULES[name]
+    summary = re.sub(r"{{ with .*{{ end }}", "", rule["annotations"]["summary"])
+    summary = re.sub(r"{{.*?}}", "…", summary)
+    return f"| `{name}` | {rule['labels']['severity']} | {rule.get('for', '')} | {summary} |\n"
 
 
 def _row(family: Family) -> str:

@@ -100,6 +100,9 @@ def test_status_is_published() -> None:
         "qlop_guests_drifted": 2,
         'qlop_guests_held{reason="locked"}': 2,
         "qlop_guests_unmanaged": 1,
+        'qlop_guest_ready{guest="a",service="web"}': 1,
+        **{f'qlop_guest_ready{{guest="{name}",service="web"}}': 0 for name in "bcd"},
+        **{f'qlop_guest_held{{guest="{name}",reason="locked",service="web"}}': 1 for name in "bc"},
         "qlop_cluster_quorate": 1,
         "qlop_observation_gaps": 1,
         'qlop_node_online{node="pve1"}': 1,
@@ -206,7 +209,8 @@ def test_promtool_accepts_the_metrics() -> None:
     promtool = shutil.which("promtool")
     assert promtool is not None, "this needs promtool: apt-get install prometheus"
     metrics = Metrics(version="0.1.0", endpoints=["pve1:8006"])
-    metrics.publish(STATUS, queued=7)
+    hostile = subject('C:\\"\n\ud800', Converged())
+    metrics.publish(replace(STATUS, subjects=(*STATUS.subjects, hostile)), queued=7)
     metrics.call_finished("GET", "/cluster/resources", 200, 0.02)
 
     check = subprocess.run(

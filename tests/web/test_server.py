@@ -184,3 +184,17 @@ def test_unknown_page_is_404_with_the_same_headers() -> None:
     assert answer.status == 404
     assert answer.headers["X-Content-Type-Options"] == "nosniff"
     assert ask("/plan?as=pdf").status == 400
+
+
+def test_cluster_is_not_ok_if_the_status_is_old_or_missing() -> None:
+    for view in (replace(VIEW, status=None), replace(VIEW, now=VIEW.now + VIEW.interval * 100)):
+        answer = ask("/cluster-ok", view, headers={})
+
+        assert answer.status == 503
+        assert answer.text.startswith("The state of the cluster is unknown")
+
+
+def test_targets_require_a_token_and_a_known_cluster() -> None:
+    assert ask("/targets").text == "[]"
+    assert ask("/targets", headers={}).status == 401
+    assert ask("/targets", replace(VIEW, status=None)).status == 503

@@ -25,6 +25,7 @@ _NOT_IN_FINGERPRINT = {
     "startup",
     "changes",
     "windows",
+    "exporters",
     "update",
     "depends_on",
     "backup",

@@ -17,6 +17,7 @@ from qlop.manifest.schema import (
     restore_tests,
 )
 from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.exporters import Exporter
 from qlop.manifest.schema.windows import Blackout, Window, WindowOrName
 
 API_VERSION = "qlop/v1"
@@ -154,6 +155,11 @@ class GuestSpec(ManifestModel):
         max_length=10,
         description="Health checks. Without checks a running guest counts as healthy, after"
         " `update.readyAfter`. See [health](health.md).",
+    )
+    exporters: list[Exporter] | None = Field(
+        None,
+        max_length=10,
+        description="Programs in the guest that Prometheus scrapes. See [monitoring](monitoring.md).",
     )
     rollback: health_and_updates.Rollback | None = Field(
         None, description="What happens if a change leaves a guest unhealthy."

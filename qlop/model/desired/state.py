@@ -8,6 +8,7 @@ from enum import Enum
 from qlop.model.desired.backup import BackupPolicy
 from qlop.model.desired.change_policy import ChangePolicy
 from qlop.model.desired.database_dump import DesiredDump
+from qlop.model.desired.exporter import Exporter
 from qlop.model.desired.healing import HealingRule
 from qlop.model.desired.maintenance_window import Window
 from qlop.model.desired.restore_test import DesiredRestoreTest, TestNetwork
@@ -235,6 +236,7 @@ class DesiredGuest:
     change_policy: ChangePolicy = field(default_factory=ChangePolicy)
     windows: tuple[Window, ...] = ()
     when_missing: WhenMissing = WhenMissing.HOLD
+    exporters: tuple[Exporter, ...] = ()
     memory_bytes: int
     origin: Origin
 

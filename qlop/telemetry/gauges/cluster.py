@@ -5,8 +5,9 @@ from collections.abc import Callable
 
 from qlop.model.plan.verdict import Act, Converged, Held
 from qlop.model.status import NodeStatus, Status
-from qlop.model.subject import OBJECT_KINDS, SubjectKind
+from qlop.model.subject import OBJECT_KINDS, Subject, SubjectKind
 from qlop.telemetry.gauges.gauge import Series, StatusGauge, single
+from qlop.telemetry.gauges.guests import subjects_down
 
 _STATES = {Converged: "converged", Act: "acting", Held: "held"}
 
@@ -20,6 +21,12 @@ def _objects(status: Status) -> Series:
             yield (kind.value, state), counts[kind.value, state]
 
 
+def _nodes_down(status: Status) -> Series:
+    if (down := subjects_down(status)) is not None:
+        for node in status.nodes:
+            yield (node.name,), str(Subject(SubjectKind.NODE, node.name)) in down
+
+
 def _of_nodes(name: str, text: str, value: Callable[[NodeStatus], float | None]) -> StatusGauge:
     return StatusGauge(
         f"node_{name}",
@@ -31,6 +38,11 @@ def _of_nodes(name: str, text: str, value: Callable[[NodeStatus], float | None])
 
 GAUGES = (
     single("cluster_quorate", "1 while the cluster has a quorum.", lambda status: status.quorate),
+    single(
+        "cluster_quorum_lost",
+        "1 while the nodes that answer report that they have no quorum.",
+        lambda status: status.has_lost_quorum,
+    ),
     single("observation_gaps", "Things that could not be read.", lambda status: len(status.gaps)),
     single(
         "observation_skipped_entries",
@@ -52,6 +64,12 @@ GAUGES = (
         "online",
         "1 while the node is online; no series while this is unknown.",
         lambda node: node.online if node.seen else None,
+    ),
+    StatusGauge(
+        "node_down",
+        "1 while the node is offline without a plan; no series while this is unknown.",
+        ("node",),
+        _nodes_down,
     ),
     _of_nodes("guests", "Guests on the node.", lambda node: node.guests),
     _of_nodes("memory_bytes", "Memory of the node.", lambda node: node.memory_bytes),

@@ -1,14 +1,60 @@
 """The gauges of the state of guests."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
-from qlop.model.guest.health import Condition
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import NO_GUEST_ANSWERS, Condition
+from qlop.model.outage import HIDES_OTHERS, Cause, outages
 from qlop.model.plan.verdict import Act, Held, Hold, held_in
 from qlop.model.status import Status, SubjectStatus
 from qlop.telemetry.gauges.gauge import Series, StatusGauge, counting, single, timestamp
 
 GUEST = ("guest", "service")
 """The labels of a guest. Its node is not one of them, so a migration does not reset an alert."""
+
+
+def of_guests(name: str, text: str, value: Callable[[SubjectStatus], float | None]) -> StatusGauge:
+    """Return a gauge with a value for each guest."""
+
+    def series(status: Status) -> Series:
+        return (((guest.name, guest.service), value(guest)) for guest in status.subjects)
+
+    return StatusGauge(f"guest_{name}", text, GUEST, series)
+
+
+def subjects_down(status: Status) -> frozenset[str] | None:
+    """Return the subjects of all outages, None if the state of the cluster is unknown."""
+    found = [one for one in outages(status) if one.cause is not Cause.NO_GUEST_ANSWERS]
+    if any(one.cause in HIDES_OTHERS for one in found):
+        return None
+    return frozenset(one.subject for one in found)
+
+
+def _down(status: Status) -> Series:
+    down = subjects_down(status)
+    if down is None:
+        return
+    for guest in status.subjects:
+        if guest.name in down or guest.health is None or guest.health.message != NO_GUEST_ANSWERS:
+            yield (guest.name, guest.service), guest.name in down
+
+
+def _info(status: Status) -> Series:
+    for guest in status.subjects:
+        if guest.kind is not None:
+            kind = guest.kind.name.lower()
+            yield (guest.name, guest.service, guest.node or "", str(guest.vmid), kind), 1
+
+
+def _running(guest: SubjectStatus) -> bool | None:
+    is_known = guest.power not in {None, Power.UNKNOWN}
+    return guest.power is Power.RUNNING if guest.is_in_service and is_known else None
+
+
+def _maintenance(status: Status) -> Series:
+    for guest in status.subjects:
+        if guest.is_in_backup or guest.is_interrupted:
+            yield (guest.name, guest.service, "backup" if guest.is_in_backup else "change"), 1
 
 
 def _holds(status: Status) -> Iterator[tuple[SubjectStatus, Held]]:
@@ -68,5 +114,39 @@ GAUGES = (
         " is unknown.",
         GUEST,
         _healthy,
+    ),
+    StatusGauge(
+        "guest_info",
+        "Always 1, for each guest that exists. `type` is `vm` or `container`.",
+        (*GUEST, "node", "vmid", "type"),
+        _info,
+    ),
+    StatusGauge(
+        "guest_down",
+        "1 while the guest should work and does not, except for planned interruptions; no series"
+        " while this is unknown.",
+        GUEST,
+        _down,
+    ),
+    of_guests("running", "1 while the guest runs; only for guests that should run.", _running),
+    of_guests("ready", "1 while the guest matches its manifest.", lambda guest: guest.is_ready),
+    StatusGauge(
+        "guest_held",
+        "1 for each guest with held changes.",
+        (*GUEST, "reason"),
+        lambda status: (
+            ((guest.name, guest.service, held.reason.value), 1) for guest, held in _holds(status)
+        ),
+    ),
+    StatusGauge(
+        "guest_maintenance",
+        "1 during a backup of the guest (`backup`), or while qlop has stopped it for a `change`.",
+        (*GUEST, "reason"),
+        _maintenance,
+    ),
+    single(
+        "scrape_targets",
+        "Exporters that `/targets` lists.",
+        lambda status: sum(len(guest.scraped) for guest in status.subjects),
     ),
 )

@@ -69,5 +69,11 @@ GAUGES = (
         "Actions waiting for an approval.",
         lambda status: len(status.awaiting_approval),
     ),
+    StatusGauge(
+        "approval_waiting",
+        "1 for each guest or object with an action that waits for an approval.",
+        ("subject",),
+        lambda status: {(one.action.subject,): 1 for one in status.awaiting_approval}.items(),
+    ),
     single("fuses_blown", "Fuses that hold the plan.", lambda status: len(status.fuses)),
 )

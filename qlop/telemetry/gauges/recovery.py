@@ -1,16 +1,24 @@
 """The gauges of backups, restore tests and database dumps."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
-from qlop.model.backup_status import BackupState
+from qlop.model.backup_status import BackupState, BackupStatus
 from qlop.model.dump_status import DumpStatus
 from qlop.model.history.restore_tests import RESTORE_TEST_FAILED
 from qlop.model.status import Status
 from qlop.telemetry.gauges.gauge import StatusGauge, counting, single, timestamp
+from qlop.telemetry.gauges.guests import GUEST, of_guests
+
+
+def _backups(status: Status) -> Iterator[tuple[tuple[str, str], BackupStatus]]:
+    services = {guest.name: guest.service for guest in status.subjects}
+    for found in status.backups:
+        if found.state is not BackupState.UNDECLARED:
+            yield (found.guest, services.get(found.guest, "")), found
 
 
 def _oldest_backup(status: Status) -> float:
-    times = (one.newest_at for one in status.backups if one.state is not BackupState.UNDECLARED)
+    times = (found.newest_at for _, found in _backups(status))
     return timestamp(min(filter(None, times), default=None))
 
 
@@ -39,6 +47,23 @@ GAUGES = (
         "restore_tests_failed",
         "Guests whose last restore test has failed.",
         lambda status: sum(finding.code == RESTORE_TEST_FAILED for finding in status.findings),
+    ),
+    StatusGauge(
+        "guest_backup_state",
+        "Always 1, for each guest with declared backups; the label is the state of the newest one.",
+        (*GUEST, "state"),
+        lambda status: (((*labels, one.state.value), 1) for labels, one in _backups(status)),
+    ),
+    StatusGauge(
+        "guest_backup_timestamp_seconds",
+        "Time of the newest usable backup of a guest with declared backups; 0 if none.",
+        GUEST,
+        lambda status: ((labels, timestamp(one.newest_at)) for labels, one in _backups(status)),
+    ),
+    of_guests(
+        "restore_test_failed",
+        "1 for each guest whose last restore test has failed.",
+        lambda guest: guest.has_failed_restore_test or None,
     ),
     _of_dumps(
         "verified_timestamp_seconds",

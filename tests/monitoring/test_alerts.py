@@ -1,0 +1,262 @@
+"""The alerting rules fire for the metrics of a daemon on a bad day, and not on a normal one."""
+
+import re
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from pvesim.cluster_spec import Timing
+from qlop.model.backup_status import BackupState
+from qlop.model.ids import NodeName, StorageId
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.status import Status
+from qlop.ports import Method, PveCall
+from qlop.telemetry.metrics import Metrics
+from tests.monitoring.promtool import EVER, EXPORTER, RULES, USED, case, check, expect
+from tests.monitoring.small_site import DB, LAB, WEB, Scrape, scrape, small_site
+from tests.render import worlds
+from tests.virtual_time import BEGAN
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(180)]  # promtool is a large program
+
+OF_DB = '{guest="db",service="db"}'
+IN_BACKUP = 'qlop_guest_maintenance{guest="db",reason="backup",service="db"}'
+
+
+async def test_planned_reboot_and_backup_cause_no_alert(tmp_path: Path) -> None:
+    async with small_site(Timing(guest_shutdown_s=150, boot_s=50, backup_s_per_gib=500)) as site:
+        site.manifests = site.manifests.replace("  agent: true", "  agent: true\n  memory: 2GiB")
+        await site.after(10)
+        assert site.scrapes[-1][f"qlop_guest_memory_bytes{OF_DB}"] == 2 * 1024**3
+        for node, vmid, mode in (("pve1", DB, "snapshot"), ("pve2", WEB, "stop")):
+            params = {"vmid": str(vmid), "mode": mode, "storage": "nas"}
+            await site.api.call(
+                PveCall(
+                    method=Method.POST,
+                    route="/nodes/{node}/vzdump",
+                    at={"node": node},
+                    params=params,
+                )
+            )
+        await site.after(1)
+        await site.after(12, f"guest {DB} agent hang", f"guest {DB} load cpu 99")
+        assert (site.scrapes[-5][f"qlop_guest_healthy{OF_DB}"], site.scrapes[-1][IN_BACKUP]) == (
+            0,
+            1,
+        )
+        await site.after(15, f"guest {DB} recover")
+
+    assert (
+        sum(one.get('qlop_guest_running{guest="web",service="web"}') == 0 for one in site.scrapes)
+        >= 3
+    )
+    check(tmp_path, case(site.scrapes, expect(len(site.scrapes), [], EVER)))
+
+
+async def test_lock_of_a_backup_does_not_hide_an_outage_for_long(tmp_path: Path) -> None:
+    async with small_site() as site:
+        await site.after(8, f"guest {DB} agent hang", f"guest {WEB} stop", f"lock {WEB} backup")
+        await site.after(27, f"lock {DB} backup")
+
+    before = "GuestDown guest=db"
+    check(
+        tmp_path,
+        case(
+            site.scrapes,
+            expect(20, [before]),
+            expect(39, [before, "MaintenanceTooLong guest=web"]),
+        ),
+    )
+
+
+async def test_outages_have_names_and_last_while_the_cluster_is_unknown(tmp_path: Path) -> None:
+    async with small_site() as site:
+        await site.after(1, f"lock {LAB} backup", f"guest {WEB} delete")
+        await site.after(9, "node pve3 down")
+        await site.after(4, "quorum lose")
+        await site.after(6, "quorum restore", "node pve3 up", f"unlock {LAB}")
+
+    down = ["NodeDown node=pve3", "GuestDown guest=lab", "GuestDown guest=web"]
+    missing = "GuestMissing guest=web"
+    check(
+        tmp_path,
+        case(
+            site.scrapes,
+            expect(14, [*down, missing]),
+            expect(18, [*down, missing, "NoQuorum"]),
+            expect(24, ["GuestDown guest=web", missing]),
+        ),
+    )
+
+
+async def test_usage_alerts_fire_before_anything_is_down(tmp_path: Path) -> None:
+    async with small_site() as site:
+        # This is normal for a VM, because of its file cache. For a container it is not.
+        memory = [f"guest {DB} load memory 94", f"guest {WEB} load memory 94"]
+        disks = [f"guest {DB} load disk 97", f"guest {WEB} load disk 88", "storage nas fill 96%"]
+        await site.after(35, *memory, *disks, f"guest {LAB} load cpu 98")
+        recovered = [f"guest {vmid} recover" for vmid in (DB, WEB, LAB)]
+        await site.after(16, *recovered, "storage nas fill 10%", f"guest {DB} load memory 99")
+
+    alerts = [
+        "GuestCpuHigh guest=lab",
+        "GuestMemoryLow guest=web",
+        "GuestDiskLow guest=web",
+        "GuestDiskLow guest=db",
+        "GuestDiskFull guest=db",
+        "StorageFull storage=nas",
+    ]
+    check(
+        tmp_path,
+        case(site.scrapes, expect(39, alerts, EVER), expect(55, ["GuestMemoryLow guest=db"])),
+    )
+
+
+def exported(status: Status) -> Scrape:
+    metrics = Metrics(version="0", endpoints=["pve1:8006"])
+    metrics.listening(socket=True, port=True)
+    metrics.publish(status, queued=0)
+    return {**scrape(metrics), EXPORTER: 1}
+
+
+async def healthy_status() -> Status:
+    async with small_site() as site:
+        backups = tuple(replace(one, state=BackupState.GOOD) for one in site.status.backups[:1])
+        return replace(site.status, backups=backups, dumps=worlds.STATUS.dumps[:1])
+
+
+def lasting(found: Scrape, count: int, step: int) -> list[Scrape]:
+    """Return the same scrape many times. Its times, if not 0, are always the present."""
+    times = [name for name, value in found.items() if "_timestamp_" in name and value]
+    return [
+        found | dict.fromkeys(times, BEGAN.timestamp() + 60 * step * at) for at in range(count + 1)
+    ]
+
+
+CAUSES: dict[str, Scrape] = {
+    "NotRunning": {"qlop_leading": 0},
+    "ClusterNotSeen": {"qlop_last_observation_timestamp_seconds": 0},
+    "Stalled": {"qlop_stalled": 1},
+    "JournalFailing": {"qlop_journal_failing": 1},
+    "FuseTripped": {"qlop_fuses_blown": 1},
+    "JournalIncomplete": {'qlop_guests_held{reason="journal-incomplete"}': 2},
+    "Emergency": {'qlop_orders{kind="break-glass"}': 1},
+    "ClocksDiffer": {"qlop_clock_difference_seconds": -90},
+    "EndpointDown": {'qlop_api_endpoint_up{endpoint="pve1:8006"}': 0},
+    "CommandsUnreachable": {'qlop_listening{at="socket"}': 0},
+    "GitFailing": {"qlop_git_failing": 1},
+    "GuestsUnreachable": {
+        'qlop_guests_health{condition="healthy"}': 0,
+        'qlop_guests_health{condition="unknown"}': 3,
+    },
+    "GuestDisksUnknown guest=db": {f"qlop_guest_agent_up{OF_DB}": 0},
+    "NodeCpuHigh node=pve1": {'qlop_node_cpu_ratio{node="pve1"}': 0.95},
+    "NodeMemoryLow node=pve1": {'qlop_node_memory_used_bytes{node="pve1"}': 1e12},
+    "NodeDiskLow node=pve1": {'qlop_node_root_used_ratio{node="pve1"}': 0.95},
+    "DumpTooOld dump=lis": {'qlop_dump_verified_timestamp_seconds{dump="lis"}': 0},
+    "DumpFailed dump=lis": {'qlop_dump_failed{dump="lis"}': 1},
+    "DumpSpaceMissing dump=lis": {'qlop_dump_missing_bytes{dump="lis"}': 1000},
+    "ExporterDown guest=db": {EXPORTER: 0},
+}
+"""The values that make each alert fire, for series that a healthy daemon has too."""
+
+
+def bad_statuses(good: Status) -> dict[str, Status]:
+    """Return a status for each of the other alerts. A comma separates alerts with one cause."""
+    db, usage = good.subjects[0], good.usage
+    nas = next(store for store in usage.storages if store.storage == "nas")
+    guests = {
+        "RestoreTestFailed guest=db": replace(db, has_failed_restore_test=True),
+        "BackupStuck guest=db": replace(db, is_in_backup=True),
+        "GuestNotHealed guest=db,GuestsNotReady guest=db": replace(
+            db, verdict=Held(reason=Hold.UNHEALTHY, message="")
+        ),
+        "": replace(db, verdict=Held(reason=Hold.WINDOW, message="")),
+    }
+    usages = {
+        "StorageLow storage=nas": replace(
+            usage, storages=(replace(nas, used_bytes=nas.total_bytes * 9 // 10),)
+        ),
+        "StorageFilling storage=nas": replace(
+            usage, storages=(replace(nas, growth_bytes_per_day=nas.total_bytes / 20),)
+        ),
+        "StorageInactive storage=nas node=pve2": replace(
+            usage, inactive_storages=((StorageId("nas"), NodeName("pve2")),)
+        ),
+    }
+    states = ("BackupLate", "BackupDamaged", "BackupMissing", "BackupSmall", "BackupUnknown")
+    backups = {
+        alert: replace(good.backups[0], state=BackupState(alert[6:].lower())) for alert in states
+    }
+    return {
+        **{alert: replace(good, subjects=(guest,)) for alert, guest in guests.items()},
+        **{alert: replace(good, usage=found) for alert, found in usages.items()},
+        **{f"{alert} guest=db": replace(good, backups=(one,)) for alert, one in backups.items()},
+        "ApprovalWaiting subject=db": replace(good, awaiting_approval=(worlds.REBOOT,) * 2),
+    }
+
+
+async def test_each_alert_fires_only_for_its_cause(tmp_path: Path) -> None:
+    good, day = await healthy_status(), 24 * 60
+    healthy = exported(good)
+    assert {name for cause in CAUSES.values() for name in cause} <= healthy.keys()
+    causes = [(alert, healthy | cause) for alert, cause in CAUSES.items()]
+    causes += [(alert, exported(status)) for alert, status in bad_statuses(good).items()]
+    cases = [
+        case(lasting(found, 1, day), expect(day, filter(None, alerts.split(","))), step=day)
+        for alerts, found in [*causes, ("NotRunning", {}), ("", healthy)]
+    ]
+    unscraped = case(lasting(healthy, 1, day), expect(day, ["ExportersNotScraped"]), step=day)
+    assert unscraped["input_series"].pop()["series"] == EXPORTER
+
+    check(tmp_path, *cases, unscraped)
+
+
+async def test_steady_growth_fires_alerts_but_not_during_a_backup(tmp_path: Path) -> None:
+    healthy = exported(await healthy_status())
+    disk = 'qlop_guest_filesystem_used_bytes{guest="db",mountpoint="/",service="db"}'
+    nas = 'qlop_storage_used_bytes{node="",storage="nas"}'
+
+    def filled(name: str, share: float) -> Scrape:
+        return {name: share * healthy[name.replace("used", "size")]}
+
+    steady = list(enumerate(lasting(healthy, 25, 4)))
+    failed = 'qlop_cycles_total{outcome="failed"}'
+    assert failed in healthy
+    busy = {
+        IN_BACKUP: 1,
+        f"qlop_guest_cpu_ratio{OF_DB}": 1,
+        'qlop_node_cpu_ratio{node="pve1"}': 1,
+        EXPORTER: 0,
+    }
+    histories = [
+        (
+            ["GuestDiskFilling guest=db"],
+            [one | filled(disk, 0.6 + at / 400) for at, one in steady],
+        ),
+        ([], [one | filled(disk, 0.8 if at > 3 else 0.5) for at, one in steady]),
+        (["StorageFillingFast storage=nas"], [one | filled(nas, at / 40) for at, one in steady]),
+        ([], [one | filled(nas, at / 40) | busy for at, one in steady]),
+        (["CycleFailed"], [one | {failed: at} for at, one in steady]),
+    ]
+
+    check(
+        tmp_path, *(case(found, expect(100, alerts, EVER), step=4) for alerts, found in histories)
+    )
+
+
+def test_daemon_exports_every_metric_in_the_rules() -> None:
+    assert USED - {family.name for family in Metrics(version="0").families()} == {"up"}
+
+
+@pytest.mark.parametrize("name", RULES)
+def test_alert_is_tested_and_says_what_to_do(name: str) -> None:
+    rule = RULES[name]
+
+    assert re.search(f'[",]{name.removeprefix("Qlop")}[" ]', Path(__file__).read_text())
+    assert rule["labels"]["severity"] in {"critical", "warning"}
+    assert rule["annotations"]["summary"].endswith(".")
+    assert "`" in rule["annotations"]["description"], "the description must contain a command"
+    if re.match(r"[\w(]*qlop_guest_", rule["expr"]):
+        assert "{{ $labels.guest }}" in rule["annotations"]["summary"]

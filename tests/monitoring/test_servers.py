@@ -1,0 +1,115 @@
+"""A real daemon, Prometheus and Alertmanager work together with the example files."""
+
+import json
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.served import ROOT, Daemon, Site, run_daemon, serve_site, spec, wait_until
+from tests.guides.guide import Guide
+from tests.guides.shell import Shell
+from tests.monitoring.dashboards import DASHBOARDS
+from tests.monitoring.servers import Servers, monitored, receiving
+from tests.monitoring.small_site import DB, LAB, MANIFESTS, WEB
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(400)]  # three servers
+
+
+@dataclass(frozen=True, slots=True)
+class Monitored:
+    site: Site
+    daemon: Daemon
+    servers: Servers
+
+
+@pytest.fixture
+def hospital(tmp_path: Path) -> Iterator[Monitored]:
+    with serve_site(tmp_path, spec(), speed=10) as site, receiving(b"patients 7\n") as exporter:
+        site.desired.mkdir()
+        file, text = site.desired / "all.yaml", MANIFESTS.replace("9100", str(exporter.port))
+        file.write_text(text.replace("  backup:", "  # backup:"))
+        site.do("storage nas fill 50%")
+        site.do("storage nas growth 5%")
+        with (
+            run_daemon(site, QLOP_INTERVAL="1s") as daemon,
+            monitored(tmp_path, daemon.port, scrapes_guests=True) as servers,
+        ):
+            wait_until(daemon.is_converged, why=daemon.log)
+            site.do(f"backup {DB} nas")
+            file.write_text(text)  # Only now does the daemon read the list of backups.
+            yield Monitored(site, daemon, servers)
+
+
+def empty_queries(servers: Servers, guests: tuple[str, ...]) -> list[str]:
+    """Return the queries of the dashboards that have no result for any of these guests."""
+    queries: list[str] = []
+    for found in DASHBOARDS.values():
+        queries += [target["expr"] for panel in found["panels"] for target in panel["targets"]]
+        for variable in found["templating"]["list"][1:]:
+            queries.append(re.sub(r"label_values\((.*), \w+\)", r"\1", variable["query"]))
+    return [
+        query
+        for query in queries
+        if not any(
+            servers.query(query.replace("$job", "qlop").replace("$guest", guest))
+            for guest in guests
+        )
+    ]
+
+
+@pytest.mark.guide("monitoring.md", "Is something down?", "Exporters in guests")
+def test_outage_reaches_probes_people_and_dashboards(hospital: Monitored, guide: Guide) -> None:
+    """This is one test, because the servers need ten seconds to start."""
+    site, daemon, servers = hospital.site, hospital.daemon, hospital.servers
+    shell = Shell(directory=site.home, replace={":9650": f":{daemon.port}"})
+    wait_until(lambda: daemon.get("/cluster-ok") == (200, "ok\n"))
+    assert guide.run(shell, "/cluster-ok") == "ok\n"
+    assert json.loads(guide.run(shell, "/targets"))[0]["labels"]["guest"] == "db"
+
+    for command in (f"guest {WEB} load disk 97", f"lock {WEB} backup"):
+        site.do(command)
+    site.do("node pve3 down")
+    down = servers.wait_for("firing", "QlopGuestDown", guest="lab")
+    full = servers.wait_for("firing", "QlopGuestDiskFull", guest="web")
+    filling = servers.wait_for("firing", "QlopStorageFilling")
+    assert [(one["receiver"], one["annotations"]["summary"]) for one in (down, full, filling)] == [
+        ("on-call", "Guest lab is down."),
+        ("on-call", "File system / of guest web is 97% full."),
+        ("team", "Storage nas will be full in 10 days."),
+    ]
+    assert daemon.get("/cluster-ok") == (
+        503,
+        "Node pve3 is offline.\nGuest lab is on node pve3, which is offline.\n",
+    )
+    wait_until(lambda: servers.query('patients{guest="db",service="db",job="qlop-guests"} == 7'))
+    guests = ("db", "web")
+    wait_until(
+        lambda: not empty_queries(servers, guests), why=lambda: empty_queries(servers, guests)
+    )
+
+    site.do("node pve3 up")
+    servers.wait_for("resolved", "QlopGuestDown", guest="lab")
+    assert site.cluster.world.guests[LAB].is_running
+    assert daemon.get("/cluster-ok") == (200, "ok\n")
+
+    site.do("fault refuse times=all")
+    wait_until(lambda: daemon.get("/targets")[0] == 503)
+    assert daemon.get("/cluster-ok") == (503, "The state of the cluster is unknown.\n")
+
+
+def test_dashboard_files_are_up_to_date() -> None:
+    files = {path: json.loads(path.read_text()) for path in (ROOT / "grafana").glob("*.json")}
+
+    assert files == DASHBOARDS, "run scripts/reference"
+
+
+@pytest.mark.guide("monitoring.md", "Prometheus and Alertmanager")
+def test_copied_configuration_is_valid(guide: Guide, tmp_path: Path) -> None:
+    shell = Shell(directory=tmp_path, replace={"/usr/share/qlop": str(ROOT)})
+    shell.path("/etc/prometheus").mkdir(parents=True)
+
+    assert "rules found" in guide.run(shell, "promtool check")
+    assert "inhibit rules" in guide.run(shell, "amtool check")
