@@ -43,6 +43,8 @@ class Idle:
     cpu_ratio: float
     wall_ratio: float
     plan_s: float
+    scrape_cpu_s: float
+    scrape_mb: float
     first_cycle_s: float
     resident_mb: float
 
@@ -125,6 +127,9 @@ async def _measure(real: ProxmoxerApi, guests: int) -> Idle:
         start = time.perf_counter()
         planner.plan(source)
         planned.append(time.perf_counter() - start)
+    start = time.process_time()
+    scrape_mb = len(metrics.render()) / 1e6
+    scrape_cpu_s = time.process_time() - start
     cycle_cpu, cycle_wall = _medians(cycles)
     bare_cpu, bare_wall = _medians(bares)
     return Idle(
@@ -137,6 +142,8 @@ async def _measure(real: ProxmoxerApi, guests: int) -> Idle:
         cpu_ratio=cycle_cpu / bare_cpu,
         wall_ratio=cycle_wall / bare_wall,
         plan_s=median(planned),
+        scrape_cpu_s=scrape_cpu_s,
+        scrape_mb=scrape_mb,
         first_cycle_s=first_cycle_s,
         resident_mb=resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024,
     )

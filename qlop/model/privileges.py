@@ -16,6 +16,7 @@ class Feature(Enum):
     READ = "read the cluster"
     GUESTS = "manage guests"
     AGENT = "ask guest agents"
+    FILE_SYSTEMS = "read the free space in VMs"
     AGENT_COMMANDS = "restart units in guests"
     POOLS = "manage pools"
     SYSTEM_OPTIONS = "set startup, or create privileged containers"
@@ -114,6 +115,13 @@ GRANTS: Final = (
         path="/vms",
         role="QlopAgents",
         use="health checks with the guest agent, and addresses of guests",
+    ),
+    Grant(
+        feature=Feature.FILE_SYSTEMS,
+        privileges=("VM.GuestAgent.Audit",),
+        path="/vms",
+        role="QlopAgents",
+        use="the free space in VMs, for [alerts](monitoring.md)",
     ),
     Grant(
         feature=Feature.AGENT_COMMANDS,

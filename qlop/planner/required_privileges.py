@@ -44,6 +44,9 @@ def _features_of_guest(guest: DesiredGuest, desired: Desired) -> Iterator[Featur
         return
     if "startup" in guest.options:
         yield Feature.SYSTEM_OPTIONS
+    agent = guest.options.get("agent", "")
+    if (agent if isinstance(agent, str) else agent.get("enabled")) == "1":
+        yield Feature.FILE_SYSTEMS
     is_remote = any(isinstance(check, TcpCheck | HttpCheck) for check in service.checks)
     if (is_remote and not static_address(guest)) or any(
         isinstance(check, AgentCheck) for check in service.checks

@@ -13,6 +13,7 @@ from qlop.render import pveum
 _WORKS_WITHOUT = {
     Feature.BACKUP_JOBS: "qlop makes the backups itself.",
     Feature.SYSTEM_OPTIONS: "Guests that need it are held until you grant it or remove the option.",
+    Feature.FILE_SYSTEMS: "There is no alert if the disk of a VM fills up.",
     Feature.POOLS: "Guests that need it are held until you grant it.",
 }
 """Features that few sites need, or that have a replacement. Without them there is a warning."""
