@@ -80,7 +80,6 @@ def lower_service(
     guests = (
         _guests(origins, spec, cluster, placement, names, password=password) if is_valid else ()
     )
-    guests = _guests(origins, spec, cluster, placement, names) if is_valid else ()
     if errors := tuple(check_exporters(origins, guests)):
         findings, guests = (*findings, *errors), ()
     clone = spec.source.clone if spec.source is not None else None
