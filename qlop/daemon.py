@@ -44,6 +44,7 @@ from qlop.telemetry.metrics import CycleOutcome, Metrics
 from qlop.web import secret_requests, server
 from qlop.web.listening import Listener, LocalSocket, Port, listening
 from qlop.web.tokens import Tokens
+from qlop.web.uptime_kuma import UptimeKuma
 from qlop.web.view import View
 
 STANDBY_POLL = timedelta(seconds=2)
@@ -103,6 +104,7 @@ class Daemon:
             self._asked = GitMirror(settings.git, settings.git_directory / "asked")
         self._comments: PullRequestComments | None = None
         self._listeners = (Listener(name="socket"), Listener(name="port"))
+        self._uptime_kuma = UptimeKuma(settings.uptime_kuma, self.view)
         self._stopping = asyncio.Event()
         self._planning = asyncio.Lock()
         self._tidied_at = self._clock.now()
@@ -115,7 +117,11 @@ class Daemon:
         """Run until a signal stops the daemon."""
         self._set_up_log()
         self._handle_signals()
-        async with self._listening() as self._listeners, in_background(self._secrets.run()):
+        async with (
+            self._listening() as self._listeners,
+            in_background(self._secrets.run()),
+            in_background(self._uptime_kuma.run()),
+        ):
             ports = [listener.port for listener in self._listeners if listener.port]
             log.info("daemon started", version=__version__, ports=ports, acting=self._act)
             lease = FileLease(self._settings.lease_file)
@@ -338,6 +344,7 @@ class Daemon:
         self._metrics.listening(socket=not socket.error, port=not port.error)
         not_listening = self._not_listening()
         findings = (*result.status.findings, *not_listening, *self._secrets.findings())
+        findings += self._uptime_kuma.findings()
         status = replace(result.status, findings=findings, dumps=self._dumps())
         result = replace(result, status=status)
         self._last = result

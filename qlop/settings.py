@@ -347,6 +347,19 @@ class GitSettings(_Section):
         return self
 
 
+class UptimeKumaSettings(_Section):
+    """A push monitor of Uptime Kuma, which shows whether something is down."""
+
+    url: SecretStr | None = None
+    """Push URL of the monitor. Not allowed in the settings file: use the variable, `url_file`, the systemd credential `uptime-kuma-url`, or a file `uptime-kuma-url` beside the settings file."""
+    url_file: Path | None = None
+    """File with the URL on one line. Other users must not be able to read it."""
+    ca_file: Path | None = None
+    """CA certificate of Uptime Kuma, if it is not one of the system."""
+    interval: Span = timedelta(seconds=20)
+    """Time between pushes. It must be shorter than the heartbeat interval of the monitor."""
+
+
 class WebSettings(_Section):
     """The web server of the daemon, and its tokens."""
 
@@ -402,6 +415,7 @@ class Settings(_Section):
     """Group that may use the socket and give orders. If the group does not exist, only root and the daemon's user may."""
     secrets: SecretSettings = Field(default_factory=SecretSettings)
     web: WebSettings = Field(default_factory=WebSettings)
+    uptime_kuma: UptimeKumaSettings = Field(default_factory=UptimeKumaSettings)
     log: LogSettings = Field(default_factory=LogSettings)
     interval: Interval | None = None
     """Time between cycles. Default: the value in the `Cluster` manifest."""

@@ -24,6 +24,7 @@ from qlop.settings import (
     SecretSettings,
     Settings,
     SshSettings,
+    UptimeKumaSettings,
     WebSettings,
 )
 
@@ -36,6 +37,7 @@ _SECTIONS: Final[tuple[tuple[str, type[BaseModel]], ...]] = (
     ("", Settings),
     ("secrets", SecretSettings),
     ("web", WebSettings),
+    ("uptime_kuma", UptimeKumaSettings),
     ("log", LogSettings),
 )
 _SETTINGS_HEAD = """# Settings

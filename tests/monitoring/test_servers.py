@@ -12,7 +12,7 @@ from tests.e2e.served import ROOT, Daemon, Site, run_daemon, serve_site, spec, w
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell
 from tests.monitoring.dashboards import DASHBOARDS
-from tests.monitoring.servers import Servers, monitored, receiving
+from tests.monitoring.servers import Receiver, Servers, monitored, receiving
 from tests.monitoring.small_site import DB, LAB, MANIFESTS, WEB
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(400)]  # three servers
@@ -23,24 +23,32 @@ class Monitored:
     site: Site
     daemon: Daemon
     servers: Servers
+    kuma: Receiver
 
 
 @pytest.fixture
-def hospital(tmp_path: Path) -> Iterator[Monitored]:
-    with serve_site(tmp_path, spec(), speed=10) as site, receiving(b"patients 7\n") as exporter:
+def hospital(tmp_path: Path, guide: Guide) -> Iterator[Monitored]:
+    with (
+        serve_site(tmp_path, spec(), speed=10) as site,
+        receiving(b"patients 7\n") as exporter,
+        receiving(b'{"ok":true}') as kuma,
+    ):
+        guide.run(Shell(directory=tmp_path, replace={"/etc/qlop": str(tmp_path)}), "kuma-url")
+        url = f"http://127.0.0.1:{kuma.port}/api/push/hush?status=up&msg=OK&ping="
+        (tmp_path / "uptime-kuma-url").write_text(f"{url}\n")
         site.desired.mkdir()
         file, text = site.desired / "all.yaml", MANIFESTS.replace("9100", str(exporter.port))
         file.write_text(text.replace("  backup:", "  # backup:"))
         site.do("storage nas fill 50%")
         site.do("storage nas growth 5%")
         with (
-            run_daemon(site, QLOP_INTERVAL="1s") as daemon,
+            run_daemon(site, QLOP_INTERVAL="1s", QLOP_UPTIME_KUMA_INTERVAL="1s") as daemon,
             monitored(tmp_path, daemon.port, scrapes_guests=True) as servers,
         ):
             wait_until(daemon.is_converged, why=daemon.log)
             site.do(f"backup {DB} nas")
             file.write_text(text)  # Only now does the daemon read the list of backups.
-            yield Monitored(site, daemon, servers)
+            yield Monitored(site, daemon, servers, kuma)
 
 
 def empty_queries(servers: Servers, guests: tuple[str, ...]) -> list[str]:
@@ -60,7 +68,7 @@ def empty_queries(servers: Servers, guests: tuple[str, ...]) -> list[str]:
     ]
 
 
-@pytest.mark.guide("monitoring.md", "Is something down?", "Exporters in guests")
+@pytest.mark.guide("monitoring.md", "Is something down?", "Exporters in guests", "Uptime Kuma")
 def test_outage_reaches_probes_people_and_dashboards(hospital: Monitored, guide: Guide) -> None:
     """This is one test, because the servers need ten seconds to start."""
     site, daemon, servers = hospital.site, hospital.daemon, hospital.servers
@@ -85,6 +93,8 @@ def test_outage_reaches_probes_people_and_dashboards(hospital: Monitored, guide:
         "Node pve3 is offline.\nGuest lab is on node pve3, which is offline.\n",
     )
     wait_until(lambda: servers.query('patients{guest="db",service="db",job="qlop-guests"} == 7'))
+    pushes = hospital.kuma.requests
+    wait_until(lambda: "/api/push/hush?status=down&msg=Node+pve3+is+offline." in pushes[-1][0])
     guests = ("db", "web")
     wait_until(
         lambda: not empty_queries(servers, guests), why=lambda: empty_queries(servers, guests)
@@ -94,6 +104,11 @@ def test_outage_reaches_probes_people_and_dashboards(hospital: Monitored, guide:
     servers.wait_for("resolved", "QlopGuestDown", guest="lab")
     assert site.cluster.world.guests[LAB].is_running
     assert daemon.get("/cluster-ok") == (200, "ok\n")
+    wait_until(lambda: pushes[-1][0] == "/api/push/hush?status=up&msg=OK")
+    assert "Kuma" not in daemon.get("/status")[1]
+    hospital.kuma.status = 404
+    wait_until(lambda: "push to Uptime Kuma has failed" in daemon.get("/status")[1])
+    assert "hush" not in daemon.log()
 
     site.do("fault refuse times=all")
     wait_until(lambda: daemon.get("/targets")[0] == 503)

@@ -35,6 +35,7 @@ SECRETS: Final = (
     AGE_KEY,
     Secret(path="api.token_secret", credential="api-token", is_beside_settings=True),
     Secret(path="web.token", credential="web-token"),
+    Secret(path="uptime_kuma.url", credential="uptime-kuma-url", is_beside_settings=True),
     Secret(path="git.token", credential="git-token", is_beside_settings=True, only_with="git.url"),
     Secret(
         path="git.webhook_secret",

@@ -34,6 +34,7 @@ from qlop.settings import (
     SecretSettings,
     Settings,
     SshSettings,
+    UptimeKumaSettings,
     WebSettings,
 )
 
@@ -49,6 +50,7 @@ _SECTIONS: Final[Mapping[str, type[BaseModel]]] = {
     "git": GitSettings,
     "secrets": SecretSettings,
     "web": WebSettings,
+    "uptime_kuma": UptimeKumaSettings,
     "log": LogSettings,
 }
 LEAF_PATHS: Final = frozenset(
