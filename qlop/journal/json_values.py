@@ -22,6 +22,10 @@ class RecordError(ValueError):
     """The text is not a record or order that this qlop can read."""
 
 
+class NewerRecordError(RecordError):
+    """A newer version of qlop has written the record or order."""
+
+
 def to_fields(value: JournalRecord | Order) -> dict[str, object]:
     """Return the fields of ``value`` in the types of JSON. Fields that are None are left out."""
     written = _ADAPTERS[type(value)].dump_python(value, mode="json")

@@ -3,7 +3,14 @@
 Orders of an unknown kind or format are refused, because they could be a freeze.
 """
 
-from qlop.journal.json_values import RecordError, from_fields, read_object, to_fields, to_line
+from qlop.journal.json_values import (
+    NewerRecordError,
+    RecordError,
+    from_fields,
+    read_object,
+    to_fields,
+    to_line,
+)
 from qlop.model.orders import KINDS, Approve, Order, Revoke
 
 FORMAT = 1
@@ -35,11 +42,14 @@ def decode(line: str) -> Order:
         RecordError: if there is none, or if only a newer qlop can read it.
     """
     found = read_object(line)
-    if found.get("format") not in {FORMAT, FORMAT_TIMED}:
-        raise RecordError(
-            f"format {found.get('format')!r} is not supported by this version of qlop"
+    version = found.get("format")
+    if version not in {FORMAT, FORMAT_TIMED}:
+        is_newer = isinstance(version, int) and version > FORMAT_TIMED
+        raise (NewerRecordError if is_newer else RecordError)(
+            f"format {version!r} is not supported by this version of qlop"
         )
     kind = _KINDS_BY_NAME.get(str(found.get("order")))
     if kind is None:
-        raise RecordError(f"unknown kind of order: {found.get('order')!r}")
+        error = NewerRecordError if isinstance(found.get("order"), str) else RecordError
+        raise error(f"unknown kind of order: {found.get('order')!r}")
     return from_fields(kind, found | {"order": found.get("revoked")})

@@ -8,7 +8,14 @@ supports it.
 from collections.abc import Mapping
 from datetime import timedelta
 
-from qlop.journal.json_values import RecordError, from_fields, read_object, to_fields, to_line
+from qlop.journal.json_values import (
+    NewerRecordError,
+    RecordError,
+    from_fields,
+    read_object,
+    to_fields,
+    to_line,
+)
 from qlop.model.action.action import Verb
 from qlop.model.guest.impact import Impact
 from qlop.model.history.commits import CommitActive, CommitDone
@@ -91,10 +98,7 @@ def decode(text: str) -> JournalRecord:
     if type(version) is not int or version < 1:
         raise RecordError(f"invalid format number: {version!r}")
     if version > FORMAT:
-        raise RecordError(
-            f"format {version} is newer than this qlop reads ({FORMAT}); "
-            "run the version of qlop that wrote it, or a later one"
-        )
+        raise NewerRecordError(f"format {version} is newer than this qlop reads ({FORMAT})")
     kind = _KINDS_BY_NAME.get(str(found.get("record")))
     if kind is None:
         raise RecordError(f"unknown kind of record: {found.get('record')!r}")

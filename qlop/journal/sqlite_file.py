@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Generic, TypeVar
 
-from qlop.journal.json_values import RecordError
+from qlop.journal.json_values import NewerRecordError, RecordError
 from qlop.ports import ErrorKind, PortError
 
 T = TypeVar("T")
@@ -54,7 +54,7 @@ class SqliteFile(Generic[T]):
         if application != self.application_id:
             raise self.invalid_file(path, f"an SQLite file, but not {self.name} of qlop")
         if version > SCHEMA_VERSION:
-            raise self.invalid_file(
+            raise _newer_file(
                 path, f"schema version {version}; this qlop reads up to {SCHEMA_VERSION}"
             )
 
@@ -72,6 +72,8 @@ class SqliteFile(Generic[T]):
             for number, body in connection.execute(query, (after,)):
                 try:
                     found.append((number, self.decode(body)))
+                except NewerRecordError as error:
+                    raise _newer_file(path, f"record {number}: {error}") from error
                 except RecordError as error:
                     raise self.invalid_file(path, f"record {number}: {error}") from error
         return found
@@ -105,6 +107,14 @@ class SqliteFile(Generic[T]):
     def _denied_file(self, path: Path, reason: object) -> PortError:
         text = self.denied.format(path=path, folder=path.parent, reason=reason)
         return PortError(ErrorKind.DENIED, text)
+
+
+def _newer_file(path: Path, reason: str) -> PortError:
+    return PortError(
+        ErrorKind.INVALID,
+        f"{path} was written by a newer version of qlop: {reason}. It was not changed. Do not"
+        " delete it. Install the newer version again, or see docs/install.md, Downgrade",
+    )
 
 
 def open_read_only(path: Path) -> tuple[sqlite3.Connection, bool]:

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import termios
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from types import TracebackType
 from typing import Self
 
@@ -19,10 +19,15 @@ _COLOR = re.compile(r"\x1b\[[\d;]*m")
 class PseudoTerminal:
     """A process on a terminal of its own. ``text`` is everything that it has shown, uncolored."""
 
-    def __init__(self, environment: Mapping[str, str], *arguments: str) -> None:
+    def __init__(
+        self,
+        environment: Mapping[str, str],
+        *arguments: str,
+        program: Sequence[str] = (sys.executable, "-m", "qlop"),
+    ) -> None:
         self._leader, follower = pty.openpty()
         self.process = subprocess.Popen(
-            [sys.executable, "-m", "qlop", *arguments],
+            [*program, *arguments],
             env=environment,
             stdin=follower,
             stdout=follower,

@@ -14,6 +14,9 @@ NEEDED = {
     "ssh-keygen": "openssh-client",
     "promtool": "prometheus",
     "amtool": "prometheus-alertmanager",
+    "ip": "iproute2",
+    "man": "man-db",
+    "pgrep": "procps",
     "systemd-analyze": "systemd",
     "pg_createcluster": "postgresql",
     "mariadbd": "mariadb-server-core",
@@ -21,7 +24,7 @@ NEEDED = {
     "zstd": "zstd",
     "age": "age",
 }
-IN_SBIN = {"mariadbd", "sshd"}
+IN_SBIN = {"ip", "mariadbd", "sshd"}
 """These are also looked for in /usr/sbin, where this machine may have them."""
 
 
@@ -74,6 +77,6 @@ def test_all_missing_packages_are_in_one_command(machine: Path) -> None:
 
     assert set_up(machine, "--test").stderr.endswith(
         "apt-get install curl git openssh-client prometheus prometheus-alertmanager"
-        " systemd postgresql mariadb-client zstd"
+        " man-db procps systemd postgresql mariadb-client zstd"
         " age\n"
     )

@@ -31,6 +31,8 @@ class Installation:
     program: Path = field(default_factory=lambda: Path(sys.prefix) / "bin" / "qlop")
     units: Path = Path("/etc/systemd/system")
     groups: Path = Path("/etc/sysusers.d")
+    packaged: Path = Path("/usr/lib/systemd/system") / UNIT
+    """The unit of the Debian package."""
 
 
 def obstacle(installation: Installation, booted: Path = Path("/run/systemd/system")) -> str:
@@ -62,12 +64,17 @@ def install(installation: Installation, now: datetime) -> Path | None:
     copy = None
     if target.exists() and target.read_text(encoding="utf-8") != text:
         copy = files.keep_copy(target, now)
-    files.write(target, text, files.PUBLIC_MODE)
-    group = shipped_file("systemd/qlop.sysusers").read_text(encoding="utf-8")
-    files.write(installation.groups / "qlop.conf", group, files.PUBLIC_MODE)
+    if installation.packaged.exists() and installation.packaged.read_text("utf-8") == text:
+        # Files in /etc would hide those of later versions of the package.
+        target.unlink(missing_ok=True)
+        (installation.groups / "qlop.conf").unlink(missing_ok=True)
+    else:
+        files.write(target, text, files.PUBLIC_MODE)
+        group = shipped_file("systemd/qlop.sysusers").read_text(encoding="utf-8")
+        files.write(installation.groups / "qlop.conf", group, files.PUBLIC_MODE)
     _run("systemd-sysusers")
     _run("systemctl", "daemon-reload")
-    _run("systemctl", "enable", "qlop")
+    _run("systemctl", "reenable", "qlop")
     _run("systemctl", "restart", "qlop")
     return copy
 

@@ -63,7 +63,7 @@ def test_changed_unit_is_kept_and_the_service_restarted(tmp_path: Path, systemct
     assert systemctl.read_text().splitlines()[-4:] == [
         "systemd-sysusers ",
         "systemctl daemon-reload",
-        "systemctl enable qlop",
+        "systemctl reenable qlop",
         "systemctl restart qlop",
     ]
 

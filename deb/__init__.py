@@ -1,0 +1,1 @@
+"""The parts of the Debian package. ``scripts/package`` builds it."""

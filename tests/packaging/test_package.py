@@ -1,0 +1,137 @@
+"""The packages are installed, upgraded and removed as ``docs/install.md`` describes."""
+
+import json
+import shutil
+import zipfile
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from qlop.cli import main
+from tests.guides import blocks
+from tests.guides.guide import Guide
+from tests.packaging.machine import HAS_SYSTEMD, Machine
+
+pytestmark = [
+    pytest.mark.real,
+    pytest.mark.slow,  # builds and installs the package
+    pytest.mark.timeout(900),
+]
+ROOT = Path(__file__).parents[2]
+BUILD = "scripts/package\n"
+"""The fixture ``package`` has run this line."""
+JOURNAL = "/var/lib/qlop/journal.sqlite3"
+NEXT_VERSION = r"""
+mv dist old; mkdir dist
+dpkg-deb --raw-extract old/*.deb next
+sed -i 's/^Version: .*/Version: 99/' next/DEBIAN/control
+cd next/usr/lib/qlop/lib/*/site-packages/qlop
+sed -i 's/^__version__ = .*/__version__ = "99"/' __init__.py
+sed -i 's/^FORMAT = .*/FORMAT = 99/; s/{"format": version,/{"format": 99,/' journal/record_json.py
+cd; dpkg-deb -Znone --build next dist; rm -r next
+"""
+"""Builds a later version, which writes records in a new format."""
+
+
+def test_wheel_has_all_files_of_the_program(package: Path) -> None:
+    files = [file for name in ("qlop", "systemd") for file in (ROOT / name).rglob("*")]
+    names = [str(file.relative_to(ROOT)) for file in files if file.is_file()]
+    wanted = {f"qlop/{name.removeprefix('qlop/')}" for name in names if "__pycache__" not in name}
+
+    with zipfile.ZipFile(next(package.parent.glob("*.whl"))) as wheel:
+        assert wanted - set(wheel.namelist()) == set()
+
+
+@pytest.mark.guide("install.md", "1. Install the program", "Who may use the commands")
+def test_package_is_complete_and_leaves_nothing(guide: Guide, machine: Machine) -> None:
+    assert "qlop setup NODE" in machine.run(guide.take(BUILD).removeprefix(BUILD))
+
+    machine.run("! systemctl is-active qlop")
+    machine.run(guide.take("usermod"))
+    assert "/var/lib/qlop:/usr/sbin/nologin" in machine.run("getent passwd qlop")
+    manual = machine.run("man --warnings qlop qlop-setup")
+    assert [name for name in main.COMMANDS if f"qlop-{name}(1)" not in manual] == []
+    assert "--fingerprint SHA256" in manual
+    assert "warning:" not in manual
+    assert completed(machine, "qlop doct") == ["doctor"]
+    assert completed(machine, "qlop setup pve1 --fi") == ["--fingerprint"]
+    assert "do" in completed(machine, "qlop sim ''")
+    machine.run("qlop validate /usr/share/qlop/desired-state")
+    assert machine.run("dpkg --verify qlop") == ""
+
+    machine.run("dpkg --purge qlop")
+    places = "/etc /var /usr/bin /usr/lib /usr/share /usr/share/man /usr/lib/systemd"
+    assert machine.run(f"find {places} -maxdepth 2 -name 'qlop*' 2>/dev/null", code=None) == ""
+
+
+def completed(machine: Machine, words: str) -> list[str]:
+    return machine.run(
+        f". /usr/share/bash-completion/completions/qlop; COMP_WORDS=({words});"
+        ' COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _qlop; echo "${COMPREPLY[@]}"'
+    ).split()
+
+
+@pytest.mark.guide("install.md", "Privileges", "Settings", "Check the plan", "Run it")
+@pytest.mark.guide("install.md", "The page and the metrics", "Upgrade", "Downgrade", "Uninstall")
+def test_journal_survives_upgrade_and_downgrade_and_dumps_survive_a_purge(
+    guide: Guide, machine: Machine, node: Callable[[list[str]], str]
+) -> None:
+    machine.run("dpkg --install dist/*.deb")
+    connect_by_hand(guide, machine, node)
+    machine.run(guide.take("qlop token").replace("systemctl edit qlop", ""))
+
+    machine.run(NEXT_VERSION)
+    assert "A copy of the journal" in machine.run(guide.take(BUILD).partition(BUILD)[2])
+    assert 'version="99"' in machine.run("curl --silent http://127.0.0.1:9650/metrics")
+    assert "configure web" in machine.run("qlop history")
+    machine.run("qlop adopt mail")
+
+    refusal = machine.run("dpkg --install old/*.deb")
+    assert f"{JOURNAL} was written by a newer version of qlop" in refusal
+    guests = node(["cat /etc/pve/*.conf"])
+    machine.run(guide.take("qlop-before-upgrade"))
+    assert "configure web" in machine.run("qlop history")
+
+    machine.run("mkdir /var/lib/qlop/dumps; touch /var/lib/qlop/dumps/1 /etc/qlop/dump-test.key")
+    machine.run(guide.take("apt remove"))
+    machine.run(f"test -s {JOURNAL}; test -s /etc/qlop/api-token; ! pgrep -f 'bin/[q]lop'")
+    assert "  /var/lib/qlop/dumps\n" in machine.run(guide.take("apt purge"))
+    left = machine.run("find /etc/qlop /var/lib/qlop /var/backups -type f").split()
+    assert sorted(left) == [
+        *(f"/etc/qlop/desired-state/{name}.yaml" for name in ("cluster", "mail", "web")),
+        "/etc/qlop/dump-test.key",
+        "/var/lib/qlop/dumps/1",
+    ]
+    assert machine.run("find /etc/systemd -name 'qlop*'") == ""
+    assert node(["cat /etc/pve/*.conf"]) == guests
+
+
+def connect_by_hand(guide: Guide, machine: Machine, node: Callable[[list[str]], str]) -> None:
+    """Start the service without ``qlop setup``. Root has written its journal before."""
+    secret = json.loads(node([guide.take("pveum user add")]).splitlines()[-1])["value"]
+    assert node([guide.take("QlopSysModify")]) == ""
+    machine.run(guide.take("editor").replace("editor", f"echo {secret} >"))
+    settings = next(one.text for one in blocks.of_page("install.md") if "endpoints:" in one.text)
+    settings = settings.replace("pve1.example.org", "pve1").replace(
+        "pve2.example.org", "localhost"
+    )
+    machine.path("/etc/qlop/qlop.yaml").write_text(settings)
+    machine.path("/etc/qlop/pve-root-ca.pem").write_text(node(["cat /etc/pve/pve-root-ca.pem"]))
+    machine.run("qlop import --vmid 100 --vmid 105 --out /etc/qlop/desired-state")
+    machine.run(guide.take("qlop validate"))
+    if HAS_SYSTEMD:
+        machine.run("install -d -o qlop -g qlop /var/lib/qlop")  # as after an earlier start
+    machine.run("qlop adopt web")
+    machine.run(guide.take("systemctl enable"))
+
+
+@pytest.mark.guide("install.md", "On other systems")
+def test_wheel_is_installed_with_pip(guide: Guide, machine: Machine, package: Path) -> None:
+    shutil.copy(next(package.parent.glob("*.whl")), machine.path("/root/dist"))
+    for folder in (ROOT / "requirements", ROOT / ".venv" / "wheels"):
+        shutil.copytree(folder, machine.path(f"/root/{folder.name}"))
+
+    machine.run(f"export PIP_NO_INDEX=1 PIP_FIND_LINKS=wheels PIP_COMPILE=0\n{guide.take()}")
+
+    machine.run("/opt/qlop/bin/pip check; /usr/local/bin/qlop setup --help")

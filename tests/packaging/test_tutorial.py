@@ -1,0 +1,96 @@
+"""A new user follows the tutorial, from the package to the first alert."""
+
+import re
+from collections.abc import Callable
+
+import pytest
+
+from tests.e2e.pseudo_terminal import PseudoTerminal
+from tests.e2e.served import wait_until
+from tests.e2e.test_setup import commands_in
+from tests.guides import blocks
+from tests.guides.guide import Guide
+from tests.packaging import pve1
+from tests.packaging.machine import ENVIRONMENT, Machine
+
+pytestmark = [
+    pytest.mark.real,
+    pytest.mark.slow,  # builds and installs the package
+    pytest.mark.timeout(900),
+]
+CONFIGURATIONS = ["grep -v '^#' /etc/pve/*.conf"]
+"""Prints all options of all guests, without their notes."""
+
+
+@pytest.mark.guide("tutorial.md")
+@pytest.mark.guide("install.md", "2. Connect it to your cluster", "If something does not work")
+def test_first_hour(guide: Guide, machine: Machine, node: Callable[[list[str]], str]) -> None:
+    before = node(CONFIGURATIONS)
+    machine.run(guide.take("scripts/package").removeprefix("scripts/package\n"))
+    set_up(machine, on_both_pages(guide, "qlop setup"), node)
+    checks = machine.run(on_both_pages(guide, "qlop doctor"))
+    assert "PASS: The daemon is running." in checks
+    assert "is not in git" in checks
+
+    machine.run(guide.take("git init"))
+    machine.run(guide.take("systemctl restart qlop"))
+    machine.run(guide.take("qlop adopt"))
+    check_output(machine, guide.take("qlop plan\n"), code=0)
+
+    machine.run(guide.take("sed -i"))
+    check_output(machine, guide.take("qlop plan ~"), code=2)
+    assert "hospital\n" not in node(["cat /etc/pve/100.conf"])
+    report = machine.run(guide.take("qlop report"))
+    assert "not interrupted" in report
+    assert "by Ani: Describe the web server" in report
+    assert "#The web site of the hospital\n" in node(["cat /etc/pve/100.conf"])
+
+    assert "12/12" in machine.run(guide.take("qlop status"))
+    open_page(machine)
+    see_alert(guide, machine)
+    assert node(CONFIGURATIONS) == before
+
+
+def on_both_pages(guide: Guide, command: str) -> str:
+    (script,) = {guide.take(command), guide.take(command)}
+    return script
+
+
+def set_up(machine: Machine, script: str, node: Callable[[list[str]], str]) -> None:
+    with PseudoTerminal(ENVIRONMENT, program=machine.command(script)) as terminal:
+        terminal.paste(node(commands_in(terminal.wait_for("Paste the output here"))))
+        for question in ("Write manifests for all guests", "Install and start the service"):
+            terminal.wait_for(question)
+            terminal.type("y\n")
+        assert terminal.exit_code() == 0, terminal.text + machine.log()
+    assert not machine.path("/etc/systemd/system/qlop.service").exists(), "it would hide upgrades"
+
+
+def check_output(machine: Machine, script: str, *, code: int) -> None:
+    """Check that a command prints what the tutorial shows."""
+    (block,) = [block for block in blocks.of_page("tutorial.md") if block.script == script]
+    assert block.text.partition("\n")[2] in machine.run(script, code=code)
+
+
+def open_page(machine: Machine) -> None:
+    fetch = "curl --silent --show-error --fail http://127.0.0.1:9650/"
+    page = machine.run(fetch)
+    assert [name for name in pve1.VMS + pve1.CONTAINERS if name not in page] == []
+    for file in re.findall(r'<(?:script|link)[^>]* (?:src|href)="/?([^":]+)"', page):
+        machine.run(f"{fetch}{file} --output /dev/null")
+
+
+def see_alert(guide: Guide, machine: Machine) -> None:
+    """Let an alert fire and end. Only the waiting times are shorter than in the tutorial."""
+    machine.run("sed -i 's/ for: .*/ for: 1s/' /usr/share/qlop/prometheus/alerts.yaml")
+    machine.run(guide.take("apt install"))
+    machine.run(guide.take("prometheus.yml").replace("15s", "1s"))
+    firing = guide.take("promtool")
+    leading = "promtool query instant http://127.0.0.1:9090 qlop_leading"
+    wait_until(lambda: "=> 1" in machine.run(leading, code=None), why=machine.log)
+    wait_until(lambda: "QlopNotRunning" not in machine.run(firing), why=machine.log)
+
+    machine.run(guide.take("systemctl stop"))
+    wait_until(lambda: "QlopNotRunning" in machine.run(firing), why=machine.log)
+    machine.run(guide.take("systemctl start"))
+    wait_until(lambda: "QlopNotRunning" not in machine.run(firing), why=machine.log)
