@@ -13,6 +13,7 @@ STOP_S: Final = 2.0
 """How long to wait for a killed process. It can take longer only if its disk does not answer."""
 WATCH_S: Final = 0.5
 """How often ``is_too_large`` is asked."""
+TOO_LARGE: Final = "git-too-large"
 MESSAGE_LENGTH_MAX: Final = 300
 
 _KEPT_VARIABLES: Final = frozenset(
@@ -93,9 +94,11 @@ async def run(
     reading = asyncio.ensure_future(process.communicate())
     try:
         async with asyncio.timeout(deadline_s):
-            while not (await asyncio.wait([reading], timeout=WATCH_S))[0]:
+            while not reading.done():
+                await asyncio.wait([reading], timeout=WATCH_S)
                 if is_too_large():
-                    raise GitError("The repository is too large.", code="git-too-large")
+                    hint = "Remove large files from its history, then push with --force"
+                    raise GitError("The repository is too large.", hint, code=TOO_LARGE)
         output, errors = reading.result()
     except TimeoutError:
         raise GitError(f"Git has not finished within {deadline_s:.0f} s.") from None

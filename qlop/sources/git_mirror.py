@@ -8,7 +8,6 @@ import contextlib
 import fcntl
 import os
 import re
-import shlex
 import shutil
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -18,7 +17,7 @@ from typing import Final
 from urllib.parse import quote, urlsplit
 
 from qlop.settings import GitSettings
-from qlop.sources import git_command
+from qlop.sources import git_command, git_configuration
 from qlop.sources.git_command import GitError
 from qlop.sources.git_tree import ACTIVE, NEWEST, GitSource
 
@@ -49,7 +48,7 @@ _HINTS: Final = {
     "No space left": "Free space on the disk of qlop",
     "Could not resolve host": "Check the name in git.url, and the DNS server",
     "not found": "Check git.url, and whether the token or key may read the repository",
-    "does not appear to be a git repository": "Check git.url",
+    "does not appear to be a git repository": "Check git.url, and whether qlop may read it",
     "couldn't find remote ref": "Check git.branch or git.tag, or restore it on the server",
 }
 """What a person can do about messages of git, ssh and curl."""
@@ -229,9 +228,18 @@ class GitMirror:
                     arguments, deadline_s, lambda: _bytes_in(self._repository) > BYTES_MAX
                 )
         except GitError as error:
+            if error.code == git_command.TOO_LARGE:
+                await self._discard_fetched()
             text = str(error)
             hint = next((hint for part, hint in _HINTS.items() if part in text), error.hint)
             raise GitError(text, hint, code=error.code) from error
+
+    async def _discard_fetched(self) -> None:
+        """Delete all files that were not accepted. Otherwise the copy would stay too large."""
+        with contextlib.suppress(GitError):
+            await self._clean_up()
+            await self._local("update-ref", "-d", _FETCHED)
+            await self._local("gc", "--quiet", "--prune=now")
 
     async def _local(self, *arguments: str) -> str:
         return await self._run(arguments, LOCAL_S)
@@ -242,7 +250,8 @@ class GitMirror:
         deadline_s: float,
         is_too_large: Callable[[], bool] = lambda: False,
     ) -> str:
-        environment = git_command.isolated(self._directory / "config") | self._ssh()
+        environment = git_command.isolated(self._directory / "config")
+        environment |= git_configuration.ssh_variables(self.settings)
         return await git_command.run(
             ["--git-dir", str(self._repository), *arguments],
             environment,
@@ -306,68 +315,13 @@ class GitMirror:
         else:
             self._descriptor = lock
             try:
-                self._configure()
+                credentials = self._directory / "credentials"
+                self._write("config", git_configuration.file_text(self.settings, credentials))
                 yield True
             except OSError as error:
                 raise _unwritable(error) from error
         finally:
             os.close(lock)
-
-    def _configure(self) -> None:
-        """Write git's settings. They are in a file, because git also runs other programs."""
-        settings = self.settings
-        values = {
-            "core.hooksPath": os.devnull,
-            "credential.helper": "",
-            "gc.autoDetach": "false",
-            "maintenance.autoDetach": "false",
-            "gpg.format": "ssh",
-            "gpg.program": "false",
-            "gpg.x509.program": "false",
-            "http.followRedirects": "false",
-            "http.lowSpeedLimit": "100",
-            "http.lowSpeedTime": "30",
-            "pack.threads": "1",
-            "protocol.allow": "never",
-        }
-        protocol = (
-            "file" if settings.url.startswith("/") else "ssh" if settings.is_ssh else "https"
-        )
-        values[f"protocol.{protocol}.allow"] = "always"
-        if protocol == "file":
-            values["safe.directory"] = "*"
-        if settings.ca_file is not None:
-            values["http.sslCAInfo"] = str(settings.ca_file)
-        if settings.signers is not None:
-            values["gpg.ssh.allowedSignersFile"] = str(settings.signers)
-        if settings.token is not None:
-            file = shlex.quote(str(self._directory / "credentials"))
-            values["credential.helper"] = f"store --file={file}"
-        text = "".join(map(_configuration_line, values.items()))
-        self._write("config", text)
-
-    def _ssh(self) -> dict[str, str]:
-        """Return the variables for git's connections over SSH."""
-        key, known = self.settings.key_file, self.settings.known_hosts
-        if key is None or known is None:
-            return {}
-        options = {
-            "BatchMode": "yes",
-            "ConnectTimeout": "15",
-            "GlobalKnownHostsFile": os.devnull,
-            "IdentitiesOnly": "yes",
-            "IdentityAgent": "none",
-            "PasswordAuthentication": "no",
-            "ServerAliveInterval": "15",
-            "StrictHostKeyChecking": "yes",
-            "UpdateHostKeys": "no",
-            # ssh separates the files in this option by spaces.
-            "UserKnownHostsFile": f'"{known.absolute()}"',
-        }
-        command = ["ssh", "-F", os.devnull, "-i", str(key.absolute())]
-        for name, value in options.items():
-            command += ["-o", f"{name}={value}"]
-        return {"GIT_SSH_COMMAND": shlex.join(command), "GIT_SSH_VARIANT": "ssh"}
 
     @contextlib.contextmanager
     def _credentials(self) -> Iterator[None]:
@@ -401,15 +355,6 @@ class GitMirror:
             new.replace(self._directory / name)
         except OSError as error:
             raise _unwritable(error) from error
-
-
-def _configuration_line(item: tuple[str, str]) -> str:
-    """Return a setting in the format of git."""
-    (section, _, name), value = item[0].rpartition("."), item[1]
-    section, _, subsection = section.partition(".")
-    head = f'{section} "{subsection}"' if subsection else section
-    escaped = value.replace("\\", "\\\\").replace('"', '\\"')
-    return f'[{head}]\n\t{name} = "{escaped}"\n'
 
 
 def _bytes_in(directory: Path) -> int:
