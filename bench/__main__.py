@@ -16,6 +16,7 @@ from bench import (
     adoption,
     api,
     dispatch,
+    doctor,
     dumps,
     git,
     health,
@@ -39,6 +40,7 @@ PARTS: Mapping[str, Callable[[], Any]] = {
     "plan": plan.measure,
     "manifests": manifests.measure,
     "adoption": adoption.measure,
+    "doctor": doctor.measure,
     "dumps": dumps.measure,
     "health": health.measure,
     "git": git.measure,
@@ -73,6 +75,7 @@ def _all() -> None:
         "plan": _part("plan"),
         "manifests": _part("manifests"),
         "adoption": _part("adoption"),
+        "doctor": _part("doctor"),
         "dumps": _part("dumps"),
         "health": _part("health"),
         "git": _part("git"),
@@ -86,6 +89,7 @@ def _all() -> None:
     title = "memory of the largest manifests that are accepted"
     console.print(_rows(title, results["manifests"]))
     console.print(_table("adopting guests: `qlop adopt --all`", results["adoption"]))
+    console.print(_table("`qlop doctor`, against one read of the cluster", results["doctor"]))
     console.print(_table("dumping a database, against the bare pipe", results["dumps"]))
     title = "health checks of 3,000 guests every 10 s, and restarts of hung services"
     console.print(_table(title, results["health"]))
