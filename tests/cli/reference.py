@@ -1,6 +1,5 @@
 """Describe the settings and the commands, for the documentation, from what they are."""
 
-import inspect
 from datetime import timedelta
 from enum import Enum
 from pathlib import Path
@@ -8,9 +7,8 @@ from typing import Final
 
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
-from typer.main import get_command
 
-from qlop.cli import main
+from deb import command_help
 from qlop.cli.settings.setting_text import variable_of
 from qlop.cli.settings.settings_file import LEAF_PATHS
 from qlop.model.units import format_span
@@ -113,33 +111,9 @@ def _default_text(field: FieldInfo) -> str:
 
 def commands_page() -> str:
     """Return the page of all commands, their arguments and options."""
-    group = get_command(main.application())
     parts = [_COMMANDS_HEAD]
-    pending = [("qlop", group)]
-    while pending:
-        path, command = pending.pop(0)
-        inner = getattr(command, "commands", {})
-        if inner:
-            pending = [*((f"{path} {name}", one) for name, one in inner.items()), *pending]
-        if path == "qlop":
-            continue
-        parts.append(f"\n## {path}\n\n{inspect.cleandoc(command.help or '')}\n")
-        rows = [
-            _parameter_row(parameter) for parameter in command.params if parameter.name != "help"
-        ]
-        if rows:
+    for command in command_help.all_commands()[1:]:
+        parts.append(f"\n## {command.name}\n\n{command.text}\n")
+        if rows := [f"| `{one.usage}` | {one.text} |\n" for one in command.parameters]:
             parts.append("\n| Parameter | Meaning |\n| --- | --- |\n" + "".join(rows))
     return "".join(parts)
-
-
-def _parameter_row(parameter: object) -> str:
-    names = [*getattr(parameter, "opts", []), *getattr(parameter, "secondary_opts", [])]
-    if getattr(parameter, "param_type_name", "") == "argument":
-        shown = str(getattr(parameter, "name", "")).upper()
-    else:
-        shown = ", ".join(names)
-        if not getattr(parameter, "is_flag", False):
-            metavar = getattr(parameter, "metavar", None) or "VALUE"
-            shown = f"{shown} {metavar}"
-    text = " ".join(str(getattr(parameter, "help", "") or "").split())
-    return f"| `{shown}` | {text} |\n"
