@@ -33,6 +33,7 @@ def check(desired: Desired, observed: Observed) -> tuple[Finding, ...]:
                     code="not-in-cluster",
                     message=f"{want.service}: {message}",
                     origin=want.origin,
+                    hint="Correct the manifest, or add what is missing in PVE.",
                 ),
             )
     unread = observed.site.unread if observed.site is not None else ()
@@ -76,7 +77,10 @@ def _node_problems(
         want, capacity.node(node), capacity.site(), memory_bytes=usable
     ):
         yield text
-    for storage in (disk.storage for disk in want.disks if disk.storage is not None):
+    storages = [disk.storage for disk in want.disks]
+    if guest is None and isinstance(want.source, CloneSource) and want.source.full:
+        storages.append(want.source.storage)
+    for storage in filter(None, storages):
         text = node_check.storage_refusal(want, storage, storage_on(observed, storage, node))
         if text:
             yield text

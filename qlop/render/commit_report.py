@@ -208,7 +208,8 @@ def report_markdown(found: CommitReport) -> str:
         lines += [*markdown_table(("guest", "measured downtime", "now", "not complete"), rows), ""]
     else:
         lines += ["No guest was changed.", ""]
-    lines += [f"To undo this commit: `git revert {found.commit.short_id}`", ""]
+    # A merge commit requires -m 1, and other commits accept it.
+    lines += [f"To undo this commit: `git revert -m 1 {found.commit.short_id}`", ""]
     if found.attempts:
         shown = [
             one for entry in found.attempts for one in history.entry_lines(entry, now=_end(found))

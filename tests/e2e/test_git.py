@@ -124,6 +124,7 @@ def test_last_valid_commit_stays_in_force(site: Site, clone: Clone) -> None:
         assert daemon.metric("qlop_git_failing") == 1
 
         shutil.move(clone.origin.with_name("moved.git"), clone.origin)
+        assert f"WARN: The daemon reports: {clone.origin}" in site.qlop("doctor").stdout
         commit = clone.push(manifests("768MiB"))
         send_webhook(daemon)
         wait_until(lambda: commit_in_force(daemon) == commit, why=daemon.log)
@@ -177,6 +178,7 @@ def test_commit_is_reported_with_its_downtime(site: Site, clone: Clone) -> None:
         assert 0 < found["guests"][0]["downtime_s"] < 30
         assert "Give the ward more memory is in force" in site.qlop("history").stdout
 
+        assert "git rev-parse" in site.qlop("report", "HEAD", "--wait", "1h").stderr
         unknown = site.qlop("report", "abcdef")
         assert unknown.returncode == 1
         assert "was never in force" in unknown.stderr
@@ -213,6 +215,8 @@ def test_pull_request_gets_one_comment(site: Site, clone: Clone, tmp_path: Path)
     (text,) = forgejo.texts(7)
     assert re.search(r"\| steady \| \d+s \| running \|", text)
     assert text.index(f"Result of commit {merge[:10]}") < text.index("Predicted impact of commit")
+    clone.git(*text.partition("To undo this commit: `git ")[2].partition("`")[0].split())
+    assert "768MiB" not in (clone.directory / FILE).read_text()
     assert TOKEN not in daemon.log()
 
 

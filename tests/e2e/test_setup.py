@@ -113,6 +113,21 @@ def test_setup_in_a_script_needs_no_terminal(
     assert copy.read_text() == before
 
 
+def test_setup_imports_nothing_if_the_manifests_are_in_git(
+    server: SimServer, config: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    config.parent.mkdir()
+    config.write_text("git: {url: /missing/cluster.git}\n")
+    arguments = ["setup", *server.urls, "--config", str(config), "--yes", "--no-start"]
+    arguments += ["--token-id", ROOT_TOKEN, "--fingerprint", server.fingerprint]
+
+    _, out, _ = qlop(capsys, *arguments)
+
+    assert [*config.parent.rglob("*.yaml")] == [config]
+    assert "FAIL: /missing/cluster.git can't be used" in out
+    assert "PASS: The cluster has a quorum." in out
+
+
 def test_refused_secret_is_asked_again(
     server: SimServer, config: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

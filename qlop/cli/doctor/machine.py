@@ -25,7 +25,7 @@ GIT_TIMEOUT_S = 5.0
 
 
 def check_service(settings: Settings) -> list[CheckResult]:
-    """Return whether the daemon answers."""
+    """Return whether the daemon answers, and the problems that it reports."""
     reply = daemon_client.ask(settings.socket_file, "status")
     match reply:
         case None:
@@ -37,8 +37,19 @@ def check_service(settings: Settings) -> list[CheckResult]:
             ]
         case Refusal(message=message):
             return [warning(f"The daemon does not answer: {message}")]
-        case DaemonReply():
-            return [passed("The daemon is running.")]
+        case DaemonReply(document=status):
+            return [passed("The daemon is running."), *_daemon_problems(status)]
+
+
+def _daemon_problems(status: object) -> Iterator[CheckResult]:
+    """Yield what fails for the daemon. It has fewer rights than root, and older settings."""
+    if not isinstance(status, dict):
+        return
+    if stalled := status.get("stalled"):
+        yield warning(f"The daemon changes nothing: {stalled}", "qlop status")
+    for finding in status.get("findings", ()):
+        if finding["severity"] == "error" or finding["code"].startswith("git-"):
+            yield warning(f"The daemon reports: {finding['message']}", finding["hint"])
 
 
 def check_space(settings: Settings) -> list[CheckResult]:

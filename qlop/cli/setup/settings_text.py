@@ -31,6 +31,12 @@ def desired_state(config: Path) -> Path:
     return Path(str(found)) if found else config.with_name(paths.DESIRED_STATE.name)
 
 
+def git_url(config: Path) -> str:
+    """Return the repository of the manifests, empty if they are in a directory."""
+    section = existing(config).get("git")
+    return str(section.get("url") or "") if isinstance(section, dict) else ""
+
+
 def settings_text(config: Path, cluster: Cluster, token_id: str) -> str:
     """Return the new content of ``config``. Only the connection to the cluster changes."""
     before = existing(config)

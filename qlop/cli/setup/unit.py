@@ -104,6 +104,5 @@ def _run(*command: str) -> None:
     except subprocess.TimeoutExpired:
         raise CommandError(f"`{' '.join(command)}` does not end.", "journalctl -u qlop") from None
     if done.returncode != 0:
-        raise CommandError(
-            f"`{' '.join(command)}` failed: {done.stderr.strip()}", "journalctl -u qlop -n 30"
-        )
+        reason = " ".join(done.stderr.split())
+        raise CommandError(f"`{' '.join(command)}` failed: {reason}", "journalctl -u qlop -n 30")

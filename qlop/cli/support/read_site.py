@@ -22,5 +22,6 @@ async def read_site(settings: Settings, desired: Desired | None) -> Observed:
         snapshots_of=frozenset(),
         questions=Questions(site=True, files=frozenset(filter(None, files))),
     )
-    async with wiring.read_only(settings) as parts:
+    # The manifests are known, so their git server is not needed.
+    async with wiring.read_only(settings.model_copy(update={"git": None})) as parts:
         return await parts.observer.observe(interest)

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.desired.state import DesiredDisk, DesiredGuest, DesiredNic, IsoSource
+from qlop.model.desired.state import CloneSource, DesiredDisk, DesiredGuest, DesiredNic, IsoSource
 from qlop.model.guest.guest import Power
 from qlop.model.ids import PoolId, StorageId
 from qlop.model.observed.node_offers import Bridge, Site
@@ -196,3 +196,11 @@ def test_live_check_names_what_it_could_not_read() -> None:
     assert [(one.severity.value, one.message) for one in findings] == [
         ("warning", "Pools could not be read: the token lacks Pool.Audit on /pool")
     ]
+
+
+def test_live_check_finds_the_missing_storage_of_a_clone() -> None:
+    want = b.desired_guest(source=CloneSource(template="debian", storage=StorageId("gone")))
+
+    hints = {one.message: one.hint for one in live_check.check(b.desired(want), seen())}
+
+    assert hints["web: node pve1 has no active storage gone"].startswith("Correct the manifest")

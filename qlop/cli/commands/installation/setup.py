@@ -182,7 +182,7 @@ def _write_settings(config: Path, cluster: Cluster, token_id: str) -> None:
 def _offer_import(config: Path, cluster: Cluster, dialog: Dialog) -> None:
     """Write manifests for all guests, if there are none and a person wants it."""
     root = settings_text.desired_state(config)
-    if any(root.rglob("*.y*ml")):
+    if settings_text.git_url(config) or any(root.rglob("*.y*ml")):
         return
     question = f"Write manifests for all guests to {root}? The guests stay unchanged."
     if not dialog.confirm(question):
@@ -200,7 +200,7 @@ def _offer_service(config: Path, dialog: Dialog) -> None:
     if reason := unit.obstacle(installation):
         terminal.show_note(f"The service is not installed. {reason}")
         return
-    root = settings_text.desired_state(config)
+    root = settings_text.git_url(config) or settings_text.desired_state(config)
     terminal.show([line(f"The service applies the manifests in {root}. It changes no imported")])
     terminal.show([line("guest before you adopt it (`qlop adopt`).")])
     if not dialog.confirm("Install and start the service?"):

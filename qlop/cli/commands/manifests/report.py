@@ -1,5 +1,6 @@
 """``qlop report COMMIT``: what a commit has changed, and how long guests were down."""
 
+import re
 import time
 from datetime import timedelta
 from typing import Annotated
@@ -51,6 +52,10 @@ def report(
 
     Exit codes: 0 complete, 3 not complete, 1 error.
     """
+    if re.fullmatch(r"[0-9a-fA-F]+", commit) is None:
+        raise CommandError(
+            f"{commit!r} is not the id of a commit.", "In a clone, `git rev-parse HEAD` prints it."
+        )
     socket = options.socket_of(config, overrides)
     deadline = time.monotonic() + (wait.total_seconds() if wait is not None else 0)
     while True:
