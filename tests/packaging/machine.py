@@ -99,7 +99,7 @@ def booted(directory: Path) -> Iterator[Machine]:
     command += [] if HAS_SYSTEMD else ["--map-root-user"]
     command += [str(Path(__file__).with_name("boot.sh")), str(directory)]
     with (
-        _cgroup() if HAS_SYSTEMD else contextlib.nullcontext([]) as enter,
+        _cgroup() as enter,
         subprocess.Popen(
             [*enter, *command, "systemd" if HAS_SYSTEMD else "plain"],
             env=ENVIRONMENT,
@@ -142,6 +142,9 @@ def _packages() -> str:
 @contextlib.contextmanager
 def _cgroup() -> Iterator[list[str]]:
     """Create a control group for systemd below our own. Yield a command that enters it."""
+    if not HAS_SYSTEMD:
+        yield []
+        return
     mounts = subprocess.check_output(["findmnt", "-lnt", "cgroup2", "-o", "TARGET"], text=True)
     own = Path("/proc/self/cgroup").read_text().rpartition("0::")[2].strip()
     group = Path(tempfile.mkdtemp(prefix="qlop-test-", dir=mounts.split()[0] + own))

@@ -1,6 +1,7 @@
 """The packages are installed, upgraded and removed as ``docs/install.md`` describes."""
 
 import json
+import re
 import shutil
 import zipfile
 from collections.abc import Callable
@@ -35,7 +36,9 @@ cd; dpkg-deb -Znone --build next dist; rm -r next
 
 
 def test_wheel_has_all_files_of_the_program(package: Path) -> None:
-    files = [file for name in ("qlop", "systemd") for file in (ROOT / name).rglob("*")]
+    files = [
+        file for name in ("qlop", "systemd", "prometheus") for file in (ROOT / name).rglob("*")
+    ]
     names = [str(file.relative_to(ROOT)) for file in files if file.is_file()]
     wanted = {f"qlop/{name.removeprefix('qlop/')}" for name in names if "__pycache__" not in name}
 
@@ -58,6 +61,8 @@ def test_package_is_complete_and_leaves_nothing(guide: Guide, machine: Machine) 
     assert completed(machine, "qlop setup pve1 --fi") == ["--fingerprint"]
     assert "do" in completed(machine, "qlop sim ''")
     machine.run("qlop validate /usr/share/qlop/desired-state")
+    guides = "".join(page.read_text() for page in (ROOT / "docs").glob("*.md"))
+    machine.run(" ".join(["ls", *re.findall(r"/usr/share/qlop[\w./-]*\w", guides)]))
     assert machine.run("dpkg --verify qlop") == ""
 
     machine.run("dpkg --purge qlop")

@@ -82,9 +82,9 @@ def open_page(machine: Machine) -> None:
 
 def see_alert(guide: Guide, machine: Machine) -> None:
     """Let an alert fire and end. Only the waiting times are shorter than in the tutorial."""
-    machine.run("sed -i 's/ for: .*/ for: 1s/' /usr/share/qlop/prometheus/alerts.yaml")
+    machine.run("sed -Ei 's/(for|_interval): .*/\\1: 1s/' /usr/share/qlop/prometheus/*")
     machine.run(guide.take("apt install"))
-    machine.run(guide.take("prometheus.yml").replace("15s", "1s"))
+    machine.run(guide.take("prometheus.yml"))
     firing = guide.take("promtool")
     leading = "promtool query instant http://127.0.0.1:9090 qlop_leading"
     wait_until(lambda: "=> 1" in machine.run(leading, code=None), why=machine.log)
