@@ -208,6 +208,26 @@ ACTS: Mapping[str, Mapping[int, tuple[str, ...]]] = {
             "guest 3202 destroy",
         ),
     },
+    "node maintenance": {
+        42_000: (
+            _TEMPLATE_9000,
+            _TEMPLATE_9100,
+            _GUEST_10007,
+            "guest 10007 start",
+            "call POST /cluster/ha/resources sid=vm:10007",
+            "call POST /pools poolid=lab",
+            "call POST /access/users userid=recl@pve",
+            "token recl@pve!lease give TOKEN-SECRET",
+            f"call POST /cluster/mapping/dir id=qlop-lease&map={_ETC_PVE}",
+        ),
+        42_025: ("image local:iso/rec.iso@pve3 1048576",),
+        42_180: tuple(f"lock {vmid} suspending" for vmid in (3402, 3405, 3406)),
+        42_228: ("unlock 3402", "unlock 3405", "unlock 3406"),
+        42_298: ("node pve3 maintenance on",),
+        42_335: ("node pve3 maintenance off",),
+        42_353: ("node pve3 down",),
+        42_385: ("node pve3 up", "call DELETE /cluster/ha/rules/rec-nodes"),
+    },
     "lease and lost quorum": {
         44_000: (
             _TEMPLATE_9000,

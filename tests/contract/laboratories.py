@@ -94,6 +94,7 @@ class Laboratory:
     timing: Timing = TIMING
     tokens: tuple[str, ...] = ("test",)
     has_kvm: bool = False
+    version: str = "9.1.5"
 
 
 _OLD_STORAGES = (_LOCAL, _SHARED, _BTR)
@@ -111,6 +112,7 @@ _THREE_NODES = Laboratory(
     timing=BUSY_TIMING,
     tokens=("test", "lab"),
     has_kvm=True,
+    version="9.2.11",
 )
 
 

@@ -201,6 +201,11 @@ STORIES = (
         guests=frozenset({*range(3200, 3300), 3998, *_TEMPLATES}),
     ),
     Story(
+        name="node maintenance",
+        files=("42-node-maintenance.jsonl",),
+        guests=frozenset({*range(3401, 3500), 3998, 10007, *_TEMPLATES}),
+    ),
+    Story(
         name="agent",
         files=("45-agent-and-files.jsonl",),
         guests=frozenset({3501, 3998, 10008, *_TEMPLATES}),

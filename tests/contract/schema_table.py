@@ -1,8 +1,9 @@
 """Reduce PVE's API schema to the compact table that is part of the simulator.
 
 ``python -m tests.contract.schema_table FOLDER > pvesim/src/pvesim/schema.json`` writes it from the
-schemas in a folder. A test checks that both agree. The table is that of PVE 9.1, with parameters
-that were added in 9.2. It contains only names, types, limits and privileges.
+schemas in a folder. A test checks that both agree. The table is that of PVE 9.1, with the parameters
+and the calls of HA that were added in 9.2.
+It contains only names, types, limits and privileges.
 """
 
 import json
@@ -59,6 +60,10 @@ def shipped(folder: Path) -> str:
         later = new["routes"].get(route, {}).get("params", {})
         plain = {name: spec for name, spec in later.items() if spec.get("f", "")[:1] != "@"}
         entry["params"] = dict(sorted((plain | entry["params"]).items()))
+    for name in ("arm-ha", "disarm-ha"):
+        route = f"POST /cluster/ha/status/{name}"
+        old["routes"][route] = new["routes"][route]
+        old["children"]["/cluster/ha/status"].append(name)
     return render(old)
 
 

@@ -39,7 +39,7 @@ def report(carrier: str) -> Report:
     return play_all(CARRIERS[carrier])
 
 
-@pytest.mark.slow  # plays 3,700 exchanges: half a minute
+@pytest.mark.slow  # plays 4,200 exchanges: half a minute
 @pytest.mark.parametrize("carrier", CARRIERS)
 @pytest.mark.parametrize("question", GUEST_FLOORS)
 def test_answers_about_guests_agree_with_recordings(question: str, carrier: str) -> None:
@@ -67,6 +67,14 @@ def test_headers_agree_with_recordings() -> None:
 @pytest.mark.parametrize("carrier", CARRIERS)
 def test_every_missing_endpoint_is_listed_with_a_reason(carrier: str) -> None:
     assert report(carrier).unexplained == []
+
+
+@pytest.mark.slow  # plays 370 exchanges
+def test_node_maintenance_agrees_with_its_recording() -> None:
+    shares = play_all(InProcess, ["node maintenance"]).all
+
+    assert shares["status"].percent >= 98
+    assert min(shares["texts"].percent, shares["outcome"].percent) >= 95
 
 
 def test_schema_table_equals_published_schema() -> None:

@@ -33,7 +33,13 @@ def cluster_for(entries: list[Exchange | Note]) -> tuple[Cluster, str]:
     spec = ClusterSpec(
         name="lab",
         nodes=tuple(
-            NodeSpec(name=node, cores=2, memory_gib=lab.memory_bytes / GIB, ip=address)
+            NodeSpec(
+                name=node,
+                cores=2,
+                memory_gib=lab.memory_bytes / GIB,
+                ip=address,
+                version=lab.version,
+            )
             for node, address in lab.nodes.items()
         ),
         storages=storages,
@@ -276,10 +282,11 @@ def _add_tasks(cluster: Cluster, exchanges: list[Exchange]) -> None:
 
 
 def add_image(cluster: Cluster, volid: str) -> None:
-    """Add a guest's image, or a file ``VOLID BYTES``, that existed before."""
+    """Add a guest's image, or a file ``VOLID[@NODE] BYTES``, that existed before."""
     volid, _, size = volid.partition(" ")
     if (owner := re.search(r"vm-(\d+)-", volid)) is None:
-        _add_file(cluster, volid, "", int(size))
+        volid, _, node = volid.partition("@")
+        _add_file(cluster, volid, node, int(size))
         return
     volumes.add(
         cluster.world,

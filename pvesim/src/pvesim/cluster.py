@@ -178,7 +178,7 @@ class Cluster:
         call = Call(
             world=world,
             route=route,
-            params=params.checked(route, raw, at),
+            params=params.checked(route, raw, at, is_9_2=self.world.spec.is_9_2),
             who=who,
             node=node,
             contacted=contacted,

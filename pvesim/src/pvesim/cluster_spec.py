@@ -161,6 +161,11 @@ class ClusterSpec:
     acl: Sequence[AclSpec] = ()
     timing: Timing = field(default_factory=Timing)
 
+    @property
+    def is_9_2(self) -> bool:
+        """Return whether the first node has PVE 9.2 or later. Some answers about HA differ then."""
+        return [int(part) for part in self.nodes[0].version.split(".")[:2]] >= [9, 2]
+
 
 def root(token: str = DEFAULT_TOKEN) -> UserSpec:
     """Return root@pam with a token that has all rights."""

@@ -64,9 +64,13 @@ class HaState:
     master: str = ""
     active_nodes: set[str] = field(default_factory=set)
     maintenance: set[str] = field(default_factory=set)
+    returning: set[str] = field(default_factory=set)
+    """Nodes whose maintenance is about to end. Requests may move services to them already."""
     offline_since: dict[str, float] = field(default_factory=dict)
     asked: set[str] = field(default_factory=set)
     """Nodes for which maintenance was ever requested or ended."""
+    disarmed: str = ""
+    """``freeze`` or ``ignore`` while HA is disarmed. Requests are then forgotten."""
     looked_at: float = 0.0
     heard_at: dict[str, float] = field(default_factory=dict)
     """When each local manager last ran."""

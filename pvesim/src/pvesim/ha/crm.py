@@ -62,8 +62,12 @@ def _update(world: World, service: Service) -> None:
     guest = world.guests.get(service.vmid)
     if guest is None:
         return
-    if service.request == "ignored":
+    if service.request == "ignored" or world.ha.disarmed == "ignore":
         service.state, service.is_running, service.command = "", False, None
+        return
+    if world.ha.disarmed and service.state in {"started", "stopped", "freeze"}:
+        service.enter("freeze")
+        service.command = None
         return
     for _ in range(_STEPS_MAX):
         before = service.state
@@ -74,7 +78,7 @@ def _update(world: World, service: Service) -> None:
 
 def _step(world: World, service: Service, guest: Guest) -> None:
     wants = service.request == "started"
-    if not service.state:
+    if service.state in {"", "freeze"}:
         service.node = guest.node
         service.enter("request_start" if wants else "request_stop")
     elif service.state == "request_start":
@@ -115,7 +119,11 @@ def _start_move(world: World, service: Service) -> bool:
     if command is None or command[0] == "stop":
         return False
     what, target = command
-    if target == service.node or target not in ha_rules.online(world):
+    if target == service.node or target not in ha_rules.online(world) - (
+        world.ha.maintenance - world.ha.returning
+    ):
+        return False
+    if ha_rules.blocking(world, service.sid, target):
         return False
     service.target = target
     service.enter(what)

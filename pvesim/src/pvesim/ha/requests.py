@@ -10,6 +10,7 @@ from pvesim.core.call import Call
 from pvesim.core.engine import World
 from pvesim.core.ha_state import Service
 from pvesim.core.state import Guest, Kind, Task, Worker
+from pvesim.ha import rules as ha_rules
 from pvesim.messages import TaskError
 
 _FILING_S = 1.5
@@ -69,6 +70,11 @@ def request_move(call: Call, kind: str, text: str, target: str) -> str:
         task.say(text)
         yield _FILING_S
         service = call.world.ha.of(call.vmid)
+        if service is not None and ha_rules.blocking(call.world, service.sid, target):
+            task.say(f"cannot migrate resource '{service.sid}' to node '{target}':")
+            raise TaskError(
+                f"command 'ha-manager migrate {service.sid} {target}' failed: exit code 2"
+            )
         if service is not None:
             service.command = ("migrate", target)
             ensure_ticking(call.world)
@@ -91,11 +97,18 @@ def ensure_ticking(world: World) -> None:
 
 def set_maintenance(world: World, node: str, *, is_on: bool) -> None:
     """Start or end the maintenance of a node. Its guests migrate, and come back afterwards."""
+    if is_on and world.ha.disarmed:
+        return
     world.ha.asked.add(node)
     if is_on:
         world.ha.maintenance.add(node)
+        world.ha.returning.discard(node)
     else:
-        world.schedule(_FAILBACK_S, lambda: world.ha.maintenance.discard(node))
+        world.ha.returning.add(node)
+        world.schedule(
+            _FAILBACK_S,
+            lambda: world.ha.maintenance.difference_update({node} & world.ha.returning),
+        )
 
 
 def state_of(service: Service) -> str | None:

@@ -168,9 +168,18 @@ def move(call: Call) -> Json:
     service.command = (call.route.template.rpartition("/")[2], node)
     requests.ensure_ticking(call.world)
     row: Row = {"sid": sid, "requested-node": node}
+    if blocking := ha_rules.blocking(call.world, sid, node):
+        row["blocking-resources"] = blocking
     if together := ha_rules.companions(call.world, sid, "positive"):
         row["comigrated-resources"] = list[Json](together)
     return row
+
+
+def disarm(call: Call) -> None:
+    """Answer ``POST …/disarm-ha`` and ``POST …/arm-ha``."""
+    call.world.need_quorum("domain-ha")
+    mode = call.text("resource-mode")
+    call.world.ha.disarmed = mode and (call.world.ha.disarmed or mode)
 
 
 _INDEX = ("status", "resources", "groups", "rules")
@@ -181,6 +190,8 @@ HANDLERS: Handlers = {
     "GET /cluster/ha/groups": groups,
     "POST /cluster/ha/groups": groups,
     "GET /cluster/ha/status": constant([{"name": "current"}, {"name": "manager_status"}]),
+    "POST /cluster/ha/status/disarm-ha": disarm,
+    "POST /cluster/ha/status/arm-ha": disarm,
     "GET /cluster/ha/resources": resources,
     "POST /cluster/ha/resources": add,
     f"GET {_RESOURCE}": resource,

@@ -74,17 +74,20 @@ def add_rule(call: Call) -> None:
     world.need_quorum("domain-ha")
     if name in world.ha.rules:
         raise ApiError(f"create ha rule failed: HA rule '{name}' already defined")
-    _check_nodes(world, given, "create ha rule failed: ")
+    _check_names(world, given, "create ha rule failed: ")
     if complaint := ha_rules.complaint(world, name, given):
         raise ApiError(f"create ha rule failed: 400 Rule '{name}' is invalid.\n{complaint}")
     world.ha.rules[name] = given
     world.wrote_file("ha/rules.cfg")
 
 
-def _check_nodes(world: World, rule: dict[str, str], prefix: str) -> None:
+def _check_names(world: World, rule: dict[str, str], prefix: str) -> None:
     unknown = sorted(set(ha_rules.priorities(rule)) - set(world.nodes))
     if unknown:
-        raise ApiError(f"{prefix}cannot use non-existant node(s) {', '.join(unknown)}.")
+        word = "non-existent" if world.spec.is_9_2 else "non-existant"
+        raise ApiError(f"{prefix}cannot use {word} node(s) {', '.join(unknown)}.")
+    if unmanaged := sorted(set(split_list(rule.get("resources", ""))) - set(world.ha.services)):
+        raise ApiError(f"{prefix}cannot use unmanaged resource(s) {', '.join(unmanaged)}.")
 
 
 def update_rule(call: Call) -> None:
@@ -92,8 +95,12 @@ def update_rule(call: Call) -> None:
     world = call.world
     name = call.params["rule"]
     if name not in world.ha.rules:
-        raise ApiError(f"update HA rules failed: no such ha rule '{name}'")
+        raise ApiError(f"update HA rules failed: HA rule '{name}' does not exist")
     world.need_quorum("domain-ha")
+    if call.text("digest", _digest(world)) != _digest(world):
+        raise ApiError(
+            "update HA rules failed: detected modified configuration - file changed by other user? Try again."
+        )
     stored = world.ha.rules[name]
     if call.params["type"] != stored["type"]:
         raise ApiError("update HA rules failed: unexpected property 'type'")
@@ -102,7 +109,7 @@ def update_rule(call: Call) -> None:
     for option in _FOREIGN[stored["type"]]:
         if option in given:
             raise ApiError(f"update HA rules failed: unexpected property '{option}'")
-    _check_nodes(world, given, "update HA rules failed: ")
+    _check_names(world, given, "update HA rules failed: ")
     for key in split_list(call.text("delete")):
         stored.pop(key, None)
     stored.update(given)

@@ -2,6 +2,9 @@
 
 from pvesim.core.engine import World
 from pvesim.core.ha_state import Service
+from pvesim.core.state import Guest
+from pvesim.messages import Row
+from pvesim.outside import Json
 from pvesim.qemu.config import split_list
 
 
@@ -38,6 +41,29 @@ def companions(world: World, sid: str, affinity: str) -> list[str]:
             if other != sid
         }
     )
+
+
+def blocking(world: World, sid: str, node: str) -> list[Json]:
+    """Return the services on ``node`` from which a service, or one that moves with it, stays apart."""
+    group = [sid, *companions(world, sid, "positive")]
+    apart = {other for one in group for other in companions(world, one, "negative")}
+    apart |= {other for one in apart for other in companions(world, one, "positive")}
+    return [
+        {"sid": other, "cause": "resource-affinity"}
+        for other in sorted(apart & world.ha.services.keys())
+        if world.ha.services[other].node == node
+    ]
+
+
+def refusals(world: World, guest: Guest) -> dict[str, Row]:
+    """Return for each other node which services block a migration. Node rules are not checked."""
+    service = world.ha.of(guest.vmid)
+    found = {
+        name: blocking(world, service.sid, name) if service is not None else []
+        for name in world.nodes
+        if name != guest.node
+    }
+    return {name: {"blocking-ha-resources": sids} if sids else {} for name, sids in found.items()}
 
 
 def choose(world: World, service: Service, *, elsewhere: bool = False) -> str:
@@ -105,12 +131,20 @@ def _node_complaint(rule: dict[str, str], others: list[dict[str, str]]) -> str:
 
 def _resource_complaint(world: World, rule: dict[str, str], others: list[dict[str, str]]) -> str:
     sids = set(split_list(rule.get("resources", "")))
-    if len(sids) < 2:
-        return "resources: rule is ineffective as there are less than two resources"
-    if rule.get("affinity") == "negative" and len(sids) > len(world.nodes):
-        return "resources: rule defines more resources than available nodes"
-    for other in others:
-        is_graded = len(set(priorities(other).values())) > 1
-        if is_graded and sids & set(split_list(other.get("resources", ""))):
-            return "resources: resources are in node affinity rules with multiple priorities"
-    return ""
+    is_negative = rule.get("affinity") == "negative"
+    shared = [(other, sids & set(split_list(other.get("resources", "")))) for other in others]
+    opposite = "positive" if is_negative else "negative"
+    errors = {
+        "rule is ineffective as there are less than two resources": len(sids) < 2,
+        "rule defines more resources than available nodes": is_negative
+        and len(sids) > len(world.nodes),
+        f"rule shares two or more resources with a {opposite} resource affinity rule": any(
+            other.get("affinity") == opposite and other.get("disable") != "1" and len(both) > 1
+            for other, both in shared
+        ),
+        "resources are in node affinity rules with multiple priorities": any(
+            both and len(set(priorities(other).values())) > 1 for other, both in shared
+        ),
+    }
+    text = ", ".join(error for error, applies in errors.items() if applies)
+    return text and f"resources: {text}"

@@ -30,9 +30,20 @@ def _manager_row(world: World, name: str, mode: str, at: float) -> Row:
 
 
 def _lrm_mode(world: World, name: str) -> str:
-    if name in world.ha.maintenance:
-        return "maintenance mode"
-    return "active" if name in world.ha.active_nodes else "idle"
+    mode, watchdog = ("active", "active") if name in world.ha.active_nodes else ("idle", "standby")
+    if world.ha.disarmed:
+        mode, watchdog = "disarm mode", "released"
+    elif name in world.ha.maintenance:
+        mode = "maintenance mode"
+    return f"{mode}, watchdog {watchdog}" if world.spec.is_9_2 else mode
+
+
+def _fencing_row(world: World) -> Row:
+    row: Row = {"id": "fencing", "type": "fencing", "node": world.ha.master}
+    if mode := world.ha.disarmed:
+        text = f"disarmed, resource mode: {mode} (CRM watchdog released)"
+        return {**row, "armed-state": "disarmed", "resource_mode": mode, "status": text}
+    return {**row, "armed-state": "armed", "status": "armed (CRM watchdog active)"}
 
 
 def current(call: Call) -> Json:
@@ -50,7 +61,11 @@ def current(call: Call) -> Json:
     ]
     if world.ha.beginnings:
         master = _manager_row(world, world.ha.master, "active", world.ha.looked_at)
+        if world.ha.disarmed:
+            master["status"] = f"{master['status']} - disarmed, resource mode: {world.ha.disarmed}"
         rows.append({"id": "master", "type": "master", **master})
+        if world.spec.is_9_2:
+            rows.append(_fencing_row(world))
         for name in sorted(world.nodes):
             at = world.ha.heard_at.get(name, world.now)
             row = _manager_row(world, name, _lrm_mode(world, name), at)
@@ -119,6 +134,8 @@ def manager(call: Call) -> Json:
             name: {"maintenance": 1} if name in world.ha.maintenance else {}
             for name in sorted(world.ha.asked)
         }
+    if world.ha.disarmed:
+        status["disarm"] = {"mode": world.ha.disarmed, "state": "disarmed"}
     row["manager_status"] = status
     row["lrm_status"] = {name: _lrm(world, name) for name in world.nodes}
     return row

@@ -5,7 +5,8 @@ from pvesim.core.engine import World, guest_lock, migration_lock
 from pvesim.core.state import Guest, Kind, Task, Volume, Worker
 from pvesim.guests import drives, power
 from pvesim.ha import requests
-from pvesim.messages import ApiError, TaskError
+from pvesim.ha import rules as ha_rules
+from pvesim.messages import ApiError, Row, TaskError
 from pvesim.outside import Json
 from pvesim.qemu import migrate as qemu_migrate
 from pvesim.replication import copies
@@ -140,13 +141,16 @@ def preconditions(call: Call) -> Json:
     """Answer ``GET …/migrate``."""
     world = call.world
     guest = call.guest()
-    target = call.get("target")
-    others = [name for name in world.nodes if name != call.node]
-    return {
+    refused = ha_rules.refusals(world, guest)
+    row: Row = {
         "running": 1 if guest.is_running else 0,
-        "allowed-nodes": list[Json](others if target is None else [target]),
-        "not-allowed-nodes": {},
+        "allowed-nodes": [name for name, reasons in refused.items() if not reasons],
+        "not-allowed-nodes": {name: reasons for name, reasons in refused.items() if reasons},
     }
+    if requests.is_managed(world, call.vmid):
+        together = ha_rules.companions(world, f"ct:{call.vmid}", "positive")
+        row["dependent-ha-resources"] = list[Json](together)
+    return row
 
 
 _ABORTED = "ERROR: migration aborted (duration 00:00:00)"

@@ -25,36 +25,54 @@ def preconditions(call: Call) -> Json:
     world.need_quorum()
     guest = call.guest()
     check_lock(guest)
-    target = call.get("target")
-    others = [name for name in world.nodes if name != call.node]
-    allowed, refused = [], {}
-    for name in others:
-        missing = missing_storages(world, guest, name)
-        if missing and not guest.is_running:
-            refused[name] = {"unavailable_storages": list[Json](missing)}
-        else:
-            allowed.append(name)
-            refused[name] = {}
+    refused = ha_rules.refusals(world, guest)
+    for name, reasons in refused.items():
+        if missing := missing_storages(world, guest, name):
+            reasons["unavailable_storages"] = list[Json](missing)
+    allowed = [name for name, reasons in refused.items() if not reasons]
     row: Row = {
         "running": 1 if guest.is_running else 0,
         "local_disks": [
-            _disk_row(key, volume, guest) for key, volume in local_disks(world, guest)
+            _disk_row(key, volume, guest) for key, volume in attached(world, guest) if volume.node
         ],
-        "local_resources": [],
+        "local_resources": list[Json](_devices(guest)),
         "mapped-resources": [],
         "mapped-resource-info": {},
         "has-dbus-vmstate": 1,
         "allowed_nodes": list[Json](allowed),
-        "not_allowed_nodes": {
-            name: dict[str, Json](reason)
-            for name, reason in refused.items()
-            if target is not None or reason
-        },
+        "not_allowed_nodes": dict[str, Json](refused),
     }
     if requests.is_managed(world, call.vmid):
         together = ha_rules.companions(world, f"vm:{call.vmid}", "positive")
         row["dependent-ha-resources"] = list[Json](together)
     return row
+
+
+def _devices(guest: Guest) -> list[str]:
+    """Return the options with a device of the node. Mappings of devices are not simulated."""
+    return sorted(
+        key
+        for key, value in guest.config.items()
+        if key.rstrip("0123456789") in {"usb", "hostpci", "serial", "parallel"}
+        and value.partition(",")[0].removeprefix("host=") not in {"socket", "spice"}
+    )
+
+
+def _snapshots_with(guest: Guest, key: str, volume: Volume) -> list[str]:
+    return [
+        name
+        for name, section in guest.snapshots.items()
+        if drives.parse(section.get(key, "")).get("file") == volume.volid
+    ]
+
+
+def _snapshot_problem(world: World, guest: Guest, volume: Volume, target: str) -> str:
+    if guest.is_running and not copies.has_copy(world, volume, target):
+        return "online storage migration not possible if non-replicated snapshot exists"
+    can_copy = (
+        world.storages[volume.storage].type in {"zfspool", "btrfs"} or volume.format == "qcow2"
+    )
+    return "" if can_copy else "non-migratable snapshot exists"
 
 
 def missing_storages(world: World, guest: Guest, node: str) -> list[str]:
@@ -81,6 +99,8 @@ def _disk_row(key: str, volume: Volume, guest: Guest) -> Row:
         "replicate": 1,
         "shared": 0,
     }
+    if snapshots := _snapshots_with(guest, key, volume):
+        row["referenced_in_snapshot"] = dict[str, Json](dict.fromkeys(snapshots, 1))
     if not is_unused:
         row["drivename"] = key
         if "cloudinit" not in volume.name:
@@ -160,7 +180,7 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
     check_lock(guest)
     log = Log(world, task)
     run = guest.run
-    if run is not None:
+    if run is not None and not call.flag("with-conntrack-state"):
         log.say(
             "conntrack state migration not supported or disabled, active connections might get "
             "dropped"
@@ -171,6 +191,7 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
     moves: list[tuple[str, Volume, Volume]] = []
     try:
         power.check_target(world, target)
+        _check_devices(guest)
         _scan(world, guest, call, log)
         yield 1.0
         yield from _copy_disks(world, task, guest, call, log=log, moves=moves)
@@ -190,6 +211,11 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
     log.say(f"migration finished successfully (duration {log.duration()})")
 
 
+def _check_devices(guest: Guest) -> None:
+    if devices := _devices(guest):
+        raise TaskError(f"can't migrate VM which uses local devices: {', '.join(devices)}")
+
+
 def _scan(world: World, guest: Guest, call: Call, log: Log) -> None:
     problems = False
     target = call.params["target"]
@@ -199,9 +225,8 @@ def _scan(world: World, guest: Guest, call: Call, log: Log) -> None:
                 raise TaskError(f"storage '{volume.storage}' is not available on node '{target}'")
             continue
         if volume.content == "iso":
-            if volumes.find(world, volume.volid, target) is None:
-                log.say(f"can't migrate local cdrom '{volume.volid}'")
-                problems = True
+            log.say(f"can't migrate local disk '{volume.volid}': local cdrom image")
+            problems = True
             continue
         where = "attached" if not key.startswith("unused") else "unused"
         log.say(f"found local disk '{volume.volid}' ({where})")
@@ -213,6 +238,13 @@ def _scan(world: World, guest: Guest, call: Call, log: Log) -> None:
                 f"can't migrate local disk '{volume.volid}': can't live migrate attached local "
                 f"disks without with-local-disks option"
             )
+            problems = True
+        if (
+            is_image
+            and _snapshots_with(guest, key, volume)
+            and (why := _snapshot_problem(world, guest, volume, target))
+        ):
+            log.say(f"can't migrate local disk '{volume.volid}': {why}")
             problems = True
         if volume.parent and "base-" in volume.name:
             log.say(

@@ -216,7 +216,8 @@ def _resume(call: Call, task: Task) -> Worker:
     if guest.lock == "suspended":
         yield from power.start_vm(world, task, guest)
         return
-    check_lock(guest, "backup")
+    if guest.run is None or guest.run.paused:  # PVE ignores the lock of a VM that runs already.
+        check_lock(guest, "backup")
     yield 0.1
     if guest.run is not None:
         backup_process.start(world, guest)

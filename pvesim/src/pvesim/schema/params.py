@@ -19,7 +19,9 @@ _UNKNOWN = "property is not defined in schema and the schema does not allow addi
 _MISSING = "property is missing and it is not optional"
 
 
-def checked(route: Route, raw: Mapping[str, Json], at: Mapping[str, str]) -> dict[str, str]:
+def checked(
+    route: Route, raw: Mapping[str, Json], at: Mapping[str, str], *, is_9_2: bool = False
+) -> dict[str, str]:
     """Return the parameters as texts, including the variables of the path.
 
     Raises:
@@ -40,6 +42,13 @@ def checked(route: Route, raw: Mapping[str, Json], at: Mapping[str, str]) -> dic
     for name, spec in route.params.items():
         if not spec.optional and name not in values:
             errors[name] = _MISSING
+    if (
+        is_9_2
+        and route.template.startswith("/cluster/ha/rules")
+        and errors.get("type") == _MISSING
+    ):
+        # The type selects the schema of a rule. Without it, the options of all types are unknown.
+        errors |= dict.fromkeys(values.keys() - {"rule", "delete", "digest"}, _UNKNOWN)
     if errors:
         raise bad_parameters(errors)
     return params
