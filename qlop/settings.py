@@ -260,6 +260,13 @@ class SshSettings(_Section):
     """File with the host keys of the nodes. Nodes without a key are not used."""
 
 
+class NodeSshSettings(SshSettings):
+    """An SSH key that can only run qlop's script for the [maintenance of nodes](drain.md#the-ssh-key)."""
+
+    user: str = "root"
+    """User on the nodes."""
+
+
 class GuestSshSettings(_Section):
     """How to run commands in guests."""
 
@@ -398,6 +405,7 @@ class Settings(_Section):
 
     api: ApiSettings
     ssh: SshSettings | None = None
+    node_ssh: NodeSshSettings | None = None
     guest_ssh: GuestSshSettings | None = None
     dumps: DumpSettings | None = None
     desired_state: Path = paths.DESIRED_STATE

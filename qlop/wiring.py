@@ -37,6 +37,7 @@ from qlop.observer.health.network import NetworkProber
 from qlop.observer.observer import Observer
 from qlop.ports import ErrorKind, Method, PortError
 from qlop.pve.http.client import ProxmoxerApi
+from qlop.remote.node_shell import NodeShell
 from qlop.remote.ssh import SshShell
 from qlop.secrets.store import SecretStore
 from qlop.settings import GitSettings, GuestSshSettings, Settings
@@ -234,7 +235,7 @@ def read_write_components(
         with _api(settings, metrics) as api:
             parts = _assemble(settings, api, ledger, on_event, manifests=manifests, clock=clock)
             parts.records, parts.tidy = journal.records, tidy
-            _add_executor(parts, api, ledger, metrics, lease, guest_ssh=settings.guest_ssh)
+            _add_executor(parts, api, ledger, metrics, lease, settings=settings)
             parts.dumps = _dumps(settings, parts, api)
             parts.engine.guest_tasks = parts.dumps.guest_tasks
             yield parts
@@ -287,6 +288,7 @@ def _assemble(
         caller=settings.api.token_id,
         cluster_clock=cluster_clock,
         use_secrets=secrets.use,
+        has_node_ssh=settings.node_ssh is not None,
         machine=own_machine(settings.own_guest),
         health_monitor=health_monitor,
     )
@@ -314,7 +316,7 @@ def _add_executor(
     metrics: Metrics,
     lease: FileLease,
     *,
-    guest_ssh: GuestSshSettings | None,
+    settings: Settings,
 ) -> None:
     """Add an executor, which changes the cluster only while ``lease`` is held."""
 
@@ -333,7 +335,8 @@ def _add_executor(
         on_end=on_end,
         secrets=parts.secrets,
         may_dispatch=lambda: lease.is_held,
-        guest_shells=_guest_shells(parts, api, guest_ssh),
+        guest_shells=_guest_shells(parts, api, settings.guest_ssh),
+        node_shell=node_shell(settings),
     )
     parts.engine.is_leading = lambda: lease.is_held
 
@@ -382,6 +385,14 @@ def _api(settings: Settings, metrics: Metrics) -> Iterator[ProxmoxerApi]:
         ) from error
     with contextlib.closing(api):
         yield api
+
+
+def node_shell(settings: Settings) -> NodeShell | None:
+    """Return the shell for the maintenance of nodes, None if it is not configured."""
+    if settings.node_ssh is None:
+        return None
+    hosts = settings.node_ssh.hosts or tuple(endpoint.host for endpoint in settings.api.endpoints)
+    return NodeShell(settings.node_ssh, hosts)
 
 
 def _shell(settings: Settings) -> SshShell | None:

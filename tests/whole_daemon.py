@@ -42,6 +42,7 @@ class WholeDaemon:
     on_event: Callable[[Event], None] = lambda _: None
     is_leading: Callable[[], bool] = lambda: True
     shell: RemoteShell | None = None
+    node_shell: RemoteShell | None = None
     book: MemoryOrderBook = field(default_factory=MemoryOrderBook)
     machine: OwnMachine = field(default_factory=OwnMachine)
     copy_prober: Callable[[CheckedGuest], Prober] | None = None
@@ -71,6 +72,7 @@ class WholeDaemon:
             on_event=self.on_event,
             on_end=self._note_end,
             may_dispatch=self.is_leading,
+            node_shell=self.node_shell,
         )
         self.engine = CycleRunner(
             manifests=self.manifests,
@@ -85,6 +87,7 @@ class WholeDaemon:
             ordering=OrderWatch(self.book.orders),
             caller=self.caller,
             machine=self.machine,
+            has_node_ssh=self.node_shell is not None,
         )
         self.loop = Loop(
             engine=self.engine,

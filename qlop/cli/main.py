@@ -47,6 +47,8 @@ COMMANDS: Final[Mapping[str, str]] = {
     "revoke": "orders.suspend.revoke",
     "undelete": "orders.undelete.undelete",
     "restart": "orders.restart.restart",
+    "drain": "nodes.drain.drain",
+    "undrain": "nodes.drain.undrain",
     "backups": "recovery.backups.backups",
     "restore": "recovery.restore.restore",
     "restore-test": "recovery.restore_test.restore_test",

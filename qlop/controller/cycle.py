@@ -98,6 +98,7 @@ class CycleRunner:
     """The id of the API token. Messages about missing privileges name it."""
     machine: OwnMachine = field(default_factory=OwnMachine)
     """The machine that qlop runs on."""
+    has_node_ssh: bool = False
     health_monitor: HealthMonitor | None = None
     """Without it, the health of all guests is unknown."""
     cluster_clock: ClusterClock | None = None
@@ -228,6 +229,7 @@ class CycleRunner:
             orders=with_true_ends(self.ordering.read(), history.runs, ahead),
             caller=self.caller,
             machine=self.machine,
+            has_node_ssh=self.has_node_ssh,
             placements=self.placements,
             checks_journal=self.checks_journal and executor is not None,
             reads=active.reads,
@@ -329,6 +331,7 @@ class CycleRunner:
             orders=status.orders(source),
             awaiting_approval=plan.awaiting_approval,
             fuses=plan.fuses,
+            drains=plan.drains,
             windows=status.windows(source.desired, source.now),
             unhealthy=status.reported_unhealthy(
                 source, subjects, last.status.unhealthy if last is not None else frozenset()

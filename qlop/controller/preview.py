@@ -57,6 +57,7 @@ async def planned(
         ordering=OrderWatch(lambda: current),
         caller=source.caller,
         machine=source.machine,
+        has_node_ssh=source.has_node_ssh,
         placements=source.placements,
         last=replace(seen, source=source),
     )

@@ -21,6 +21,7 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import Usage
 from qlop.model.orders import (
     Approve,
+    CancelReturn,
     ConfirmMissing,
     DeleteCopy,
     MakeCopy,
@@ -31,6 +32,7 @@ from qlop.model.orders import (
     UndoRestore,
     in_force,
 )
+from qlop.model.plan.drain import DrainState, NodeDrain
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Act, SubjectVerdict
 from qlop.model.status import BEFORE_FIRST_CYCLE, NodeStatus, ObjectStatus, Status, SubjectStatus
@@ -135,6 +137,10 @@ def _is_used(order: Order, source: PlanInput) -> bool:
         case Recreate() | Restore():
             missing = history.vanished.get((order.service, order.index))
             return missing is None or missing.since != order.missing_since
+        case CancelReturn(node=node, at=at):
+            return not any(
+                home.node == node and home.at <= at for home in history.drains.homes.values()
+            )
         case Restart():
             return order.id in history.restarted
         case ConfirmMissing():
@@ -213,6 +219,7 @@ def blind(
         findings=findings,
         gaps=(stalled,),
         windows=(),
+        drains=tuple(NodeDrain(node=one.node, state=DrainState.UNKNOWN) for one in before.drains),
         cluster_ahead=timedelta(),
         skipped=0,
         usage=Usage(),

@@ -14,10 +14,12 @@ from qlop.model.guest.guest_copy import purpose_of
 from qlop.model.guest.health import NO_GUEST_ANSWERS
 from qlop.model.ids import GuestName
 from qlop.model.orders import BreakGlass, approval_id
+from qlop.model.plan.drain import DrainState
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
 from qlop.render.commit import commit_text
+from qlop.render.drain import summary_text
 from qlop.render.order import order_text, subject_of
 from qlop.render.recovery.backups import HARMLESS
 
@@ -49,6 +51,7 @@ def events_between(before: Status | None, after: Status) -> tuple[Event, ...]:
         *_health(before, after),
         *_subjects(before, after),
         *_backups(before, after),
+        *_drains(before, after),
     )
 
 
@@ -140,6 +143,24 @@ def _nodes(before: Status | None, after: Status) -> Iterator[Event]:
             yield _event(after, EventKind.NODE_LOST, subject, "does not answer")
         if not was_online and node.online:
             yield _event(after, EventKind.NODE_BACK, subject, "is back")
+
+
+def _drains(before: Status | None, after: Status) -> Iterator[Event]:
+    """Yield an event when a node is empty, when its drain needs a person, and at the end."""
+    old = {drain.node: drain.state for drain in before.drains} if before is not None else {}
+    for drain in after.drains:
+        subject = str(Subject(SubjectKind.NODE, drain.node))
+        if old.pop(drain.node, None) is drain.state:
+            continue
+        if drain.state is DrainState.DRAINED:
+            yield _event(after, EventKind.NODE_DRAINED, subject, summary_text(drain))
+        if drain.state is DrainState.BLOCKED:
+            one = min(drain.guests, key=lambda guest: not guest.remedy)
+            first = f" {one.name}: {one.message} {one.remedy}".rstrip()
+            yield _event(after, EventKind.DRAIN_BLOCKED, subject, summary_text(drain) + first)
+    for node in old:
+        text = f"The maintenance of node {node} is over."
+        yield _event(after, EventKind.DRAIN_ENDED, str(Subject(SubjectKind.NODE, node)), text)
 
 
 def _health(before: Status | None, after: Status) -> Iterator[Event]:

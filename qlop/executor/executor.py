@@ -14,16 +14,17 @@ from functools import partial
 
 import structlog
 
-from qlop.executor import confirm_effect, guard, intent, ready_actions
+from qlop.executor import confirm_effect, guard, ha_mode, intent, ready_actions
 from qlop.executor.guest_agent import CommandRunner, GuestAgent
 from qlop.executor.quorum import QuorumCheck
 from qlop.executor.restart_unit import restart_unit
 from qlop.executor.tasks import TaskWatch
 from qlop.executor.write_file import write_file
 from qlop.journal.ledger import Ledger
-from qlop.model.action.action import RestartUnit, WriteFile
+from qlop.model.action.action import EditObject, RestartUnit, WriteFile
 from qlop.model.desired.site_policy import Limits
 from qlop.model.event import Event, EventKind
+from qlop.model.history.drains import HA_MODE
 from qlop.model.history.records import (
     AnyIntended,
     CommitRecord,
@@ -39,7 +40,7 @@ from qlop.model.history.records import (
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, CycleId, GuestName, SubjectId, Upid
 from qlop.model.plan.plan import Plan, Planned
-from qlop.ports import Clock, ErrorKind, GuestShell, PortError, PveApi, PveCall
+from qlop.ports import Clock, ErrorKind, GuestShell, PortError, PveApi, PveCall, RemoteShell
 from qlop.pve import calls
 from qlop.pve.parse import parse_dispatched
 from qlop.render.action import ending_text, started_text
@@ -91,6 +92,7 @@ class Executor:
         may_dispatch: Callable[[], bool] = lambda: True,
         guest_shells: GuestShells | None = None,
         secrets: SecretStore | None = None,
+        node_shell: RemoteShell | None = None,
     ) -> None:
         """Prepare. Before each request, ``may_dispatch`` returns whether qlop holds the lease.
 
@@ -104,6 +106,7 @@ class Executor:
         self._may_dispatch = may_dispatch
         self._guest_shells = guest_shells
         self._secrets = secrets or SecretStore()
+        self._node_shell = node_shell
         self._watch = TaskWatch(api, clock)
         self._quorum = QuorumCheck(api, clock)
         self._group: asyncio.TaskGroup | None = None
@@ -281,6 +284,12 @@ class Executor:
             return self._not_sent(intended, "this qlop no longer holds the lease")
         if isinstance(planned.action, RestartUnit | WriteFile):
             return await self._run_in_guest(running, planned.action)
+        if isinstance(planned.action, EditObject) and HA_MODE in planned.action.options:
+            return await self._switch_ha_mode(running, planned.action)
+        return await self._call_api(running, planned)
+
+    async def _call_api(self, running: _RunningAction, planned: Planned) -> Finished:
+        intended = running.intended
         call = self._secrets.with_values(calls.call_for(planned.action))
         running.was_sent = running.is_sending = True
         try:
@@ -298,6 +307,16 @@ class Executor:
         if upid is None:
             return self._finished(intended, Outcome.SUCCEEDED)
         return await self._follow(intended, upid)
+
+    async def _switch_ha_mode(self, running: _RunningAction, action: EditObject) -> Finished:
+        running.was_sent = running.is_sending = True
+        try:
+            await ha_mode.request(self._node_shell, action)
+            await self._record(self._dispatched(running.intended, None))
+        finally:
+            running.is_sending = False
+        await ha_mode.wait_for_effect(self._api, self._clock, action)
+        return self._finished(running.intended, Outcome.SUCCEEDED)
 
     async def _run_in_guest(
         self, running: _RunningAction, action: RestartUnit | WriteFile

@@ -21,6 +21,7 @@ from qlop.model.ids import VmId
 from qlop.model.observed.state import GuestConfig, ObservedBackup
 from qlop.model.observed.verification import Verification
 from qlop.model.plan.plan import OtherGuest, Planned, PlannedAction, PlannedObject, Precondition
+from qlop.model.subject import SubjectKind
 from qlop.ports import ErrorKind, PortError, PveApi
 from qlop.pve import calls, object_calls, parse, parse_objects
 
@@ -75,6 +76,8 @@ def relies_on_digest(planned: Planned) -> bool:
 async def _object_change(api: PveApi, planned: PlannedObject) -> str:
     """Return how an object differs from the plan, empty if it does not."""
     kind, subject = planned.action.about.kind, planned.action.subject
+    if kind is SubjectKind.NODE:
+        return ""  # PVE HA ignores a request for the mode that a node has already.
     answer = await api.call(object_calls.listing(kind))
     found = live_guest.value_of(parse_objects.parse_objects(kind, answer))
     is_same = found.get(subject) == planned.found

@@ -11,6 +11,7 @@ from datetime import datetime
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
+from qlop.model.history.drains import HA_MODE, Home
 from qlop.model.history.fold import fold
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.records import (
@@ -89,6 +90,11 @@ def _outdated_notices(
             isinstance(record, Tombstone | TombstoneCleared)
             and record.at < keep_after
             and history.tombstones.get(record.vmid) is not record
+        )
+        or (
+            isinstance(record, Home)
+            and record.at < keep_after
+            and history.drains.homes.get(record.vmid) is not record
         )
         or (isinstance(record, StepDue | Recovered) and record.at < keep_after)
     )
@@ -179,6 +185,8 @@ def _entries(attempt: _Attempt) -> Iterator[tuple[object, ...]]:
         yield ("in flight", intended.subject)
     if isinstance(intended, Intended):
         yield from _guest_entries(attempt, intended)
+    elif HA_MODE in intended.options and attempt.was_sent:
+        yield (HA_MODE, intended.subject, intended.options[HA_MODE], attempt.ending)
 
 
 def _guest_entries(attempt: _Attempt, intended: Intended) -> Iterator[tuple[object, ...]]:
@@ -248,4 +256,5 @@ def _without_counts(history: History) -> History:
         creations=frozenset(),
         unanswered={},
         copies={},
+        drains=replace(history.drains, durations=(), restarts={}),
     )

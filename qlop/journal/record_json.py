@@ -19,6 +19,7 @@ from qlop.journal.json_values import (
 from qlop.model.action.action import Verb
 from qlop.model.guest.impact import Impact
 from qlop.model.history.commits import CommitActive, CommitDone
+from qlop.model.history.drains import Home
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.records import (
     Dispatched,
@@ -53,6 +54,7 @@ _KINDS: Mapping[type[JournalRecord], tuple[str, int]] = {
     Recovered: ("recovered", 5),
     CommitActive: ("commit-active", 5),
     CommitDone: ("commit-done", 5),
+    Home: ("home", 5),
 }
 """The name of each kind in the journal, and the oldest format that supports it."""
 

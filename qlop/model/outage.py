@@ -7,6 +7,7 @@ from enum import Enum
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import NO_GUEST_ANSWERS
 from qlop.model.ids import NodeName
+from qlop.model.plan.drain import DrainState
 from qlop.model.plan.verdict import Hold, held_in
 from qlop.model.status import Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
@@ -51,14 +52,15 @@ class Outage:
 def outages(status: Status) -> tuple[Outage, ...]:
     """Return what is down: the cluster, then nodes, then guests. Each subject is listed once.
 
-    Planned interruptions are left out: a reboot by qlop, a backup, a guest that is being created.
+    Planned interruptions are left out: a reboot by qlop, a backup, a new guest, a drained node.
     The caller checks whether the status itself is too old.
     """
     if (unknown := _of_cluster(status)) is not None:
         return (unknown,)
     offline = [node.name for node in status.nodes if not node.online]
     found = [_no_answers()] if status.is_unreachable else []
-    found += map(_of_node, offline)
+    drained = {drain.node for drain in status.drains if drain.state is DrainState.DRAINED}
+    found += [_of_node(name) for name in offline if name not in drained]
     guests = (_of_guest(guest, status, offline) for guest in status.subjects)
     return (*found, *filter(None, guests))
 

@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS, Effect
 from qlop.model.guest.guest import Power
+from qlop.model.history.drains import ENABLE, HA_MODE
 from qlop.model.history.records import (
     EXPECTS_DIGEST,
     EXPECTS_FILE,
@@ -22,10 +23,10 @@ from qlop.model.history.records import (
     ObjectIntended,
     Outcome,
 )
-from qlop.model.ids import Upid, VmId
+from qlop.model.ids import NodeName, Upid, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
-from qlop.model.subject import parse_subject
+from qlop.model.subject import SubjectKind, parse_subject
 
 SETTLE = timedelta(seconds=60)
 """How long after a lost answer the request may still take effect.
@@ -36,6 +37,9 @@ wait 10 s for the lock of the configuration, and 10 s for the lock of the cluste
 The time begins when the answer was known to be lost, not with the journal entry. Between them
 qlop checks the guest, which takes long on a slow node.
 """
+
+HA_SETTLE = timedelta(minutes=3)
+"""How long PVE HA may take to show a new maintenance mode."""
 
 SKEW = timedelta(seconds=5)
 """How much the clock of a node may be behind the clock of qlop."""
@@ -110,6 +114,12 @@ def settle_object(
     intended = in_flight.intended
     lost_at = in_flight.doubtful_since or intended.at
     subject = parse_subject(intended.subject)
+    if subject is not None and subject.kind is SubjectKind.NODE:
+        node = observed.nodes.get(NodeName(subject.name))
+        if node is not None and node.maintenance == (intended.options[HA_MODE] == ENABLE):
+            return Settled(ending=Outcome.SUCCEEDED, message=_SEEN)
+        is_over = observed.complete and min(now, observed.taken_at) - lost_at >= HA_SETTLE
+        return Settled(ending=Outcome.FAILED, message=_NOT_ARRIVED) if is_over else None
     objects = observed.objects.get(subject.kind) if subject is not None else None
     if objects is None or not isinstance(objects.found, Known) or objects.read_at < lost_at:
         return None

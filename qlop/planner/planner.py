@@ -15,7 +15,11 @@
    other changes may repair them.
 9. *Gates*: suspensions and freezes, then address conflicts, dependencies and the order of
    rollouts, then budgets. The fuse comes last, because it counts the remaining actions.
+10. *Drains* are planned just before the budgets. So a guest whose changes have to wait can still
+    leave its node.
 """
+
+from dataclasses import replace
 
 from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import Plan, PlanInput
@@ -26,6 +30,7 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.copies import plan_copies
 from qlop.planner.creation import create_guest
+from qlop.planner.drain import move_order, plan_moves, progress
 from qlop.planner.existence import journal_gap, last_seen, unreadable_guest
 from qlop.planner.facets import cluster_objects, guest_files
 from qlop.planner.gates import (
@@ -65,9 +70,7 @@ def plan(source: PlanInput) -> Plan:
             builder.set_verdict(name, owned.vmid if owned is not None else None, held)
         for subject in cluster_objects.declared(source.desired):
             builder.set_object_verdict(subject, held)
-        return builder.build(
-            unmanaged_guests.unmanaged(builder), unreadable_guest.unknown(builder)
-        )
+        return replace(_built(builder), drains=progress.unknown(builder, held))
     cluster_objects.plan_objects(builder)
     missing = []
     wanted = [source.desired.guests[name] for name in sorted(source.desired.guests)]
@@ -107,10 +110,18 @@ def plan(source: PlanInput) -> Plan:
     address_conflicts.hold_conflicts(builder)
     dependency.hold_dependents(builder)
     rollout.hold_rollout(builder)
+    moves = plan_moves.plan_moves(builder)
+    disruptions |= fuse.planned_disruptions(builder)
     budgets.hold_over_budget(builder)
     fuse.trip(builder, disruptions)
+    move_order.hold_later_moves(builder, moves)
+    drains = progress.drains(builder, moves)
     guest_files.set_verdicts(builder, differing_files)
     builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
+    return replace(_built(builder), drains=drains)
+
+
+def _built(builder: PlanBuilder) -> Plan:
     return builder.build(unmanaged_guests.unmanaged(builder), unreadable_guest.unknown(builder))
 
 

@@ -22,6 +22,7 @@ def is_unchanged(before: PlanInput, plan: Plan, now: PlanInput) -> bool:
         or plan.journal_notes
         or plan.trial_results
         or plan.needs_room
+        or plan.drains
         or now.desired is not before.desired
         or now.history is not before.history
         or now.unusable_secrets != before.unusable_secrets

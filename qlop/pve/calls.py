@@ -286,6 +286,8 @@ def _migration(action: MigrateGuest) -> Mapping[str, Scalar]:
         # to the storage with the same name.
         if action.with_local_disks:
             params["with-local-disks"] = 1
+        if action.with_conntrack:
+            params["with-conntrack-state"] = 1
     return params
 
 

@@ -42,6 +42,7 @@ from qlop.model.action.action import (
 )
 from qlop.model.desired.source_name import source_text
 from qlop.model.guest.guest import GuestKind
+from qlop.model.history.drains import HA_MODE
 from qlop.model.history.records import AnyIntended, Finished, Intended, Outcome
 from qlop.model.units import format_size
 from qlop.render.formats.duration import duration_text
@@ -56,6 +57,8 @@ _MODES = {
 
 def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for each action
     """Return the effect of an action: ``start simrs-1 (10001) on pve1``."""
+    if isinstance(action, EditObject) and HA_MODE in action.options:
+        return f"{action.options[HA_MODE]} the maintenance mode of PVE HA on {action.about.name}"
     if isinstance(action, AddObject | EditObject | RemoveObject):
         is_edit = isinstance(action, EditObject)
         written = f": {', '.join(sorted(action.options))}" if is_edit else ""

@@ -6,6 +6,7 @@ from datetime import datetime
 from typing import assert_never
 
 from qlop.model.history.commits import CommitActive, CommitDone
+from qlop.model.history.drains import Home
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.records import (
     AnyIntended,
@@ -40,6 +41,7 @@ _NOTICE_NAMES: Mapping[type[Notice], str] = {
     RestoreTested: "restore-tested",
     StepDue: "step-due",
     Recovered: "recovered",
+    Home: "home",
 }
 """The names of notices in JSON."""
 
@@ -170,6 +172,14 @@ def notice_text(notice: Notice) -> str:
         case StepDue(subject=name, step=step, check=check):
             return (
                 f"{name}: {step} was due, because {check} failed. Not done: heal.mode is observe"
+            )
+        case Home(name=name, node=node):
+            if node is None:
+                return f"the drain is over for {name}"
+            return (
+                f"PVE HA may return {name} to {node} now"
+                if notice.awaits_ha
+                else f"{name} was on {node} before the drain"
             )
         case Recovered(subject=name, was_restarted=was_restarted):
             return f"{name} is healthy again{', after a restart' if was_restarted else ''}"

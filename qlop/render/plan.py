@@ -24,6 +24,7 @@ from qlop.model.plan.plan import Change, Plan, Planned, PlannedAction, TrippedFu
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict, held_in
 from qlop.model.units import counted
 from qlop.render.action import action_text
+from qlop.render.drain import drain_lines
 from qlop.render.finding import finding_document, findings_lines
 from qlop.render.formats.json_value import Document, json_value
 from qlop.render.formats.line import Line, Span, Tone, line, table
@@ -71,6 +72,8 @@ def plan_lines(plan: Plan) -> list[Line]:
         lines += [head, *approval_lines(plan.awaiting_approval), line()]
     if held:
         lines += [line(Span("Held:", Tone.STRONG)), *_held_lines(held, plan), line()]
+    if plan.drains:
+        lines += [line(Span("Maintenance:", Tone.STRONG)), *drain_lines(plan.drains), line()]
     notes = [
         (verdict.subject, verdict.verdict.note)
         for verdict in plan.verdicts.values()
@@ -292,6 +295,7 @@ def plan_document(plan: Plan) -> Document:
         "unmanaged": json_value(plan.unmanaged),
         "unknown": json_value(plan.unknown),
         "asks": [approval_document(planned) for planned in plan.awaiting_approval],
+        "drains": json_value(plan.drains),
         "fuses": json_value(plan.fuses),
         "findings": [finding_document(finding) for finding in plan.findings],
         "reconsider_at": json_value(plan.reconsider_at),

@@ -12,6 +12,7 @@ from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict, 
 from qlop.model.status import NodeStatus, ObjectStatus, Status, SubjectStatus
 from qlop.model.units import counted
 from qlop.render.commit import commit_text
+from qlop.render.drain import drain_lines
 from qlop.render.finding import finding_document, findings_lines
 from qlop.render.formats.duration import age_text
 from qlop.render.formats.json_value import Document, Plain, json_value
@@ -60,6 +61,7 @@ def status_lines(status: Status, *, now: datetime, stale_after: timedelta) -> li
         "Orders": order_lines(with_end(status.orders), now=now),
         "Waiting for approval": approval_lines(status.awaiting_approval),
         "Nodes": nodes_lines(status),
+        "Maintenance": drain_lines(status.drains),
         "Guests": subjects_lines(status.subjects),
         "Cluster": table(objects, indent="  "),
         "Database dumps": table(summary_rows(status.dumps, now), indent="  "),
@@ -310,6 +312,7 @@ def status_document(status: Status) -> Document:
         "gaps": [*status.gaps],
         "orders": [order_document(order) for order in status.orders],
         "asks": [approval_document(planned) for planned in status.awaiting_approval],
+        "drains": json_value(status.drains),
         "fuses": json_value(status.fuses),
         "windows": json_value(status.windows),
         "backups": backup_document(status),

@@ -25,11 +25,18 @@ from qlop.model.action.action import Verb
 from qlop.model.event import EventKind
 from qlop.model.history.records import Outcome
 from qlop.model.status import BEFORE_FIRST_CYCLE, Status
-from qlop.telemetry.gauges import cluster, gauge, guests, operation, recovery, usage
+from qlop.telemetry.gauges import cluster, gauge, guests, maintenance, operation, recovery, usage
 
 M = TypeVar("M", Counter, Gauge, Histogram)
 
-GAUGES = (*operation.GAUGES, *guests.GAUGES, *cluster.GAUGES, *usage.GAUGES, *recovery.GAUGES)
+GAUGES = (
+    *operation.GAUGES,
+    *guests.GAUGES,
+    *cluster.GAUGES,
+    *usage.GAUGES,
+    *recovery.GAUGES,
+    *maintenance.GAUGES,
+)
 
 CYCLE_BUCKETS_S = (0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60)
 ACTION_BUCKETS_S = (0.5, 1, 2.5, 5, 10, 30, 60, 120, 300, 900, 1800, 3600)

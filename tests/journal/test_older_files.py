@@ -15,13 +15,23 @@ from qlop.model.action.action import Verb
 from qlop.model.desired.commit import Commit
 from qlop.model.guest.impact import Impact
 from qlop.model.history.commits import CommitActive, CommitDone
+from qlop.model.history.drains import Home
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.records import GuestsSeen, JournalRecord, Outcome
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
 from qlop.model.history.uptime import Heartbeat
-from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
+from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.last_known import Deletion
-from qlop.model.orders import ConfirmMissing, Order, OrderKind, Restart, kind_of
+from qlop.model.orders import (
+    NO_END,
+    CancelReturn,
+    ConfirmMissing,
+    Drain,
+    Order,
+    OrderKind,
+    Restart,
+    kind_of,
+)
 from tests.journal import restores
 from tests.journal.records import (
     at,
@@ -104,6 +114,22 @@ NEW_IN_0_2: tuple[JournalRecord, ...] = (
     CommitActive(at=at(13), commit=COMMIT, services=(WEB,)),
     CommitDone(at=at(14), commit=COMMIT),
 )
+PVE2 = NodeName("pve2")
+HOME = Home(
+    at=at(15), name=GuestName("web"), service=WEB, vmid=VmId(100), hardware_id="uuid:1", node=PVE2
+)
+DRAINS: tuple[Order, ...] = (
+    Drain(
+        id=FREEZE.id,
+        at=at(15),
+        by="ani",
+        reason="",
+        until=NO_END,
+        node=PVE2,
+        unmanaged={VmId(500): "uuid:5"},
+    ),
+    CancelReturn(id=FREEZE.id, at=at(16), by="ani", reason="", until=at(17), node=PVE2),
+)
 MISSING = frozenset({(WEB, 1), (WEB, 2)})
 CONFIRM_MISSING = ConfirmMissing(
     id=FREEZE.id, at=FREEZE.at, by="ani", reason="", until=FREEZE.until, replicas=MISSING
@@ -157,8 +183,17 @@ def test_restores_of_0_2_are_read() -> None:
     assert tuple(map(order_json.decode, orders)) == restores.ORDERS
 
 
+def test_drains_of_0_2_are_read() -> None:
+    record, *orders = (OLD_0_2 / "drains.jsonl").read_text("utf-8").splitlines()
+
+    assert record_json.decode(record) == HOME
+    assert tuple(map(order_json.decode, orders)) == DRAINS
+
+
 def test_old_files_have_every_kind_of_record_and_order() -> None:
-    assert {type(one) for one in (*RECORDS, *NEW_IN_0_2, *restores.RECORDS)} == set(
+    assert {type(one) for one in (*RECORDS, *NEW_IN_0_2, HOME, *restores.RECORDS)} == set(
         JournalRecord.__args__
     )
-    assert {kind_of(one) for one in (*ORDERS, RESTART, *restores.ORDERS)} == set(OrderKind)
+    assert {kind_of(one) for one in (*ORDERS, RESTART, *DRAINS, *restores.ORDERS)} == set(
+        OrderKind
+    )

@@ -76,6 +76,7 @@ class Environment:
     on_cycle: Callable[[CycleResult], None]
     machine: OwnMachine = field(default_factory=OwnMachine)
     """The machine that qlop runs on."""
+    node_shell: RemoteShell | None = None
     book: MemoryOrderBook = field(default_factory=MemoryOrderBook)
     """The orders of people."""
     kill_points: list[tuple[str, str]] = field(default_factory=list)
@@ -197,6 +198,7 @@ class DaemonRun:
             on_event=self._note_event,
             is_leading=self._leads,
             shell=environment.shell,
+            node_shell=environment.node_shell,
             book=environment.book,
             machine=environment.machine,
             triggers=self.triggers,

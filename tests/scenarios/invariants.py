@@ -15,6 +15,7 @@ from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired
 from qlop.model.history.records import Intended, JournalRecord, ObjectIntended
 from qlop.model.ids import ServiceName
+from qlop.model.plan.drain import DrainState
 from qlop.ports import Method, PveCall
 
 _GUEST = re.compile(r"/nodes/[^/]+/(?:qemu|lxc)/(\d+)(/.*)?$")
@@ -40,6 +41,8 @@ class Invariants:
         VMIDs that somebody takes while qlop can't see it, so that PVE refuses them.
         """
         self._refused = refused
+        self.included: set[int] = set()
+        """Unmanaged guests that somebody included in a drain."""
         self._adopted = adopted
         self.broken: list[str] = []
         self._world = world
@@ -63,7 +66,15 @@ class Invariants:
             self._check_removal(call, what, desired)
 
     def look(self, result: CycleResult) -> None:
-        """Look at the cluster and at qlop's status after a cycle. Most stories don't need this."""
+        """Look at the cluster and at qlop's status after a cycle."""
+        for drain in result.status.drains:
+            left = [
+                one.vmid
+                for one in self._world.guests.values()
+                if one.node == drain.node and not one.is_template
+            ]
+            if left and drain.state is DrainState.DRAINED:
+                self._report(f"{drain.node} is reported as drained, but has {left}")
 
     def forget(self) -> None:
         """Start counting again, because the journal and its entries were lost."""
@@ -108,6 +119,8 @@ class Invariants:
             return
         if guest.config.keys() <= {"memory"} and vmid in self._made:
             return  # An interrupted restore left it.
+        if vmid in self.included and call.route.endswith("/migrate"):
+            return
         if vmid not in self._adopted() or not _only_signs(call, guest):
             self._report(f"{what}: guest {vmid} is not managed")
 

@@ -5,6 +5,7 @@ from dataclasses import replace
 from datetime import datetime
 from itertools import count
 
+from qlop.cli.commands.nodes.drain import unmanaged_on
 from qlop.cli.commands.ownership import claim as claims
 from qlop.cli.commands.ownership import rename
 from qlop.cli.commands.recovery.confirm_missing import unconfirmed
@@ -13,7 +14,7 @@ from qlop.cli.support.order_options import Head
 from qlop.controller.cycle import CycleResult
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.guest_copy import Purpose
-from qlop.model.ids import ClusterName, GuestName, OrderId, ServiceName, VmId
+from qlop.model.ids import ClusterName, GuestName, NodeName, OrderId, ServiceName, VmId
 from qlop.model.orders import (
     EVERYTHING,
     NO_END,
@@ -24,6 +25,7 @@ from qlop.model.orders import (
     Claim,
     ConfirmMissing,
     DeleteCopy,
+    Drain,
     Freeze,
     Order,
     Recreate,
@@ -208,6 +210,20 @@ def _acknowledge(sign: Sign, _what: str, seen: CycleResult) -> list[Order]:
     ]
 
 
+def _drain(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
+    """``drain pve1``, or ``drain pve1+unmanaged``."""
+    assert seen.source is not None
+    assert seen.plan is not None
+    node, _, more = what.partition("+")
+    unmanaged = unmanaged_on(NodeName(node), seen.source, seen.plan) if more else {}
+    return [Drain(**_for_good(sign), node=NodeName(node), unmanaged=unmanaged)]
+
+
+def _undrain(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
+    drains = (order for order in seen.status.orders if isinstance(order, Drain))
+    return [Revoke(**sign(), order=order.id) for order in drains if order.node == what]
+
+
 def _scope(what: str, seen: CycleResult) -> Scope:
     if what == "all":
         return EVERYTHING
@@ -231,6 +247,8 @@ def _revoked(
 _KINDS: Mapping[str, Callable[[Sign, str, CycleResult], list[Order]]] = {
     "undelete": _undelete,
     "restart": _restart,
+    "drain": _drain,
+    "undrain": _undrain,
     "adopt": _adopt,
     "release": _release,
     "recreate": _recreate,

@@ -20,7 +20,7 @@ from pvesim.cluster_spec import UserSpec
 from pvesim.messages import ScriptError
 from qlop.controller.cycle import CycleResult
 from qlop.model.observed.own_machine import OwnMachine
-from qlop.model.orders import Adopt, Claim, Rename, RenameCluster
+from qlop.model.orders import Adopt, Claim, Drain, Rename, RenameCluster
 from qlop.model.plan.verdict import Held
 from qlop.ports import Method, PortError, PveCall
 from tests import virtual_time
@@ -28,6 +28,7 @@ from tests.scenarios import converged_start, orders
 from tests.scenarios.converged_start import BEGIN, Start, converged_cluster
 from tests.scenarios.daemon_run import DaemonRun, Disk, Environment, Lease, call_text
 from tests.scenarios.invariants import Invariants
+from tests.scenarios.node_shell import SimNodeShell
 from tests.scenarios.story import Step, Story
 from tests.scenarios.transcript import Transcript
 from tests.simulated.api import InProcessApi
@@ -129,6 +130,7 @@ class StoryRun:
             prober=SimProber(self._cluster, clock),
             copy_prober=lambda copy: SimProber(self._cluster, clock, copy.vmid),
             shell=_Shell(self._cluster, clock) if self._story.ssh else None,
+            node_shell=SimNodeShell(self._sim) if self._story.node_ssh else None,
             root=self._root,
             clock=clock,
             disk=self._disk,
@@ -178,6 +180,7 @@ class StoryRun:
         return (
             status is not None
             and not status.stalled
+            and not any(drain.guests for drain in status.drains)
             and bool(status.subjects)
             and status.ready == len(status.subjects)
             and all(daemon.is_idle for daemon in self._daemons.values())
@@ -387,6 +390,8 @@ class StoryRun:
         assert self._last is not None, "an order needs a finished cycle"
         for order in orders.parse_orders(text, self._last, self._environment.clock.now()):
             self._environment.book.append(order)
+            if isinstance(order, Drain):
+                self._invariants.included |= order.unmanaged.keys()
         for daemon in self._daemons.values():
             daemon.triggers.request_cycle()
 

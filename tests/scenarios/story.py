@@ -40,6 +40,7 @@ _KEYS = frozenset(
         "world",
         "start",
         "ssh",
+        "node_ssh",
         "until",
         "limit",
         "script",
@@ -89,6 +90,7 @@ class Story:
     manifests: Mapping[str, str]
     spec: ClusterSpec
     converged: bool
+    node_ssh: bool = False
     ssh: bool
     script: tuple[Step, ...]
     until: float | None
@@ -134,6 +136,7 @@ def read(name: str) -> Story:
         manifests=manifests,
         spec=spec,
         converged=raw.get("start", "converged") == "converged",
+        node_ssh=bool(raw.get("node_ssh", False)),
         ssh=bool(raw.get("ssh", False)),
         script=tuple(_steps(name, raw.get("script") or [])),
         until=None if until == "converged" else float(until),

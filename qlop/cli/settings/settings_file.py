@@ -31,6 +31,7 @@ from qlop.settings import (
     GitSettings,
     GuestSshSettings,
     LogSettings,
+    NodeSshSettings,
     SecretSettings,
     Settings,
     SshSettings,
@@ -45,6 +46,7 @@ SIMILARITY_MIN = 0.85
 _SECTIONS: Final[Mapping[str, type[BaseModel]]] = {
     "api": ApiSettings,
     "ssh": SshSettings,
+    "node_ssh": NodeSshSettings,
     "guest_ssh": GuestSshSettings,
     "dumps": DumpSettings,
     "git": GitSettings,

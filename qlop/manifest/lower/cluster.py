@@ -82,8 +82,21 @@ def check_cluster(entry: Entry, spec: ClusterSpec) -> Iterator[Finding]:
         path = ("spec", "policy", "prune", "settle")
         yield error(entry.document, path, "out-of-range", message, f"write {shortest}")
     yield from _check_windows(entry, part)
+    yield from _check_maintenance(entry, spec)
     yield from cluster_objects.check_objects(entry, spec)
     yield from restore_tests.check_test_network(entry, spec)
+
+
+def _check_maintenance(entry: Entry, spec: ClusterSpec) -> Iterator[Finding]:
+    for position, name in enumerate(spec.maintenance or ()):
+        if name not in spec.nodes:
+            message, hint = f"{name} is not in nodes", f"write one of: {', '.join(spec.nodes)}"
+            yield error(
+                entry.document, ("spec", "maintenance", position), "unknown-node", message, hint
+            )
+    if {*spec.nodes} <= {*(spec.maintenance or ())}:
+        message, hint = "all nodes are in maintenance", "keep at least one node for the guests"
+        yield error(entry.document, ("spec", "maintenance"), "contradiction", message, hint)
 
 
 def _check_windows(entry: Entry, part: PolicyPart) -> Iterator[Finding]:
@@ -119,6 +132,7 @@ def lower_cluster(entry: Entry, spec: ClusterSpec) -> DesiredCluster:
         interval=spec.interval or DEFAULT_INTERVAL,
         vmid_range=spec.vmid_range or DEFAULT_VMID_RANGE,
         origin=entry.origin,
+        maintenance=tuple(NodeName(node) for node in spec.maintenance or ()),
         objects=cluster_objects.lower_objects(entry, spec),
         test_network=restore_tests.lower_test_network(spec),
     )

@@ -361,6 +361,9 @@ class ClusterSpec(ManifestModel):
     nodes: Annotated[list[field_types.NodeRef], Field(min_length=1)] = Field(
         description="Nodes of the cluster."
     )
+    maintenance: list[field_types.NodeRef] | None = Field(
+        None, description="Nodes that qlop drains and keeps empty. See [drain](drain.md)."
+    )
     storages: list[field_types.StorageRef] | None = Field(
         None,
         description="Storages of the cluster. If set, manifests can't name others.",

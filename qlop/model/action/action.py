@@ -204,6 +204,8 @@ class MigrateGuest(_OnGuest):
     mode: MigrationMode
     with_local_disks: bool
     grace_s: int
+    with_conntrack: bool = False
+    """Copy the connections that the firewall of the node tracks."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -338,7 +340,7 @@ class AddObject(_OnObject):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EditObject(_OnObject):
-    """Write options of an object."""
+    """Write options of an object. For a node, switch the maintenance mode of PVE HA."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -281,6 +281,8 @@ class DesiredCluster:
     vmid_range: tuple[int, int]
     origin: Origin
     objects: tuple[DesiredObject, ...] = ()
+    maintenance: tuple[NodeName, ...] = ()
+    """The nodes that must have no guests."""
     test_network: TestNetwork | None = None
     """Where copies of guests run. None: no copies are made."""
 

@@ -16,6 +16,8 @@ from qlop.model.guest.guest_copy import purpose_of
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.history.commits import CommitActive, CommitDone, CommitFold
 from qlop.model.history.copy_fold import CopyFold
+from qlop.model.history.drain_fold import DrainFold
+from qlop.model.history.drains import NO_SERVICE, Home
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.healing_fold import HealingFold
 from qlop.model.history.interrupted_creation import InterruptedCreation
@@ -79,6 +81,7 @@ class HistoryFold:
         self._objects = ObjectFold()
         self._copies = CopyFold()
         self._healing = HealingFold()
+        self._drains = DrainFold()
         self._commits = CommitFold()
         self._stale_cloud_init: set[GuestName] = set()
         self._trials = Trials()
@@ -120,6 +123,8 @@ class HistoryFold:
                 self._trials.judge(record)
             case StepDue() | Recovered():
                 self._healing.note(record)
+            case Home():
+                self._drains.note(record)
             case Tombstone():
                 self._tombstones[record.vmid] = record
             case TombstoneCleared():
@@ -171,6 +176,7 @@ class HistoryFold:
                 protected_backups=dict(self._protected),
                 copies=dict(self._copies.copies),
                 restore_tests=dict(self._copies.results),
+                drains=self._drains.history(),
                 commit=self._commits.last,
                 incomplete_commits=dict(self._commits.incomplete),
             )
@@ -207,7 +213,8 @@ class HistoryFold:
         if purpose_of(record.service) is not None:
             self._copies.intend(record)
             return
-        self._replicas.add(record.replica)
+        if record.service != NO_SERVICE:
+            self._replicas.add(record.replica)
         if TRAITS[record.verb].is_creation:
             reserved = self._reservations.get(record.replica)
             if reserved is not None and reserved.made:
@@ -236,7 +243,8 @@ class HistoryFold:
         if in_flight is None:
             ended = self._objects.finish(record)
             if ended is not None:
-                self._outcomes.end(ended, record, self._written_at)
+                self._outcomes.end(ended.intended, record, self._written_at)
+                self._drains.end_on_object(ended, record)
             return
         intended = in_flight.intended
         is_creation = TRAITS[intended.verb].is_creation
@@ -254,6 +262,7 @@ class HistoryFold:
             self._finish_copy(in_flight, record)
             return
         self._healing.end(intended, record)
+        self._drains.end(intended, record)
         if not self._destroys_predecessor(intended):
             self._trials.end(in_flight, record)
         if is_creation:

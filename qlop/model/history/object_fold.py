@@ -23,7 +23,7 @@ class ObjectFold:
             subject = found.intended.subject
             self.in_flight[subject] = replace(found, upid=record.upid, dispatched=True)
 
-    def finish(self, record: Finished) -> ObjectIntended | None:
+    def finish(self, record: Finished) -> Inflight[ObjectIntended] | None:
         """Return the finished action. None if its result is unknown, or it is not in flight."""
         found = self._find(record)
         if found is None:
@@ -33,7 +33,7 @@ class ObjectFold:
             self.in_flight[subject] = replace(found, ambiguous=True, doubtful_since=record.at)
             return None
         del self.in_flight[subject]
-        return found.intended
+        return found
 
     def _find(self, record: Dispatched | Finished) -> Inflight[ObjectIntended] | None:
         return next((found for found in self.in_flight.values() if found.is_of(record)), None)

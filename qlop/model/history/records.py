@@ -15,6 +15,7 @@ from qlop.model.action.action import Verb
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.history.commits import CommitActive, CommitDone
+from qlop.model.history.drains import DrainHistory, Home
 from qlop.model.history.healing import HealingCase, Recovered, StepDue
 from qlop.model.history.interrupted_creation import InterruptedCreation
 from qlop.model.history.restore_tests import CopyChecked, CopyRun, RestoreTested
@@ -208,7 +209,14 @@ class TombstoneCleared(_AboutGuest):
 
 ActionRecord = Intended | ObjectIntended | Dispatched | Finished
 Notice = (
-    Tombstone | TombstoneCleared | TrialJudged | StepDue | Recovered | CopyChecked | RestoreTested
+    Tombstone
+    | TombstoneCleared
+    | TrialJudged
+    | StepDue
+    | Recovered
+    | CopyChecked
+    | RestoreTested
+    | Home
 )
 """Records of decisions about guests, without an action."""
 
@@ -363,6 +371,7 @@ class History:
     """The latest copy of each guest for each purpose, by the service name of the copy."""
     restore_tests: Mapping[ReplicaId, tuple[RestoreTested, ...]] = field(default_factory=dict)
     """The results of the restore tests of each guest, oldest first."""
+    drains: DrainHistory = field(default_factory=DrainHistory)
     commit: str = ""
     """The id of the last commit that was in force, empty if the manifests are in a directory."""
     incomplete_commits: Mapping[str, CommitActive] = field(default_factory=dict)

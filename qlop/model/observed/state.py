@@ -12,6 +12,7 @@ from qlop.model.ids import NodeName, PoolId, StorageId, Upid, VmId
 from qlop.model.observed.archive import Archives, PruneRequest
 from qlop.model.observed.cluster_object import ObservedObjects
 from qlop.model.observed.last_known import ArchivedGuest
+from qlop.model.observed.migration import MigrationCheck
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.node_offers import Site
 from qlop.model.observed.reading import Reading
@@ -193,6 +194,8 @@ class Observed:
     """Objects of the cluster, for the kinds that were read."""
     guest_files: Mapping[FileLocation, Reading[ObservedFile]] = field(default_factory=dict)
     """The files in guests that were read."""
+    migrations: Mapping[VmId, Reading[MigrationCheck]] = field(default_factory=dict)
+    """The preconditions of migrations, for the guests that were asked for."""
     archives: Archives | None = None
     """The backups of all guests. None if not read."""
     pruned: Mapping[PruneRequest, Reading[tuple[str, ...]]] = field(default_factory=dict)

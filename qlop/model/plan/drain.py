@@ -5,6 +5,10 @@ from enum import Enum
 
 from qlop.model.action.action import MigrationMode
 from qlop.model.ids import NodeName, VmId
+from qlop.model.plan.verdict import Hold
+
+BY_MANIFEST = "spec.maintenance of the Cluster document"
+"""The cause of a drain without an order."""
 
 
 class DrainState(Enum):
@@ -41,6 +45,7 @@ class GuestMove:
     copy_bytes: int = 0
     message: str = ""
     remedy: str = ""
+    hold: Hold | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -30,6 +30,7 @@ from qlop.model.observed.state import Observed, ObservedBackup
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.orders import Orders
 from qlop.model.plan import questions
+from qlop.model.plan.drain import NodeDrain
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import SubjectVerdict
 from qlop.model.secret import SecretRef
@@ -57,6 +58,8 @@ class PlanInput:
     cluster_ahead: timedelta = timedelta()
     """How far the cluster's clock is ahead of ``now``. 0 if the clocks agree."""
     reads: ManifestReads = SINGLE_READ
+    has_node_ssh: bool = False
+    """Whether qlop can switch the maintenance mode of PVE HA."""
 
     @property
     def cluster_now(self) -> datetime:
@@ -229,6 +232,7 @@ class Plan:
     """Guests that wait for a manual change in a shell on their node. PVE's task list does not show
     such changes, so every cycle reads their configurations."""
     questions: Questions = questions.NONE
+    drains: tuple[NodeDrain, ...] = ()
 
     @property
     def all_verdicts(self) -> tuple[SubjectVerdict, ...]:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from qlop.model.guest.guest_file import FileLocation
 from qlop.model.ids import VmId
 from qlop.model.observed.archive import PruneRequest
+from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.subject import OBJECT_KINDS, SubjectKind
 
 
@@ -35,6 +36,8 @@ class Questions:
     """Read the objects of the cluster of these kinds."""
     guest_files: frozenset[FileLocation] = frozenset()
     """Read these files in guests."""
+    migrations: frozenset[MigrationQuestion] = frozenset()
+    """Read whether PVE can migrate these guests."""
     archives: bool = False
     """Read the backups of all guests, because manifests declare backups."""
     previews: frozenset[PruneRequest] = frozenset()
@@ -54,6 +57,7 @@ class Questions:
             configurations=self.configurations | other.configurations,
             objects=self.objects | other.objects,
             guest_files=self.guest_files | other.guest_files,
+            migrations=self.migrations | other.migrations,
             archives=self.archives or other.archives,
             previews=self.previews | other.previews,
         )
@@ -72,6 +76,7 @@ class Questions:
             and self.configurations <= other.configurations
             and self.objects <= other.objects
             and self.guest_files <= other.guest_files
+            and self.migrations <= other.migrations
             and self.archives <= other.archives
             and self.previews <= other.previews
         )

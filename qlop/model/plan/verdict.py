@@ -70,6 +70,8 @@ class Hold(Enum):
     """The guest is unhealthy, and the next step has to wait."""
     UNHEALTHY = "unhealthy"
     """The guest is unhealthy, and qlop can't heal it."""
+    DRAIN = "drain"
+    """The guest can't leave a drained node, or can't return to it."""
     AUDIT = "audit"
 
 

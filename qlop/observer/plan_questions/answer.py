@@ -13,6 +13,7 @@ from qlop.observer.plan_questions.cluster_objects import ObjectReader
 from qlop.observer.plan_questions.earlier_qlop import PastReader
 from qlop.observer.plan_questions.guest_files import GuestFileReader
 from qlop.observer.plan_questions.guest_tasks import GuestTaskReader
+from qlop.observer.plan_questions.migrations import MigrationReader
 from qlop.observer.plan_questions.node_offers import SiteReader
 from qlop.observer.plan_questions.vmid_uses import VmidUseReader
 from qlop.ports import PveApi
@@ -25,6 +26,7 @@ class AnswerReader:
         self._guest_tasks = GuestTaskReader(api)
         self._vmid_uses = VmidUseReader(api)
         self._past = PastReader(api)
+        self._migrations = MigrationReader(api)
         self._site = SiteReader(api)
         self._objects = ObjectReader(api)
         self._archives = ArchiveReader(api)
@@ -79,6 +81,7 @@ class AnswerReader:
         )
         await self._backup_contents.read_due(now, asked.backup_contents, overview)
         await self._guest_files.read_due(now, asked.guest_files)
+        await self._migrations.read_due(now, asked.migrations)
         if asked.past_of:
             await self._past.read_tasks(asked.past_of, online)
         if asked.archived:
@@ -92,6 +95,7 @@ class AnswerReader:
             vmid_uses=self._vmid_uses.found,
             past_tasks=self._past.tasks,
             archived=self._past.archived,
+            migrations=self._migrations.found,
             site=self._site.found,
             objects=self._objects.found,
             archives=self._archives.found,

@@ -30,6 +30,7 @@ from qlop.planner.audit.budgets import check_budgets, check_rollbacks
 from qlop.planner.audit.copies import check_copies, removes_remains
 from qlop.planner.audit.creations import check_creations
 from qlop.planner.audit.deleted_copies import check_deleted_copies
+from qlop.planner.audit.drains import check_drains, moves_included_guest
 from qlop.planner.audit.finding import broken, refused
 from qlop.planner.audit.guest_files import check_files
 from qlop.planner.audit.guest_running_qlop import check_own_guest
@@ -80,6 +81,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_creations(source, plan),
         *check_copies(source, plan),
         *check_healing(source, plan),
+        *check_drains(source, plan),
         *_check_order(plan),
         *check_orders(source, plan),
     )
@@ -172,7 +174,9 @@ def _check_ownership(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             continue
         config = known_config(source.observed.guests.get(vmid))
         if config is not None and (
-            _adopts(source, planned, config) or only_marks(source, planned, config)
+            _adopts(source, planned, config)
+            or only_marks(source, planned, config)
+            or moves_included_guest(source, planned, config)
         ):
             continue
         if config is None or config.mark is None or planned.precondition is None:

@@ -25,7 +25,9 @@ def check_objects(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         for name, service in source.desired.services.items()
         if service.backup is not None
     }
-    for planned in plan.on_objects:
+    for planned in (
+        one for one in plan.on_objects if one.action.about.kind is not SubjectKind.NODE
+    ):
         subject = planned.action.subject
         listing = source.observed.objects.get(planned.action.about.kind)
         if listing is None or not isinstance(listing.found, Known):

@@ -29,6 +29,8 @@ class Capacity:
         self._space: Counter[str] = Counter()
         self.suspended: frozenset[NodeName] = frozenset()
         """Suspended nodes, which get no guests."""
+        self.drained: frozenset[NodeName] = frozenset()
+        """Nodes that must have no guests."""
         self.emptied_nodes: frozenset[NodeName] = frozenset()
         """Nodes from which PVE is moving the guests away."""
         self.declared_pools = frozenset(

@@ -70,11 +70,7 @@ class PlanBuilder:
             source.desired.cluster.name, source.observed, source.history, self.renames
         )
         self.capacity = Capacity(source.desired, source.observed, self.ownership)
-        self.capacity.suspended = frozenset(
-            NodeName(order.scope.name)
-            for order in self.orders.suspensions
-            if order.scope.kind is ScopeKind.NODE
-        )
+        self._close_nodes()
         self.renamed: Mapping[GuestName, Held] = {}
         """Missing guests that may exist under an old name, and why they are not created."""
         self.actions: dict[GuestName, tuple[PlannedAction, ...]] = {}
@@ -133,6 +129,19 @@ class PlanBuilder:
         for at in (*ends, *(start for start in starts if start and start > source.now)):
             self.replan_at(at)
 
+    def _close_nodes(self) -> None:
+        self.capacity.suspended = frozenset(
+            NodeName(order.scope.name)
+            for order in self.orders.suspensions
+            if order.scope.kind is ScopeKind.NODE
+        )
+        self.capacity.drained = frozenset(
+            (
+                *self.source.desired.cluster.maintenance,
+                *(order.node for order in self.orders.drains),
+            )
+        )
+
     def _is_on_predecessor(self, intended: Intended) -> bool:
         predecessors = self.ownership.predecessors.get((intended.service, intended.index), ())
         is_predecessor = any(guest.vmid == intended.vmid for guest in predecessors)
@@ -151,7 +160,9 @@ class PlanBuilder:
     @cached_property
     def last_starts(self) -> Mapping[str, datetime]:
         """Return when qlop last started or rebooted each guest, by name."""
-        return _last_times(self.source, _STARTS)
+        starts = _last_times(self.source, _STARTS)
+        moves = self.source.history.drains.restarts
+        return starts | {name: max(at, starts.get(name, at)) for name, at in moves.items()}
 
     @cached_property
     def _shut_down(self) -> Mapping[str, datetime]:
@@ -268,7 +279,7 @@ class PlanBuilder:
         )
         held = proposal.held
         for position, planned in enumerate(chain):
-            waiting = self._backoff_hold(planned.id)
+            waiting = self.backoff_hold(planned.id)
             if waiting is not None:
                 chain, held = _without_preparations(chain[:position]), waiting
                 break
@@ -288,7 +299,7 @@ class PlanBuilder:
 
     def add_object_action(self, planned: PlannedObject) -> None:
         """Add an action on an object of the cluster, unless it must wait."""
-        waiting = self._backoff_hold(planned.id)
+        waiting = self.backoff_hold(planned.id)
         self.set_object_verdict(planned.action.subject, waiting or Act(actions=(planned.id,)))
         if waiting is None:
             self.object_actions[planned.action.subject] = planned
@@ -374,7 +385,7 @@ class PlanBuilder:
     def _amend(self, subject: GuestName, verdict: Verdict) -> None:
         self.verdicts[subject] = replace(self.verdicts[subject], verdict=verdict)
 
-    def _backoff_hold(self, action: ActionId) -> Held | None:
+    def backoff_hold(self, action: ActionId) -> Held | None:
         """Return why an action must wait after failures, None if it may be sent now."""
         source = self.source
         policy = source.desired.cluster.policy

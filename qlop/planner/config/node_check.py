@@ -7,7 +7,7 @@ start, or the node runs out of memory. Unknown data never leads to a refusal.
 from collections.abc import Iterator, Mapping
 
 from qlop.model.desired.state import ArchiveSource, DesiredGuest, ImageSource, IsoSource
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.node_offers import Bridge, Site
@@ -30,7 +30,7 @@ def problems(
 
     ``memory_bytes`` is the memory that the policy allows on the node, 0 if unknown.
     """
-    cores = _cores(want)
+    cores = cores_of(want.options)
     if want.kind is GuestKind.VM and 0 < seen.cores < cores:
         yield "cores", Hold.NO_CAPACITY, f"has {seen.cores} processor cores, {cores} are required"
     if want.power is Power.RUNNING and 0 < memory_bytes < want.memory_bytes:
@@ -41,7 +41,7 @@ def problems(
     if bridges is None:
         return
     for nic in want.nics:
-        text = _bridge_problem(nic.properties, bridges)
+        text = bridge_problem(nic.properties, bridges)
         if text:
             yield nic.slot, Hold.NO_BRIDGE, text
 
@@ -149,15 +149,17 @@ def pool_hold(want: DesiredGuest, capacity: Capacity) -> Held | None:
     )
 
 
-def _cores(want: DesiredGuest) -> int:
+def cores_of(options: Mapping[str, OptionValue]) -> int:
+    """Return the number of processor cores of a VM with these options."""
     number = 1
     for key in ("sockets", "cores"):
-        value = want.options.get(key, "1")
+        value = options.get(key, "1")
         number *= int(value) if isinstance(value, str) and value.isdecimal() else 1
     return number
 
 
-def _bridge_problem(nic: Mapping[str, str], bridges: Mapping[str, Bridge]) -> str:
+def bridge_problem(nic: Mapping[str, str], bridges: Mapping[str, Bridge]) -> str:
+    """Return why a node with these bridges can't connect a NIC, empty if it can."""
     name, tag = nic.get("bridge", ""), nic.get("tag", "")
     bridge = bridges.get(name)
     if not name:

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Mapping
+from datetime import timedelta
 
 from qlop.model.action.action import MigrateGuest, MigrationMode
 from qlop.model.desired.change_policy import PLACEMENT
@@ -9,12 +10,13 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import is_cloud_init_drive, is_local_path
 from qlop.model.guest.guest import Disk, GuestKind, Power
 from qlop.model.guest.impact import Impact
-from qlop.model.ids import NodeName, StorageId
+from qlop.model.ids import GuestName, NodeName, StorageId
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.plan.plan import Precondition
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.capacity import Capacity, promised_bytes, storage_on
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of
+from qlop.planner.builder.proposal import Proposal, ProposedAction
 from qlop.planner.config import allowed_changes, node_check
 from qlop.planner.facets.power import is_ha_managed
 from qlop.planner.ownership import ownership
@@ -39,7 +41,9 @@ def plan_migration(
     target = _choose(builder, want, guest, have)
     if isinstance(target, Held):
         return Proposal(held=target)
-    step = _migration(want, guest, have, observed=observed, target=target, reason=reason)
+    step = migration_step(
+        want.name, guest, want.shutdown_timeout, observed=observed, target=target, reason=reason
+    )
     proposal = allowed_changes.apply_policy(
         builder, want, step, want.change_policy.of(PLACEMENT, step.impact)
     )
@@ -47,7 +51,7 @@ def plan_migration(
         return proposal
     capacity.move_guest_away(guest.node, want.service)
     capacity.add_guest(target, want.service, promised_bytes(guest, want))
-    for storage, size in _bytes_copied(guest, have, observed).items():
+    for storage, size in bytes_copied(guest, have, observed).items():
         on_target = storage_on(observed, storage, target)
         if on_target is not None:
             capacity.reserve_space(on_target, size)
@@ -86,7 +90,7 @@ def _hold(
         f"The guest is not moved ({reason}), because these guests may need the"
         " memory of the other nodes.",
     )
-    return unread or _local_device_hold(guest, have, builder.source.observed)
+    return unread or local_device_hold(guest, have, builder.source.observed)
 
 
 def _choose(
@@ -100,11 +104,11 @@ def _choose(
         refusal = node_check.refusal(want, node, capacity)
         if refusal is not None:
             return refusal
-        for disk in _volumes(have):
+        for disk in volumes(have):
             assert disk.storage is not None
             if storage_on(observed, disk.storage, node) is None:
                 return Hold.NO_STORAGE, f"has no active storage {disk.storage}"
-        for storage, size in sorted(_bytes_copied(guest, have, observed).items()):
+        for storage, size in sorted(bytes_copied(guest, have, observed).items()):
             on_target = storage_on(observed, storage, node)
             if on_target is not None and size > max(0, capacity.storage_free(on_target)):
                 return Hold.NO_CAPACITY, f"does not have enough space on {storage}"
@@ -120,51 +124,54 @@ def _choose(
     )
 
 
-def _bytes_copied(
+def bytes_copied(
     guest: ObservedGuest, have: GuestConfig, observed: Observed
 ) -> Mapping[StorageId, int]:
     """Return how many bytes a migration copies to each storage: the sizes of the local disks."""
     sizes: Counter[StorageId] = Counter()
-    for disk in _volumes(have):
-        if disk.storage is not None and _is_local(disk, guest.node, observed):
+    for disk in volumes(have):
+        if disk.storage is not None and is_local(disk, guest.node, observed):
             sizes[disk.storage] += disk.size_bytes or 0
     return sizes
 
 
-def _migration(
-    want: DesiredGuest,
+def mode_of(guest: ObservedGuest) -> MigrationMode:
+    """Return how PVE migrates a guest in its present state."""
+    if guest.power is Power.STOPPED:
+        return MigrationMode.OFFLINE
+    return MigrationMode.RESTART if guest.kind is GuestKind.CONTAINER else MigrationMode.ONLINE
+
+
+def migration_step(
+    name: GuestName,
     guest: ObservedGuest,
-    have: GuestConfig,
+    grace: timedelta,
     *,
     observed: Observed,
     target: NodeName,
     reason: str,
 ) -> ProposedAction:
-    if guest.power is Power.STOPPED:
-        mode = MigrationMode.OFFLINE
-    elif guest.kind is GuestKind.CONTAINER:
-        mode = MigrationMode.RESTART
-    else:
-        mode = MigrationMode.ONLINE
+    """Return the migration of a guest. A container may take ``grace`` to shut down."""
+    mode, have = mode_of(guest), ownership.config_of(guest)
     action = MigrateGuest(
-        subject=want.name,
+        subject=name,
         vmid=guest.vmid,
-        kind=want.kind,
+        kind=guest.kind,
         node=guest.node,
         target=target,
         mode=mode,
-        with_local_disks=any(_is_local(disk, guest.node, observed) for disk in _volumes(have)),
-        grace_s=int(want.shutdown_timeout.total_seconds()),
+        with_local_disks=any(is_local(disk, guest.node, observed) for disk in volumes(have)),
+        grace_s=int(grace.total_seconds()),
     )
     return ProposedAction(
         action=action,
         reason=reason,
         impact=Impact.DOWNTIME if mode is MigrationMode.RESTART else Impact.HOT,
-        precondition=precondition_of(have, guest.power),
+        precondition=Precondition(mark=have.mark, hardware_id=have.hardware_id, power=guest.power),
     )
 
 
-def _local_device_hold(guest: ObservedGuest, have: GuestConfig, observed: Observed) -> Held | None:
+def local_device_hold(guest: ObservedGuest, have: GuestConfig, observed: Observed) -> Held | None:
     """Return the hold of a guest with a directory, device or ISO file that only its node has."""
     for disk in have.disks.values():
         if is_local_path(disk) and disk.properties.get("shared") != "1":
@@ -173,7 +180,7 @@ def _local_device_hold(guest: ObservedGuest, have: GuestConfig, observed: Observ
             disk.is_cdrom
             and disk.storage is not None
             and not is_cloud_init_drive(disk)
-            and _is_local(disk, guest.node, observed)
+            and is_local(disk, guest.node, observed)
         ):
             why = f"{disk.slot} contains {disk.volume}, which exists on {guest.node} only"
         else:
@@ -186,7 +193,7 @@ def _local_device_hold(guest: ObservedGuest, have: GuestConfig, observed: Observ
     return None
 
 
-def _volumes(have: GuestConfig) -> tuple[Disk, ...]:
+def volumes(have: GuestConfig) -> tuple[Disk, ...]:
     """Return the disks on storages. ISO files do not count, cloud-init drives do."""
     return tuple(
         disk
@@ -195,7 +202,8 @@ def _volumes(have: GuestConfig) -> tuple[Disk, ...]:
     )
 
 
-def _is_local(disk: Disk, node: NodeName, observed: Observed) -> bool:
+def is_local(disk: Disk, node: NodeName, observed: Observed) -> bool:
+    """Return whether a disk is on a storage that other nodes do not share."""
     if disk.storage is None:
         return False
     storage = storage_on(observed, disk.storage, node)

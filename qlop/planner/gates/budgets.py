@@ -1,5 +1,6 @@
 """Hold changes that would take down more guests than the budgets allow."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -75,6 +76,21 @@ def hold_over_budget(builder: PlanBuilder) -> None:
             down.add(want, node)
         else:
             builder.hold_from(subject, first_disruptions[subject].id, held)
+
+
+def hold_together(builder: PlanBuilder, wants: Iterable[DesiredGuest]) -> Held | None:
+    """Return why these guests can't all be down in addition to the plan, None if they can."""
+    down = _down(builder)
+    for subject, planned in builder.first_actions(partial(_disrupts, builder)).items():
+        if subject in builder.source.desired.guests:
+            down.add(builder.source.desired.guests[subject], planned.action.node)
+    for want in wants:
+        node = builder.ownership.owned[replica_of(want)].node
+        held = _hold(builder, want, node, down)
+        if held is not None:
+            return held
+        down.add(want, node)
+    return None
 
 
 def _disrupts(builder: PlanBuilder, planned: PlannedAction) -> bool:

@@ -58,7 +58,7 @@ def _hold(
     if isinstance(planned.action, ShutdownGuest):
         return _stop_hold(builder, dependents.get(want.service, frozenset()))
     if isinstance(planned.action, StartGuest | ResumeGuest):
-        hold_for = _start_hold
+        hold_for = start_hold
     elif is_visible(planned):
         hold_for = _change_hold
     else:
@@ -67,7 +67,8 @@ def _hold(
     return next((held for name in needed if (held := hold_for(builder, name))), None)
 
 
-def _start_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:
+def start_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:
+    """Return why a guest that depends on ``needed`` can't start now, None if it can."""
     service = builder.source.desired.services[needed]
     wants = [builder.source.desired.guests[name] for name in service.guests]
     running = [want for want in wants if want.power is Power.RUNNING]

@@ -1,6 +1,6 @@
 """Choose the node of a guest: exclude nodes that can't run it, then take the best one."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from qlop.model.desired.state import DesiredCluster, DesiredGuest
 from qlop.model.ids import NodeName
@@ -60,6 +60,24 @@ def conflicts(guest: DesiredGuest, node: NodeName, capacity: Capacity) -> tuple[
     return tuple(sorted(service for service in apart if on_node.get(service, 0) > 0))
 
 
+def unavailable(node: NodeName, observed: Observed, capacity: Capacity) -> str:
+    """Return why a node gets no guests at all, as a text after its name. Empty if it gets some."""
+    have = observed.nodes.get(node)
+    if have is None:
+        return "is not in the cluster"
+    if not have.online:
+        return "is offline"
+    if node in capacity.suspended:
+        return "is suspended"
+    if node in capacity.emptied_nodes:
+        return "is being shut down, or its guests are being moved away"
+    if have.maintenance or node in capacity.drained:
+        return "is in maintenance"
+    if have.memory_bytes == 0:
+        return "has not reported its memory"
+    return ""
+
+
 def _refusal(
     node: NodeName,
     guest: DesiredGuest,
@@ -67,19 +85,8 @@ def _refusal(
     capacity: Capacity,
     memory_bytes: int,
 ) -> Refusal:
-    have = observed.nodes.get(node)
-    if have is None:
-        return Hold.NO_NODE, "is not in the cluster"
-    if not have.online:
-        return Hold.NO_NODE, "is offline"
-    if node in capacity.suspended:
-        return Hold.NO_NODE, "is suspended"
-    if node in capacity.emptied_nodes:
-        return Hold.NO_NODE, "is being shut down, or its guests are being moved away"
-    if have.maintenance:
-        return Hold.NO_NODE, "is in maintenance"
-    if have.memory_bytes == 0:
-        return Hold.NO_NODE, "has not reported its memory"
+    if why := unavailable(node, observed, capacity):
+        return Hold.NO_NODE, why
     if clashing := conflicts(guest, node, capacity):
         return Hold.NO_NODE, f"runs {', '.join(clashing)} (apartFrom)"
     free = max(0, capacity.memory_free(node))
@@ -112,17 +119,22 @@ def _score(
     return replicas, rank, share, node
 
 
+def refusals_text(refusals: Mapping[NodeName, str]) -> str:
+    """Return why nodes can't run a guest. Nodes with the same reason are named together."""
+    nodes: dict[str, list[NodeName]] = {}
+    for node, text in sorted(refusals.items()):
+        nodes.setdefault(text, []).append(node)
+    return "; ".join(
+        f"{names[0]} {text}" if len(names) == 1 else f"each of {', '.join(names)} {text}"
+        for text, names in nodes.items()
+    )
+
+
 def _held(guest: DesiredGuest, refusals: dict[NodeName, tuple[Hold, str]]) -> Held:
     reasons = {hold for hold, _ in refusals.values()}
     order = (Hold.NO_CAPACITY, Hold.NO_STORAGE, Hold.NO_TEMPLATE, Hold.NO_BRIDGE, Hold.NO_NODE)
     reason = next((hold for hold in order if hold in reasons), Hold.NO_NODE)
-    nodes: dict[str, list[NodeName]] = {}
-    for node, (_, text) in sorted(refusals.items()):
-        nodes.setdefault(text, []).append(node)
-    detail = "; ".join(
-        f"{names[0]} {text}" if len(names) == 1 else f"each of {', '.join(names)} {text}"
-        for text, names in nodes.items()
-    )
+    detail = refusals_text({node: text for node, (_, text) in refusals.items()})
     return Held(
         reason=reason,
         message=f"No node can run {guest.name}: {detail or 'no node is allowed'}.",

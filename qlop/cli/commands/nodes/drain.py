@@ -1,0 +1,214 @@
+"""``qlop drain`` and ``qlop undrain``: move all guests away from a node, and back."""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from datetime import timedelta
+from typing import Annotated
+
+import typer
+
+from qlop.cli.commands.nodes.follow import follow
+from qlop.cli.commands.orders.suspend import REVOKED_FOR
+from qlop.cli.support import options, order_options, terminal
+from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.support.terminal import CommandError
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.reading import Known
+from qlop.model.orders import NO_END, CancelReturn, Drain, Order, Revoke, orders_of
+from qlop.model.plan.drain import BY_MANIFEST, DrainState, MoveState, NodeDrain
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.render.drain import drain_lines, guest_lines
+from qlop.render.formats.json_value import json_value
+from qlop.render.formats.line import line
+
+STAY_FOR = timedelta(days=30)
+"""The order is used when the guests of PVE HA are back. The node may be offline until then."""
+
+Node = Annotated[str, typer.Argument(help="A node of the cluster.")]
+DryRun = Annotated[
+    bool, typer.Option("--dry-run", help="Show what would move, and change nothing.")
+]
+Unmanaged = Annotated[
+    bool,
+    typer.Option("--include-unmanaged", help="Also move unmanaged guests, after a confirmation."),
+]
+Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for the confirmation.")]
+NoWait = Annotated[
+    bool, typer.Option("--no-wait", help="Give the order, and do not show the progress.")
+]
+Stay = Annotated[
+    bool,
+    typer.Option(
+        "--stay", help="Leave the guests where they are. PVE HA still returns its guests."
+    ),
+]
+
+
+def drain(
+    node: Node,
+    *,
+    dry_run: DryRun = False,
+    include_unmanaged: Unmanaged = False,
+    yes: Yes = False,
+    no_wait: NoWait = False,
+    given: OrderOptions,
+    as_json: options.Json = False,
+) -> int:
+    """Move all guests away from a node, to patch, reboot or repair it.
+
+    The node gets no guests until `qlop undrain`. Ctrl-C does not stop the drain.
+    Exit codes: 0 the node is empty, 3 guests are left, 1 error.
+    """
+    order = new_drain(_checked(node, given), given)
+    if include_unmanaged:
+        source, plan = preview([], given)
+        order = replace(order, unmanaged=unmanaged_on(order.node, source, plan))
+        if order.unmanaged and not dry_run and not is_confirmed(source, order.unmanaged, yes=yes):
+            return options.ERROR
+    if dry_run:
+        (found,) = (one for one in preview([order], given)[1].drains if one.node == node)
+        if as_json:
+            terminal.show_json(json_value(found))
+        else:
+            terminal.show(
+                [
+                    line("Dry run: nothing is changed. The drain would begin like this:"),
+                    *drain_lines([found]),
+                ]
+            )
+        return (
+            options.HELD if any(guest.state is MoveState.BLOCKED for guest in found.guests) else 0
+        )
+    if no_wait:
+        return order_options.give([order], given, as_json=as_json)
+    order_options.deliver([order], given)
+    last = follow(order.node, given, order.id, is_quiet=as_json)
+    if last is None or last.state is DrainState.RETURNING:
+        raise CommandError(f"somebody has ended the drain of {node}", "`qlop history` shows who.")
+    if last.state is DrainState.DRAINED:
+        _show_end(last, f"When your work is done: `qlop undrain {node}`", as_json=as_json)
+        return 0
+    _show_end(
+        last, f"These guests are still on {node}. The drain stays in force:", as_json=as_json
+    )
+    return options.HELD
+
+
+def undrain(
+    node: Node,
+    *,
+    stay: Stay = False,
+    no_wait: NoWait = False,
+    given: OrderOptions,
+    as_json: options.Json = False,
+) -> int:
+    """End the maintenance of a node. Its guests return to it.
+
+    Exit codes: 0 all guests are back, 3 some can't return, 1 error.
+    """
+    name = _checked(node, given)
+    orders: list[Order] = [*revocations(name, given)]
+    if stay:
+        orders.insert(0, CancelReturn(**order_options.head(given, default=STAY_FOR), node=name))
+    if no_wait and orders:
+        return order_options.give(orders, given, as_json=as_json)
+    if orders:
+        order_options.deliver(orders, given)
+    last = follow(name, given, None, is_quiet=as_json)
+    if last is None:
+        _show_end(
+            last,
+            f"Node {node} is not in maintenance, and no guest has to return.",
+            as_json=as_json,
+        )
+        return 0
+    if last.cause == BY_MANIFEST:
+        raise CommandError(f"{node} is in {BY_MANIFEST}", "Remove it there to end the drain.")
+    _show_end(last, f"These guests are not back on {node}. qlop keeps trying:", as_json=as_json)
+    return options.HELD
+
+
+def new_drain(node: NodeName, given: OrderOptions) -> Drain:
+    """Return the order to drain a node. It has no end: guests must not return during a repair."""
+    return replace(
+        Drain(**order_options.head(given, default=timedelta()), node=node), until=NO_END
+    )
+
+
+def revocations(node: NodeName, given: OrderOptions) -> list[Revoke]:
+    """Return the orders that end all drains of a node."""
+    return [
+        Revoke(**order_options.head(given, default=REVOKED_FOR), order=order.id)
+        for order in order_options.active_orders(given).drains
+        if order.node == node
+    ]
+
+
+def preview(orders: Sequence[Order], given: OrderOptions) -> tuple[PlanInput, Plan]:
+    """Read the cluster, and return the plan that more ``orders`` would give.
+
+    Raises:
+        CommandError: if the cluster can't be read completely, or the manifests have errors.
+    """
+    from qlop import wiring
+    from qlop.cli.support import read_cluster
+    from qlop.controller.cycle import CycleResult
+    from qlop.controller.order_watch import OrderWatch
+    from qlop.controller.preview import problem_of
+
+    assumed = orders_of([*order_options.active_orders(given), *orders])
+
+    async def read() -> CycleResult:
+        async with wiring.read_only(options.settings_of(given.config, given.overrides)) as parts:
+            parts.engine.ordering = OrderWatch(lambda: assumed)
+            return await read_cluster.observe(parts)
+
+    result = asyncio.run(read())
+    if (problem := problem_of(result)) or result.source is None or result.plan is None:
+        raise CommandError(problem)
+    return result.source, result.plan
+
+
+def unmanaged_on(node: NodeName, source: PlanInput, plan: Plan) -> dict[VmId, str]:
+    """Return the hardware ids of the unmanaged guests of a node, by VMID."""
+    configs = {
+        one.vmid: source.observed.guests[one.vmid].config
+        for one in plan.unmanaged
+        if one.node == node
+    }
+    return {vmid: one.value.hardware_id for vmid, one in configs.items() if isinstance(one, Known)}
+
+
+def is_confirmed(source: PlanInput, unmanaged: Mapping[VmId, str], *, yes: bool) -> bool:
+    """List unmanaged guests, and return whether the person lets qlop move them."""
+    guests = (source.observed.guests[vmid] for vmid in unmanaged)
+    terminal.show_on_stderr(
+        [
+            line(
+                "qlop will move these unmanaged guests away and back. It changes nothing else in them:"
+            ),
+            *(line(f"  {guest.name} ({guest.vmid}), {guest.power.value}") for guest in guests),
+        ]
+    )
+    return yes or terminal.is_confirmed("yes", "Type yes to move them", flag="--yes")
+
+
+def _checked(node: str, given: OrderOptions) -> NodeName:
+    """Return the name of a node. A drained node may have been removed from the cluster."""
+    known = order_options.read_state(given).nodes | {
+        one.node for one in order_options.active_orders(given).drains
+    }
+    if node not in known:
+        raise typer.BadParameter(
+            f"node {node} not found (known: {', '.join(sorted(known)) or 'none'})"
+        )
+    return NodeName(node)
+
+
+def _show_end(last: NodeDrain | None, text: str, *, as_json: bool) -> None:
+    if as_json:
+        terminal.show_json(json_value(last))
+        return
+    guests = last.guests if last is not None else ()
+    terminal.show([line(text), *(shown for guest in guests for shown in guest_lines(guest))])

@@ -1,0 +1,45 @@
+"""Describe what PVE knows about the migration of a guest."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.ids import NodeName, VmId
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MigrationQuestion:
+    """A guest whose preconditions are needed. They are read again if any field changes."""
+
+    vmid: VmId
+    kind: GuestKind
+    node: NodeName
+    power: Power
+    digest: str
+    is_ha: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StrictRule:
+    """A rule of PVE HA that allows a guest on these nodes only."""
+
+    name: str
+    nodes: frozenset[NodeName]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MigrationCheck:
+    """PVE's preconditions for the migration of a guest."""
+
+    refused: Mapping[NodeName, str] = field(default_factory=dict)
+    """The nodes that PVE refuses, each with a text that follows its name."""
+    devices: tuple[str, ...] = ()
+    """Devices of the node that prevent every migration."""
+    mapped_devices: tuple[str, ...] = ()
+    """Mapped devices that prevent a live migration."""
+    in_snapshots: tuple[str, ...] = ()
+    """The local volumes that are part of a snapshot."""
+    companions: tuple[str, ...] = ()
+    """The resources that PVE HA moves together with the guest."""
+    rule: StrictRule | None = None
+    has_conntrack: bool = False

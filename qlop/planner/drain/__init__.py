@@ -1,0 +1,1 @@
+"""Move guests away from nodes in maintenance, and back afterwards."""

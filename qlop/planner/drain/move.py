@@ -1,0 +1,134 @@
+"""Describe a guest that has to move, with what the planner has decided so far."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+from qlop.model.action.action import MigrationMode
+from qlop.model.action.action_id import approval_key
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.history.drains import NO_SERVICE
+from qlop.model.history.records import Intended
+from qlop.model.ids import GuestName, NodeName, ReplicaId
+from qlop.model.observed.migration import MigrationCheck
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.orders import approval_id
+from qlop.model.plan.plan import Planned
+from qlop.model.plan.verdict import Held, Hold
+from qlop.planner.builder import approvals
+from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.facets import migration, power
+from qlop.planner.ownership import ownership
+
+
+@dataclass(slots=True, kw_only=True, eq=False)
+class Move:
+    """A guest that leaves the node ``drain``, or returns to it."""
+
+    guest: ObservedGuest
+    name: GuestName
+    replica: ReplicaId
+    want: DesiredGuest | None
+    drain: NodeName
+    is_return: bool = False
+    may_move: bool = True
+    """False for an unmanaged guest, unless a person has allowed to move it."""
+    runs_qlop: bool = False
+    in_flight: Intended | None = None
+    check: MigrationCheck = field(default_factory=MigrationCheck)
+    not_live: str = ""
+    """Why a running VM must be shut down before it can move."""
+    target: NodeName | None = None
+    held: Held | None = None
+    is_last: bool = False
+    """The guest only waits for all the others."""
+    is_planned: bool = False
+    """The actions and the verdict of the guest in the plan are those of this move."""
+
+    @property
+    def is_managed(self) -> bool:
+        """Return whether the guest belongs to qlop."""
+        return self.replica[0] != NO_SERVICE
+
+    @property
+    def title(self) -> str:
+        """Return the name of the guest for people."""
+        return self.name if self.is_managed else self.guest.name or self.name
+
+    @property
+    def is_moved_by_ha(self) -> bool:
+        """Return whether the maintenance mode moves the guest. It ignores stopped guests."""
+        return power.is_ha_managed(self.guest) and self.guest.ha_state not in {
+            "stopped",
+            "disabled",
+        }
+
+    @property
+    def mode(self) -> MigrationMode:
+        """Return what users notice of the move."""
+        return MigrationMode.RESTART if self.not_live else migration.mode_of(self.guest)
+
+    def copy_bytes(self, observed: Observed) -> int:
+        """Return the size of the local disks and, for a live migration, of the memory."""
+        guest = self.guest
+        if not isinstance(guest.config, Known):
+            return 0
+        disks = sum(migration.bytes_copied(guest, guest.config.value, observed).values())
+        return disks + (guest.memory_bytes if self.mode is MigrationMode.ONLINE else 0)
+
+
+def moves_of(builder: PlanBuilder, guests: Iterable[ObservedGuest]) -> list[Move]:
+    """Return a move away from its node for each guest, by VMID. Templates never move."""
+    source, replicas = builder.source, ownership.replicas(builder.ownership)
+    names = {verdict.vmid: name for name, verdict in builder.verdicts.items()}
+    in_flight = {
+        vmid: one.intended
+        for one in source.history.inflight.values()
+        for vmid in one.intended.touches
+    }
+    moves = []
+    for guest in sorted((one for one in guests if not one.template), key=lambda one: one.vmid):
+        replica = replicas.get(guest.vmid, (NO_SERVICE, guest.vmid))
+        want = (
+            builder.wanted.get(replica) if builder.ownership.owned.get(replica) is guest else None
+        )
+        name = names.get(guest.vmid) if guest.vmid in replicas else None
+        moves.append(
+            Move(
+                guest=guest,
+                name=want.name if want else name or GuestName(f"guest@{guest.vmid}"),
+                replica=replica,
+                want=want,
+                drain=guest.node,
+                may_move=guest.vmid in replicas,
+                runs_qlop=source.machine.is_guest(guest, source.history.last_known),
+                in_flight=in_flight.get(guest.vmid),
+            )
+        )
+    return moves
+
+
+def blocked(message: str, remedy: str) -> Held:
+    """Return the hold of a guest that needs a person."""
+    return Held(reason=Hold.DRAIN, message=message, remedy=remedy)
+
+
+def waiting(message: str) -> Held:
+    """Return the hold of a guest that moves later by itself."""
+    return Held(reason=Hold.TASK_RUNNING, message=message)
+
+
+def approval_hold(builder: PlanBuilder, planned: Planned, what: str) -> Held | None:
+    """Ask for the approval of an action without a manifest. Return None if it is approved."""
+    source = builder.source
+    if approvals.is_approved(builder.orders, source.history, planned.action, source.now):
+        return None
+    later = approvals.approval_of(builder.orders, source.history, planned.action)
+    if later is not None:
+        return approvals.later_hold(later, what)
+    builder.awaiting_approval[planned.id] = planned
+    return Held(
+        reason=Hold.APPROVAL,
+        message=f"Waiting for an approval {what}.",
+        remedy=f"See `qlop plan`, then run `qlop approve {approval_id(approval_key(planned.action))}`.",
+    )

@@ -1,0 +1,170 @@
+"""Choose the nodes for guests that move, and explain why a guest has none."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import NodeName, StorageId
+from qlop.model.observed.reading import Known
+from qlop.model.plan.verdict import Held
+from qlop.model.units import rounded_size
+from qlop.planner.builder.capacity import promised_bytes, storage_on
+from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.config import node_check
+from qlop.planner.drain.move import Move, blocked
+from qlop.planner.facets import migration
+from qlop.planner.ownership.ownership import config_of
+from qlop.planner.placement import choose_node
+from qlop.planner.placement.search import Demand, Room
+
+
+def room_of(builder: PlanBuilder) -> Room:
+    """Return the free memory and space of the nodes that can get guests."""
+    observed, capacity = builder.source.observed, builder.capacity
+    memory = {
+        node: capacity.memory_free(node)
+        for node in sorted(builder.source.desired.cluster.nodes)
+        if not choose_node.unavailable(node, observed, capacity)
+    }
+    space = {key: capacity.storage_free(storage) for key, storage in observed.storages.items()}
+    return Room(memory=memory, space=space)
+
+
+def demand_of(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]) -> Demand:
+    """Return what a guest needs, and which of ``nodes`` could run it if they had room."""
+    guest, service = move.guest, move.want.service if move.want is not None else None
+    needs = _needs(move)
+    return Demand(
+        vmid=guest.vmid,
+        memory_bytes=promised_bytes(guest, move.want),
+        nodes={
+            node: _rank(builder, move, node)
+            for node in nodes
+            if node != guest.node
+            and not (_rule_refusal(builder, move, node) or _node_refusal(builder, needs, node))
+        },
+        space=migration.bytes_copied(guest, config_of(guest), builder.source.observed),
+        service=service,
+        apart_from=builder.capacity.apart_from(service) if service is not None else frozenset(),
+    )
+
+
+def reserve(builder: PlanBuilder, move: Move, node: NodeName) -> None:
+    """Reserve the memory and the space of a guest on the node to which it moves."""
+    guest, observed = move.guest, builder.source.observed
+    if move.want is None or move.in_flight is None:  # ``in_flight.hold`` has counted the others.
+        builder.capacity.add_guest(node, move.replica[0], promised_bytes(guest, move.want))
+    if isinstance(guest.config, Known):
+        for name, size in migration.bytes_copied(guest, guest.config.value, observed).items():
+            if (storage := storage_on(observed, name, node)) is not None:
+                builder.capacity.reserve_space(storage, size)
+
+
+def no_place(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]) -> Held:
+    """Return why none of ``nodes`` can run a guest, after the other guests have moved."""
+    observed, capacity = builder.source.observed, builder.capacity
+    refusals, lacking = {}, []
+    for node in sorted({*nodes} - {move.guest.node}):
+        why = (
+            choose_node.unavailable(node, observed, capacity)
+            or _rule_refusal(builder, move, node)
+            or _node_refusal(builder, _needs(move), node)
+        )
+        if not why:
+            size, what = _lack(builder, move, node)
+            why = f"lacks {rounded_size(size)} of {what}"
+            lacking.append((size, node, what))
+        refusals[node] = why
+    remedy = "Remove one of these reasons."
+    if move.check.rule is not None:
+        remedy = f"Add a node to the HA rule {move.check.rule.name}, or remove another reason."
+    elif move.want is not None and move.want.placement.allowed is not None:
+        remedy = "Add a node to spec.placement.nodes, or remove another reason."
+    if lacking:
+        size, node, what = min(lacking)
+        remedy = f"Free {rounded_size(size)} of {what} on {node}."
+        if what == "memory":
+            remedy += " Or stop this guest, or raise policy.memoryOvercommit."
+    if move.is_return:
+        remedy += f" To leave the guests where they are: `qlop undrain {move.drain} --stay`."
+    detail = choose_node.refusals_text(refusals) or "the cluster has no other node"
+    head = "The guest can't return" if move.is_return else "No node can run the guest"
+    return blocked(f"{head}: {detail}.", remedy)
+
+
+def _lack(builder: PlanBuilder, move: Move, node: NodeName) -> tuple[int, str]:
+    guest, observed = move.guest, builder.source.observed
+    for name, size in sorted(migration.bytes_copied(guest, config_of(guest), observed).items()):
+        free = builder.capacity.storage_free(observed.storages[name, node])
+        if size > max(0, free):
+            return size - free, f"space in {name}"
+    return max(0, promised_bytes(guest, move.want) - builder.capacity.memory_free(node)), "memory"
+
+
+def _rule_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
+    """Return which rule of a manifest or of PVE excludes a node, as a text after its name."""
+    want, rule = move.want, move.check.rule
+    if rule is not None and node not in rule.nodes:
+        return f"is excluded by the strict HA rule {rule.name}"
+    if want is not None and not choose_node.is_allowed(want, node):
+        return "is excluded by spec.placement"
+    if (
+        want is not None
+        and builder.capacity.apart_from(want.service)
+        and (clashing := choose_node.conflicts(want, node, builder.capacity))
+    ):
+        return f"runs {', '.join(clashing)} (apartFrom)"
+    return move.check.refused.get(node, "")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Needs:
+    """What a node must have for a guest, as the guest is configured now."""
+
+    cores: int
+    storages: Sequence[StorageId]
+    nics: Sequence[Mapping[str, str]]
+
+
+def _needs(move: Move) -> _Needs:
+    have = config_of(move.guest)
+    return _Needs(
+        cores=node_check.cores_of(have.options) if move.guest.kind is GuestKind.VM else 0,
+        storages=sorted(
+            {disk.storage for disk in have.disks.values() if disk.storage is not None}
+        ),
+        nics=[
+            nic.properties
+            for nics in (have.nics, have.running_nics)
+            for _, nic in sorted(nics.items())
+        ],
+    )
+
+
+def _node_refusal(builder: PlanBuilder, needs: _Needs, node: NodeName) -> str:
+    observed, site = builder.source.observed, builder.capacity.site()
+    if 0 < (cores := observed.nodes[node].cores) < needs.cores:
+        return f"has {cores} processor cores, {needs.cores} are required"
+    for storage in needs.storages:
+        if storage_on(observed, storage, node) is None:
+            return f"has no active storage {storage}"
+    bridges = site.bridges.get(node) if site is not None else None
+    if bridges is None:
+        return ""
+    return next(
+        (why for nic in needs.nics if (why := node_check.bridge_problem(nic, bridges))), ""
+    )
+
+
+def _rank(builder: PlanBuilder, move: Move, node: NodeName) -> int:
+    """Return how good a node is, lower is better: the home, togetherWith, spread, preferred."""
+    home = builder.source.history.drains.homes.get(move.guest.vmid)
+    if home is not None and home.node == node:
+        return 0
+    if move.want is None:
+        return 1
+    placement, services = move.want.placement, builder.capacity.services(node)
+    if any(map(services.get, placement.together_with)):
+        return 1
+    replicas = services.get(move.want.service, 0) if placement.spread else 0
+    return 2 + 2 * replicas + (node not in placement.preferred)

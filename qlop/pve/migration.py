@@ -1,0 +1,76 @@
+"""Ask PVE whether a guest can be migrated, and read its answers. Pure."""
+
+from collections.abc import Mapping
+
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.migration import MigrationCheck, MigrationQuestion, StrictRule
+from qlop.ports import Json, Method, PveCall
+from qlop.pve.payload import FormatError, Row, flag, reading_of, row_of, rows_of, scalar_text, text
+
+
+def preconditions(guest: MigrationQuestion) -> PveCall:
+    """Read the preconditions of a migration. For containers, this needs PVE 9."""
+    route = f"/nodes/{{node}}/{guest.kind.value}/{{vmid}}/migrate"
+    return PveCall(method=Method.GET, route=route, at={"node": guest.node, "vmid": guest.vmid})
+
+
+def ha_rules() -> PveCall:
+    """Read the rules of PVE HA. This needs PVE 9."""
+    return PveCall(method=Method.GET, route="/cluster/ha/rules")
+
+
+@reading_of("the preconditions of a migration")
+def parse_preconditions(payload: Json) -> MigrationCheck:
+    """Return the preconditions. PVE also lists allowed nodes as not allowed, without a reason."""
+    row = row_of(payload)
+    nodes = row_of(row.get("not_allowed_nodes") or row.get("not-allowed-nodes") or {})
+    local, mapped = _texts(row, "local_resources"), _texts(row, "mapped-resources")
+    return MigrationCheck(
+        refused={
+            NodeName(node): why
+            for node, found in nodes.items()
+            if (why := _refusal(row_of(found)))
+        },
+        devices=tuple(device for device in local if device not in mapped),
+        mapped_devices=tuple(device for device in local if device in mapped),
+        in_snapshots=tuple(
+            sorted(
+                text(disk, "volid")
+                for disk in rows_of(row.get("local_disks") or [])
+                if disk.get("referenced_in_snapshot")
+                and not (flag(disk, "cdrom") or flag(disk, "is_vmstate"))
+            )
+        ),
+        companions=_texts(row, "dependent-ha-resources"),
+        has_conntrack=flag(row, "has-dbus-vmstate"),
+    )
+
+
+@reading_of("the rules of PVE HA")
+def parse_strict_rules(payload: Json) -> Mapping[VmId, StrictRule]:
+    """Return the strict node rule of each guest that has one. The preconditions ignore them."""
+    found: dict[VmId, StrictRule] = {}
+    for row in rows_of(payload):
+        if not flag(row, "strict") or flag(row, "disable") or row.get("errors"):
+            continue
+        nodes = (NodeName(node.partition(":")[0]) for node in text(row, "nodes").split(","))
+        rule = StrictRule(name=text(row, "rule"), nodes=frozenset(nodes))
+        vmids = (sid.partition(":")[2] for sid in text(row, "resources").split(","))
+        found |= {VmId(int(vmid)): rule for vmid in vmids if vmid.isdecimal()}
+    return found
+
+
+def _refusal(row: Row) -> str:
+    if storages := _texts(row, "unavailable_storages"):
+        return f"has no active storage {', '.join(storages)}"
+    if devices := _texts(row, "unavailable-resources"):
+        return f"has no mapping for {', '.join(devices)}"
+    blocking = sorted(text(one, "sid") for one in rows_of(row.get("blocking-ha-resources") or []))
+    return f"is excluded by an HA rule for {', '.join(blocking)}" if blocking else ""
+
+
+def _texts(row: Row, key: str) -> tuple[str, ...]:
+    values = row.get(key) or []
+    if not isinstance(values, list):
+        raise FormatError(f"{key} is not a list")
+    return tuple(sorted(scalar_text(value, key) for value in values))

@@ -1,0 +1,63 @@
+"""Run a command of qlop's maintenance script on a node. A command is never sent twice."""
+
+import asyncio
+from collections.abc import Sequence
+
+import asyncssh
+from typing_extensions import override
+
+from qlop.ports import ErrorKind, PortError, RemoteShell
+from qlop.remote import login
+from qlop.remote.login import Login
+from qlop.settings import NodeSshSettings
+
+ERROR_CHARS_MAX = 600
+"""The end of the output has the reason of a failure."""
+
+
+class NodeShell(RemoteShell):
+    """Runs each command on the first host that accepts the login.
+
+    If the connection ends before the command, the error is ``AMBIGUOUS``.
+    """
+
+    def __init__(self, settings: NodeSshSettings, hosts: Sequence[str]) -> None:
+        self._settings = settings
+        self.hosts = hosts
+
+    @override
+    async def run(self, command: str, *, timeout_s: float) -> str:
+        host, connection = await self._connect()
+        lost = f"{host} did not report the result of '{command}'"
+        try:
+            async with asyncio.timeout(timeout_s):
+                done = await connection.run(command, stdin=asyncssh.DEVNULL, errors="replace")
+        except (asyncssh.Error, OSError):
+            raise PortError(ErrorKind.AMBIGUOUS, lost) from None
+        finally:
+            connection.abort()
+            await connection.wait_closed()
+        if done.exit_status is None or done.exit_signal is not None:
+            raise PortError(ErrorKind.AMBIGUOUS, lost)
+        if done.exit_status:
+            output = " ".join(str(done.stderr or done.stdout).split())[-ERROR_CHARS_MAX:]
+            raise PortError(
+                ErrorKind.INVALID, f"{host}: {output or f'exit status {done.exit_status}'}"
+            )
+        return str(done.stdout)
+
+    async def _connect(self) -> tuple[str, asyncssh.SSHClientConnection]:
+        settings, errors = self._settings, []
+        for host in self.hosts:
+            node = Login(
+                host=host,
+                port=settings.port,
+                user=settings.user,
+                key_file=settings.key_file,
+                known_hosts=settings.known_hosts,
+            )
+            try:
+                return host, await login.connect(node)
+            except PortError as error:
+                errors.append(error.message)
+        raise PortError(ErrorKind.TRANSIENT, "; ".join(errors))

@@ -1,0 +1,53 @@
+"""The commands in ``docs/drain.md`` empty a node and fill it again, with a real daemon and sshd."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from pvesim.cluster_spec import GuestSpec
+from pvesim.ha import requests
+from tests.e2e import served
+from tests.guides.guide import Guide
+from tests.guides.shell import Shell
+from tests.guides.simulated_node import simulated_node
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(400)]  # starts processes
+
+GUESTS = (
+    replace(served.managed_vm("db", 10000), running=True),
+    replace(served.managed_vm("web", 10001), running=True),
+    GuestSpec(vmid=500, node="pve3", running=True, config={"name": "old", "scsi0": "local-lvm:1"}),
+)
+
+
+@pytest.mark.guide("drain.md")
+def test_node_is_drained_and_filled_again(guide: Guide, tmp_path: Path) -> None:
+    with (
+        served.serve_site(tmp_path, served.spec(*GUESTS), speed=100) as site,
+        simulated_node(guide, site) as node,
+    ):
+        guests = site.cluster.world.guests
+        site.declare(served.service("db", power="running"), served.service("web", power="running"))
+        requests.manage(site.cluster.world, guests[10001], "started")
+        shell = Shell(directory=tmp_path, environment={**site.environment, **node.settings})
+        assert "does not allow" in node.ssh("maintenance enable pve1; reboot")
+
+        with served.run_daemon(site, QLOP_INTERVAL="1s", **node.settings) as daemon:
+            served.wait_until(daemon.is_converged)
+            assert "db (10000): to pve" in guide.run(shell, "pve1 --dry-run")
+            assert (site.cluster.changes, node.commands) == ([], [])
+
+            assert "Node pve1 is drained" in guide.run(shell, "--reason")
+            assert "pve1" not in {guests[10000].node, guests[10001].node}
+            assert daemon.metric('qlop_drain_state{node="pve1",state="drained"}') == 1
+
+            guide.run(shell, "undrain")
+            assert {guests[10000].node, guests[10001].node} == {"pve1"}
+            assert node.commands == ["node pve1 maintenance on", "node pve1 maintenance off"]
+
+            shell.run("qlop drain pve3 --include-unmanaged", typed="no\n", code=1)
+            assert "qm migrate 500 pve2 --online" in shell.run("qlop drain pve3", code=3)
+            guide.run(shell, "pve3 --include-unmanaged", typed="yes\n")
+            shell.run("qlop undrain pve3 --stay")
+            assert (guests[500].node, guests[500].is_running) == ("pve2", True)
