@@ -192,7 +192,7 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
     try:
         power.check_target(world, target)
         _check_devices(guest)
-        _scan(world, guest, call, log)
+        yield from _scan(world, guest, call, log)
         yield 1.0
         yield from _copy_disks(world, task, guest, call, log=log, moves=moves)
         if run is not None:
@@ -216,7 +216,7 @@ def _check_devices(guest: Guest) -> None:
         raise TaskError(f"can't migrate VM which uses local devices: {', '.join(devices)}")
 
 
-def _scan(world: World, guest: Guest, call: Call, log: Log) -> None:
+def _scan(world: World, guest: Guest, call: Call, log: Log) -> Worker:
     problems = False
     target = call.params["target"]
     for key, volume in attached(world, guest):
@@ -253,6 +253,7 @@ def _scan(world: World, guest: Guest, call: Call, log: Log) -> None:
             )
             problems = True
     if problems:
+        yield world.spec.timing.migrate_s / 2  # PVE connects to the target first.
         text = "Problem found while scanning volumes - can't migrate VM - check log"
         log.say(f"ERROR: {text}")
         raise TaskError(text)
