@@ -51,6 +51,6 @@ def test_all_dependencies_are_pinned() -> None:
 
 
 def test_installed_versions_are_pinned() -> None:
-    pinned = pins("base.txt", "build.txt", "dev.txt")
+    pinned = pins("base.txt", "build.txt", "dev.txt", "docs.txt", "mcp.txt")
 
     assert {name: distribution(name).version for name in pinned} == pinned
