@@ -30,6 +30,8 @@ COMMANDS: Final[Mapping[str, str]] = {
     "explain": "state.explain.explain",
     "history": "state.history.history",
     "heal": "state.heal.application",
+    "docs": "state.docs.docs",
+    "mcp": "state.mcp.mcp",
     "import": "ownership.import_.import_guests",
     "adopt": "ownership.adopt.adopt",
     "release": "ownership.adopt.release",

@@ -305,6 +305,16 @@ def permissions() -> PveCall:
     return _read("/access/permissions")
 
 
+def guest_permissions(account: str, vmid: VmId) -> PveCall:
+    """Read the privileges of a user or token on a guest."""
+    return _read("/access/permissions", userid=account, path=f"/vms/{vmid}")
+
+
+def accounts() -> PveCall:
+    """Read the users with their API tokens."""
+    return _read("/access/users", full=1)
+
+
 def resources() -> PveCall:
     """Read the list of all guests, nodes and storages."""
     return _read("/cluster/resources")

@@ -32,7 +32,7 @@ from qlop.render.formats.line import Line
 from qlop.render.recovery import backups, dumps, healing, restore_report
 from qlop.settings import Address
 from qlop.sources import transfer
-from qlop.web import access, dump_requests, health, local_socket, monitoring, webhook
+from qlop.web import access, assistant, dump_requests, health, local_socket, monitoring, webhook
 from qlop.web.access import Caller, Refusal, Right
 from qlop.web.tokens import Tokens
 from qlop.web.view import Control
@@ -124,6 +124,7 @@ def _application(
             web.get("/commits/{id}", pages.commit),
             web.get("/restore-tests", pages.restore_tests),
             web.get("/healing", pages.healing),
+            assistant.route(control, find_caller),
             web.post("/trigger", pages.post_trigger),
             web.post(webhook.PATH, pages.post_webhook),
             web.post("/orders", pages.post_orders),

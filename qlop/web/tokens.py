@@ -45,7 +45,7 @@ class Tokens:
     now: Callable[[], float]
     _read_at: float | None = None
     _found: Sequence[Token] | None = None
-    _problems: frozenset[str] = frozenset()
+    problems: frozenset[str] = frozenset()
 
     def valid(self) -> Sequence[Token] | None:
         """Return the valid tokens, None if tokens are not in use.
@@ -87,7 +87,7 @@ class Tokens:
                 continue
             digest = bytes.fromhex(line[2])
             found.append(Token(name=file.name, right=Right(line[1]), digest=digest))
-        for problem in sorted(problems - self._problems):
+        for problem in sorted(problems - self.problems):
             log.warning("token not valid", error=problem)
-        self._problems = frozenset(problems)
+        self.problems = frozenset(problems)
         return found

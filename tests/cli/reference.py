@@ -66,7 +66,7 @@ _COMMANDS_HEAD = """# Commands
 | --- | --- |
 | 0 | done; `plan`: nothing to do; `apply`: converged |
 | 1 | error; `validate`: the manifests have errors |
-| 2 | `plan`: there are changes |
+| 2 | `plan`: there are changes; `docs --check`: a file is outdated |
 | 3 | changes are held and need a decision (`apply`, `adopt`); some guests were left out (`import`) |
 | 64 | wrong usage |
 | 130 | interrupted |

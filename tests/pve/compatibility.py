@@ -40,6 +40,8 @@ def every_call() -> Iterator[PveCall]:
     """Yield examples of all calls, with every parameter that qlop can send."""
     yield calls.version()
     yield calls.permissions()
+    yield calls.guest_permissions("ani@pve", VMID)
+    yield calls.accounts()
     yield calls.resources()
     yield calls.cluster_status()
     yield calls.cluster_tasks()

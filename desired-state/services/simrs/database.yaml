@@ -4,6 +4,14 @@ kind: Service
 metadata:
   name: simrs-db
   labels: {system: simrs, tier: database}
+  # For the handbook (`qlop docs`).
+  annotations:
+    purpose: Medical records of SIMRS
+    owner: Head of IT
+    access: Doctors and nurses through SIMRS; two database administrators
+    runbook: |
+      1. Tell the wards to use the paper forms.
+      2. Call the head of IT before you restart the database.
 spec:
   profiles: [debian-vm]
   description: SIMRS database. Never reboot it without asking the head of IT.

@@ -6,6 +6,7 @@ metadata:
   name: simrs
   labels: {system: simrs, tier: web}
   annotations:
+    purpose: Hospital information system
     owner: IT department
 spec:
   profiles: [debian-vm, patient-facing]

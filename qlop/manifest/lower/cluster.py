@@ -17,6 +17,7 @@ from qlop.manifest.schema.documents import (
 from qlop.manifest.schema.restore_tests import RestoreProofPart
 from qlop.manifest.schema.validate import Entry, error
 from qlop.manifest.yaml.positions import Path
+from qlop.model.desired.inventory import NodeHardware
 from qlop.model.desired.site_policy import (
     BackupNeed,
     Budget,
@@ -135,6 +136,10 @@ def lower_cluster(entry: Entry, spec: ClusterSpec) -> DesiredCluster:
         maintenance=tuple(NodeName(node) for node in spec.maintenance or ()),
         objects=cluster_objects.lower_objects(entry, spec),
         test_network=restore_tests.lower_test_network(spec),
+        inventory={
+            NodeName(name): NodeHardware(**about.model_dump(exclude_none=True, by_alias=False))
+            for name, about in (spec.inventory or {}).items()
+        },
     )
 
 

@@ -18,6 +18,7 @@ from qlop.manifest.schema import (
 )
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.exporters import Exporter
+from qlop.manifest.schema.inventory import NodeHardware
 from qlop.manifest.schema.windows import Blackout, Window, WindowOrName
 
 API_VERSION = "qlop/v1"
@@ -363,6 +364,9 @@ class ClusterSpec(ManifestModel):
     )
     maintenance: list[field_types.NodeRef] | None = Field(
         None, description="Nodes that qlop drains and keeps empty. See [drain](drain.md)."
+    )
+    inventory: dict[field_types.NodeRef, NodeHardware] | None = Field(
+        None, description="Hardware of each node, by its name. See [handbook](handbook.md)."
     )
     storages: list[field_types.StorageRef] | None = Field(
         None,

@@ -10,6 +10,7 @@ from qlop.model.desired.change_policy import ChangePolicy
 from qlop.model.desired.database_dump import DesiredDump
 from qlop.model.desired.exporter import Exporter
 from qlop.model.desired.healing import HealingRule
+from qlop.model.desired.inventory import NodeHardware
 from qlop.model.desired.maintenance_window import Window
 from qlop.model.desired.restore_test import DesiredRestoreTest, TestNetwork
 from qlop.model.desired.retention import Retention
@@ -285,6 +286,7 @@ class DesiredCluster:
     """The nodes that must have no guests."""
     test_network: TestNetwork | None = None
     """Where copies of guests run. None: no copies are made."""
+    inventory: Mapping[NodeName, NodeHardware] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

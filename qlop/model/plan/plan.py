@@ -35,6 +35,9 @@ from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import SubjectVerdict
 from qlop.model.secret import SecretRef
 
+NOTES = "description"
+"""The option with the notes of a guest."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlanInput:
@@ -75,6 +78,13 @@ class Change:
     old: str
     new: str
     impact: Impact
+
+    @property
+    def difference(self) -> str:
+        """Return the change for a message. Notes are not quoted: anybody may have written them."""
+        if self.field == NOTES:
+            return f"{NOTES} differs from the manifest"
+        return f"{self.field} is {self.old or 'not set'}, should be {self.new or 'not set'}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

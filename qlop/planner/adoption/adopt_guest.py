@@ -160,10 +160,7 @@ def _preview(
     if needed.held is not None and needed.held.reason in _TEMPORARY and not needed.steps:
         held = needed.held
     else:
-        texts = [
-            f"{change.field} is {change.old or 'not set'}, should be {change.new or 'not set'}"
-            for change in changes
-        ]
+        texts = [change.difference for change in changes]
         held = _differs(want, guest, [*texts, *reasons])
     return replace(preview, held=held, changes=changes, reasons=reasons), None
 

@@ -205,8 +205,7 @@ def _needing_reboot(diff: config_diff.ConfigDiff) -> set[str]:
 
 
 def _warning(change: Change) -> str:
-    old, new = change.old or "not set", change.new or "not set"
-    return f"{change.field} is {old}, should be {new} (changes: warn)"
+    return f"{change.difference} (changes: warn)"
 
 
 def _window_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) -> Held:

@@ -3,7 +3,7 @@
 import re
 
 from pvesim.access import tokens
-from pvesim.access.tokens import changed, user_of
+from pvesim.access.tokens import changed, token_row, user_of
 from pvesim.core import roles
 from pvesim.core.access import AUTH_DELAY_S, AclEntry, Identity, User
 from pvesim.core.call import Call, Handlers, constant
@@ -51,6 +51,12 @@ def users(call: Call) -> Json:
         realm = user.userid.partition("@")[2]
         if realm in {"pam", "pve"}:
             row["realm-type"] = realm
+        if call.flag("full"):
+            named = sorted(user.tokens.items())
+            row["groups"] = ",".join(sorted(user.groups))
+            row["tokens"] = [
+                {"tokenid": name, **token_row(token)} for name, token in named
+            ] or None
         rows.append(row)
     return rows
 

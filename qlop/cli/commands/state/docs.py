@@ -1,0 +1,58 @@
+"""``qlop docs``: write the handbook of the site."""
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from qlop.cli.support import options, terminal
+from qlop.cli.support.terminal import CommandError
+from qlop.render.formats.line import line
+
+Out = Annotated[Path, typer.Option("--out", metavar="DIR", help="Directory for the files.")]
+Check = Annotated[
+    bool, typer.Option("--check", help="Write nothing. The exit code is 2 if a file is outdated.")
+]
+Incomplete = Annotated[
+    bool, typer.Option("--incomplete", help="Write it even if some guests can't be read.")
+]
+
+
+def docs(
+    *,
+    out: Out = Path("handbook"),
+    check: Check = False,
+    incomplete: Incomplete = False,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+) -> int:
+    """Write the handbook of the site as Markdown and HTML.
+
+    It has the inventory, the network, the dependencies, recovery objectives and proofs, a runbook
+    for each service, and a page on patient data. A file changes only if its facts have changed.
+    """
+    from qlop.cli.handbook import directory, read_facts
+    from qlop.model.observed.reading import Known
+    from qlop.render.handbook import book
+    from qlop.render.plan import names_text
+
+    facts = read_facts.read(options.settings_of(config, overrides))
+    guests = sorted(facts.observed.guests.items())
+    unread = [
+        f"{vmid} on {have.node}" for vmid, have in guests if not isinstance(have.config, Known)
+    ]
+    if unread and not incomplete:
+        raise CommandError(
+            f"the handbook was not written, because guests could not be read: {names_text(unread)}",
+            "keep the old handbook for the repair, or add --incomplete",
+        )
+    texts = book.files(facts)
+    names = directory.outdated(out, texts)
+    if check and names:
+        terminal.show(line(f"outdated: {out / name}") for name in names)
+        return options.CHANGES
+    for name in names:
+        directory.update(out, name, texts.get(name))
+        terminal.show([line(f"{'wrote' if name in texts else 'removed'} {out / name}")])
+    terminal.show([line(f"The handbook is up to date: {out / book.HTML}")])
+    return 0

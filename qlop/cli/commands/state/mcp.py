@@ -1,0 +1,40 @@
+"""``qlop mcp``: a server for AI assistants."""
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from qlop.cli.support.terminal import CommandError
+
+TokenFile = Annotated[
+    Path,
+    typer.Option("--token-file", metavar="FILE", help="File with a token that can only read."),
+]
+Url = Annotated[str, typer.Option("--url", metavar="URL", help="Address of the daemon's page.")]
+CaFile = Annotated[
+    Path | None, typer.Option("--ca-file", metavar="FILE", help="Your own CA, for https.")
+]
+
+
+def mcp(
+    *, token_file: TokenFile, url: Url = "http://127.0.0.1:9650", ca_file: CaFile = None
+) -> int:
+    """Let an AI assistant read status, plan, explanations and history (Model Context Protocol).
+
+    The assistant starts this command, and talks to it on standard input and output. The answers
+    do not contain the notes of guests.
+    """
+    from qlop.cli.assistant import daemon_access
+
+    url, tls = daemon_access.checked_url(url), daemon_access.tls(ca_file)
+    daemon_access.token(token_file)
+    try:
+        from qlop.cli.assistant import mcp_server
+    except ImportError as error:
+        raise CommandError(
+            f"this command needs the optional extra qlop[mcp]: {error}",
+            "in a clone of qlop's repository, run `scripts/setup --mcp` and use its .venv/bin/qlop",
+        ) from None
+    mcp_server.serve(mcp_server.Tools(url=url, token_file=token_file, tls=tls))
+    return 0

@@ -1,0 +1,1 @@
+"""The handbook of a site, as Markdown and HTML."""

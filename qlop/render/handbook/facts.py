@@ -1,0 +1,89 @@
+"""Describe the facts that a handbook is written from."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from functools import cached_property
+from zoneinfo import ZoneInfo
+
+from qlop.model.backup_status import BackupStatus
+from qlop.model.desired.state import Desired, DesiredGuest
+from qlop.model.history.records import History
+from qlop.model.ids import GuestName, ServiceName, StorageId, VmId
+from qlop.model.observed.account import Account
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.state import Observed, ObservedGuest
+
+PATIENT_DATA = "patient-data"
+"""The tag of guests with patient data."""
+
+Privileges = Mapping[Account, Mapping[VmId, frozenset[str]]]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Facts:
+    """The manifests, the cluster and the journal of a site."""
+
+    desired: Desired
+    observed: Observed
+    history: History
+    managed: Mapping[GuestName, ObservedGuest]
+    """The existing guests that provably belong to a manifest."""
+    backups: Mapping[GuestName, BackupStatus]
+    dumps_verified_at: Mapping[str, Known[datetime | None] | Unknown]
+    """The time of the newest verified dump for each DatabaseDump. None if it has none."""
+    privileges: Known[Privileges] | Unknown
+    """The privileges in PVE on the guests with patient data."""
+    operators: Known[Mapping[str, str]] | Unknown
+    """The users and tokens that can use qlop, and their rights."""
+
+    @cached_property
+    def wanted(self) -> Mapping[VmId, DesiredGuest]:
+        """Return the manifest of each managed guest."""
+        return {have.vmid: self.desired.guests[name] for name, have in self.managed.items()}
+
+    @cached_property
+    def needed_by(self) -> Mapping[ServiceName, list[ServiceName]]:
+        """Return the services that depend directly on each service."""
+        found: dict[ServiceName, list[ServiceName]] = {name: [] for name in self.desired.services}
+        for name, service in sorted(self.desired.services.items()):
+            for needed in service.depends_on:
+                found[needed].append(name)
+        return found
+
+    @cached_property
+    def patient_services(self) -> list[ServiceName]:
+        """Return the services that have the tag for patient data, in a manifest or in PVE."""
+        return sorted(
+            {
+                want.service
+                for name, want in self.desired.guests.items()
+                if _has_tag(str(want.options.get("tags", "")))
+                or (name in self.managed and _has_tag(self.managed[name].tags))
+            }
+        )
+
+    @cached_property
+    def patient_guests(self) -> list[ObservedGuest]:
+        """Return the guests of these services, and all other guests with the tag."""
+        return [
+            have
+            for vmid, have in sorted(self.observed.guests.items())
+            if _has_tag(have.tags)
+            or (vmid in self.wanted and self.wanted[vmid].service in self.patient_services)
+        ]
+
+    @cached_property
+    def unread_storages(self) -> list[StorageId]:
+        """Return the storages that may have backups that qlop has not seen."""
+        lists = self.observed.archives.on_storage if self.observed.archives else {}
+        names = {one.storage for one in self.observed.storages.values() if "backup" in one.content}
+        return sorted(name for name in {*names, *lists} if not isinstance(lists.get(name), Known))
+
+    def day(self, at: datetime) -> str:
+        """Return the date of a time in the time zone of the site."""
+        return f"{at.astimezone(ZoneInfo(self.desired.cluster.policy.timezone)):%Y-%m-%d}"
+
+
+def _has_tag(tags: str) -> bool:
+    return PATIENT_DATA in tags.lower().split(";")

@@ -1,0 +1,64 @@
+"""Write the network page of the handbook: the guests on each bridge and VLAN."""
+
+from collections.abc import Iterator
+
+from qlop.model.guest.guest import GuestKind, Nic, Properties
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedGuest
+from qlop.render.handbook import cells
+from qlop.render.handbook.facts import Facts
+
+_NO_ADDRESS = "*not set in PVE*"
+
+
+def page(facts: Facts) -> Iterator[str]:
+    """Yield the paragraphs of the page."""
+    yield (
+        "These are the settings in PVE. qlop does not see switches, routers, firewall rules, or"
+        " addresses that were set inside a guest."
+    )
+    guests = [have for _, have in sorted(facts.observed.guests.items()) if not have.template]
+    rows: dict[str, list[list[str]]] = {}
+    for have in guests:
+        for nic, ip in _interfaces(have):
+            row = [cells.guest(have), nic.slot, _address(ip), _values(ip, "gw", "gw6")]
+            rows.setdefault(_network(nic), []).append([*row, cells.text(nic.mac)])
+    for name in sorted(rows, key=lambda name: (name.partition(",")[0], len(name), name)):
+        yield f"## {name}"
+        yield cells.table(("Guest", "Interface", "Address", "Gateway", "MAC"), rows[name])
+    if unread := [cells.guest(have) for have in guests if not isinstance(have.config, Known)]:
+        yield "## Unknown networks"
+        yield f"The configuration of these guests could not be read: {', '.join(unread)}."
+    if (test := facts.desired.cluster.test_network) is not None:
+        yield "## Test network"
+        yield f"The manifests reserve bridge {cells.text(test.bridge)} for copies of guests."
+
+
+def connections(have: ObservedGuest) -> str:
+    """Return the networks of a guest, with its addresses."""
+    if not isinstance(have.config, Known):
+        return cells.UNKNOWN
+    return "; ".join(f"{_network(nic)}: {_address(ip)}" for nic, ip in _interfaces(have)) or "none"
+
+
+def _interfaces(have: ObservedGuest) -> Iterator[tuple[Nic, Properties]]:
+    if not isinstance(have.config, Known):
+        return
+    config = have.config.value
+    for slot, nic in sorted({**config.nics, **config.running_nics}.items()):
+        cloud_init = config.options.get(slot.replace("net", "ipconfig"), {})
+        ip = nic.properties if have.kind is GuestKind.CONTAINER else cloud_init
+        yield nic, {} if isinstance(ip, str) else ip
+
+
+def _network(nic: Nic) -> str:
+    bridge, vlan = nic.properties.get("bridge", "no bridge"), nic.properties.get("tag")
+    return cells.text(f"{bridge}, VLAN {vlan}" if vlan else bridge)
+
+
+def _address(ip: Properties) -> str:
+    return _values(ip, "ip", "ip6") or _NO_ADDRESS
+
+
+def _values(ip: Properties, *keys: str) -> str:
+    return cells.text(", ".join(ip[key] for key in keys if key in ip))

@@ -1,0 +1,175 @@
+"""Show the recovery objectives of services, and the proofs that they are met."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import asdict
+from datetime import timedelta
+
+from qlop.model.backup_status import BackupState
+from qlop.model.desired.database_dump import DesiredDump, LocalFolder
+from qlop.model.desired.retention import Retention
+from qlop.model.desired.state import DesiredGuest, DesiredService
+from qlop.model.history.restore_tests import RestoreTested, TestResult
+from qlop.model.ids import ServiceName
+from qlop.model.observed.reading import Known
+from qlop.model.units import format_span
+from qlop.render.formats.duration import duration_text
+from qlop.render.handbook import cells
+from qlop.render.handbook.facts import Facts
+
+
+def page(facts: Facts) -> Iterator[str]:
+    """Yield the paragraphs of the page."""
+    names = sorted(facts.desired.services)
+    yield "## Objectives"
+    yield "The manifests set these objectives. Backup jobs that people made in PVE are not listed."
+    yield objectives(facts, names)
+    yield "## Proofs"
+    yield "A restore test restores a backup on a closed network, starts it and checks it."
+    yield proofs(facts, names)
+    yield "## Database dumps"
+    yield dumps(facts, names) or "The manifests declare no dumps."
+
+
+def objectives(facts: Facts, names: Iterable[ServiceName]) -> str:
+    """Return a table with the objectives and schedules of services."""
+    return cells.table(
+        ("Service", "Data loss at most (RPO)", "Restore within (RTO)", "Backup", "Restore test"),
+        (_objectives(facts, facts.desired.services[name]) for name in names),
+    )
+
+
+def proofs(facts: Facts, names: Iterable[ServiceName]) -> str:
+    """Return a table with the backups and restore tests of the guests of services."""
+    desired = facts.desired
+    guests = [desired.guests[guest] for name in names for guest in desired.services[name].guests]
+    return cells.table(
+        (
+            "Guest",
+            "Newest backup",
+            "Last passed test",
+            "Restore took",
+            "Backup age then",
+            "Problems",
+        ),
+        (
+            [want.name, _newest(facts, want), *_passed(facts, want), _problems(facts, want)]
+            for want in guests
+        ),
+    )
+
+
+def dumps(facts: Facts, names: Sequence[ServiceName]) -> str:
+    """Return a table with the database dumps of services, empty if they have none."""
+    return cells.table(
+        (
+            "Dump",
+            "Databases",
+            "Schedule",
+            "Stored in",
+            "Data loss at most",
+            "Newest verified dump",
+        ),
+        (_dump(facts, dump) for dump in dumps_of(facts, names)),
+    )
+
+
+def dumps_of(facts: Facts, names: Sequence[ServiceName]) -> list[DesiredDump]:
+    """Return the dumps of these services."""
+    guests = facts.desired.guests
+    return [dump for dump in facts.desired.dumps if guests[dump.guest].service in names]
+
+
+def is_proven(facts: Facts, want: DesiredGuest) -> bool:
+    """Return whether the last completed restore test of a guest has passed."""
+    tests = [test for test in _tests(facts, want) if test.result is not TestResult.NOT_VERIFIED]
+    return bool(tests) and tests[-1].result is TestResult.PASSED
+
+
+def _objectives(facts: Facts, service: DesiredService) -> list[str]:
+    tests = [test for test in facts.desired.restore_tests if service.name in test.services]
+    losses, times = [test.data_loss_max for test in tests], [test.time_max for test in tests]
+    backup = ""
+    if (policy := service.backup) is not None:
+        losses.append(policy.data_loss_max)
+        times.append(policy.restore_time_max)
+        backup = f"{policy.schedule.text} to {policy.storage}; {_kept(policy.keep)}"
+    return [
+        cells.services([service.name]),
+        _strictest(losses),
+        _strictest(times),
+        cells.declared(backup),
+        cells.declared("; ".join(test.schedule.text for test in tests)),
+    ]
+
+
+def _strictest(limits: Iterable[timedelta | None]) -> str:
+    limit = min(filter(None, limits), default=None)
+    return format_span(limit) if limit else cells.NOT_DECLARED
+
+
+def _kept(keep: Retention) -> str:
+    rules = [f"{count} {rule}" for rule, count in asdict(keep).items() if count]
+    return f"keeps {', '.join(rules) or 'all'}"
+
+
+def _tests(facts: Facts, want: DesiredGuest) -> Sequence[RestoreTested]:
+    return facts.history.restore_tests.get((want.service, want.index), ())
+
+
+def _newest(facts: Facts, want: DesiredGuest) -> str:
+    status, archives = facts.backups.get(want.name), facts.observed.archives
+    if status is None or archives is None or want.name not in facts.managed:
+        return cells.UNKNOWN
+    unread = facts.unread_storages
+    doubt = f"{', '.join(unread)} could not be read" if unread else ""
+    if status.state is BackupState.UNKNOWN:
+        doubt = status.message
+    if status.newest_at is None:
+        return cells.unknown(doubt) if doubt else "**none found**"
+    found = f"{facts.day(status.newest_at)} on {status.storage}"
+    return cells.text(f"{found} ({doubt})" if doubt else found)
+
+
+def _passed(facts: Facts, want: DesiredGuest) -> list[str]:
+    for test in reversed(_tests(facts, want)):
+        if test.result is TestResult.PASSED:
+            took = cells.UNKNOWN if test.took is None else duration_text(test.took)
+            return [facts.day(test.at), took, duration_text(test.age)]
+    return ["**none recorded**", "", ""]
+
+
+def _problems(facts: Facts, want: DesiredGuest) -> str:
+    """Return the newest failed and incomplete test since the last proof, and bad backups."""
+    later: dict[TestResult, str] = {}
+    for test in _tests(facts, want):
+        result = "failed" if test.result is TestResult.FAILED else "not completed"
+        later[test.result] = (
+            f"**test of {facts.day(test.at)} {result}**: {cells.text(test.message)}"
+        )
+        if test.result is TestResult.PASSED:
+            later.clear()
+    found = list(later.values())
+    if want.name not in facts.managed:
+        found.append("**no managed guest found**")
+    elif (status := facts.backups.get(want.name)) is not None:
+        if status.state in {BackupState.LATE, BackupState.DAMAGED, BackupState.SMALL}:
+            found.append(f"**backup is {status.state.value}**")
+        if status.left_out:
+            found.append(f"**in no backup: {', '.join(status.left_out)}**")
+    return "; ".join(found)
+
+
+def _dump(facts: Facts, dump: DesiredDump) -> list[str]:
+    to, verified = dump.to, facts.dumps_verified_at[dump.name]
+    if isinstance(verified, Known):
+        proof = facts.day(verified.value) if verified.value else "**none found**"
+    else:
+        proof = cells.unknown(verified.reason)
+    return [
+        dump.name,
+        cells.text(f"{', '.join(dump.databases) or 'all'} ({dump.engine.value} in {dump.guest})"),
+        cells.text(f"{dump.schedule.text}; {_kept(dump.keep)}"),
+        cells.text(to.path if isinstance(to, LocalFolder) else f"{to.host}:{to.path}"),
+        format_span(dump.max_data_loss),
+        proof,
+    ]

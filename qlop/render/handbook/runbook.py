@@ -1,0 +1,77 @@
+"""Write the runbook of a service: where it runs, and what to do if it fails."""
+
+from collections.abc import Iterator
+
+from qlop.model.desired.state import DesiredService
+from qlop.model.guest.health import check_text
+from qlop.model.ids import GuestName
+from qlop.render.change_policy import window_text
+from qlop.render.handbook import cells, dependencies, inventory, network, recovery
+from qlop.render.handbook.facts import Facts
+
+
+def page(facts: Facts, service: DesiredService) -> Iterator[str]:
+    """Yield the paragraphs of the page."""
+    windows = facts.desired.guests[service.guests[0]].windows
+    about = {
+        "Purpose": cells.declared(service.annotations.get("purpose")),
+        "Owner": cells.declared(service.annotations.get("owner")),
+        "Needs": cells.services(service.depends_on),
+        "A failure also affects": cells.services(dependencies.affected_by(facts, service.name)),
+        "Health checks": cells.declared(", ".join(map(check_text, service.checks))),
+        "Maintenance windows": cells.text(", ".join(map(window_text, windows))),
+        "Manifest": cells.text(service.origin.file),
+    }
+    yield "\n".join(f"- {name}: {value}" for name, value in about.items() if value)
+    yield cells.table(
+        ("Guest", "VMID", "Node", "Network", "Disks"),
+        (_guest(facts, name) for name in service.guests),
+    )
+    if own := service.annotations.get("runbook", "").strip():
+        yield "## Instructions of the site"
+        yield "\n".join(f"> {line}".rstrip() for line in own.splitlines())
+    yield from _repair(service)
+    yield from _restore(facts, service)
+
+
+def _guest(facts: Facts, name: GuestName) -> list[str]:
+    have = facts.managed.get(name)
+    if have is None:
+        return [name, "**no managed guest found**", "", "", ""]
+    about = facts.desired.cluster.inventory.get(have.node)
+    place = ", ".join(filter(None, (about.rack, about.position))) if about else ""
+    node = cells.text(f"{have.node} ({place})" if place else have.node)
+    return [name, str(have.vmid), node, network.connections(have), inventory.disks(have)]
+
+
+def _repair(service: DesiredService) -> Iterator[str]:
+    yield "## The service does not work"
+    first = " Check the services that it needs first." if service.depends_on else ""
+    yield f"Read the reason, the remedy and the last changes.{first}"
+    yield _commands(
+        *(f"qlop explain {name}" for name in (*sorted(service.depends_on), service.name)),
+        f"qlop history {service.name}",
+    )
+    which = " Use the name of the guest that has the problem." if len(service.guests) > 1 else ""
+    yield f"If a guest hangs, restart it. This interrupts its users.{which}"
+    yield _commands(f"qlop restart {service.guests[0]}")
+
+
+def _restore(facts: Facts, service: DesiredService) -> Iterator[str]:
+    guest = service.guests[0]
+    yield "## A guest or its data is lost"
+    yield recovery.objectives(facts, [service.name])
+    yield "These steps need a backup: see [recovery](recovery.md). If the guest was deleted:"
+    yield _commands(f"qlop restore {guest}")
+    yield (
+        "If its data is damaged, replace the guest by its backup. Data that is newer than the"
+        " backup stays only in the old guest, which is stopped."
+    )
+    yield _commands(f"qlop restore {guest} --swap")
+    if dumps := recovery.dumps_of(facts, [service.name]):
+        yield "`qlop restore-dump` restores single databases. To list the dumps:"
+        yield _commands(*(f"qlop dumps {dump.name}" for dump in dumps))
+
+
+def _commands(*lines: str) -> str:
+    return "\n".join(["```sh", *lines, "```"])
