@@ -22,6 +22,9 @@ from tests.contract.real import Account, Names, NotOursError, RealCluster
 from tests.contract.recordings import Story
 from tests.contract.report import Report
 from tests.contract.wire import Wire
+from tests.guides.blocks import ROOT
+from tests.guides.guide import Guide
+from tests.guides.shell import Shell
 
 pytestmark = [
     pytest.mark.recordings,
@@ -189,3 +192,19 @@ def test_names_are_translated_only_as_whole_words() -> None:
 
     assert where == ("UPID%3Ahost-a%3A0A%3Ame%40pve%21qlop%3A host-a pve10 my-pve1 root@pam!tests")
     assert names.in_lab(where).startswith("UPID%3Apve1%3A0A%3Aroot%40pam%21test%3A pve1")
+
+
+@pytest.mark.guide("testing.md", "Testing the simulator", "On a cluster of your own")
+def test_documented_commands_work_with_one_short_recording(guide: Guide, tmp_path: Path) -> None:
+    with simulated(tmp_path) as where:
+        examples = {
+            "report  ": "report tasks",
+            "report ha": "report tasks --in-process",
+            "https://pve1:8006": where["endpoints"][0],
+            "root@pam!test": where["token_id"],
+            "secret": where["token_file"],
+            "pve-root-ca.pem": f"{where['ca_file']} --pause 0.02 tasks",
+        }
+        shell = Shell(directory=tmp_path, environment={"PYTHONPATH": str(ROOT)}, replace=examples)
+
+        assert "%" in guide.run_all(shell)

@@ -21,6 +21,7 @@ from tests.dumps import servers, site
 from tests.dumps.servers import Server
 from tests.dumps.site import OFFLINE_KEY, Pair, dumps_in, restorer
 from tests.e2e.served import wait_until
+from tests.guides.guide import Guide
 
 pytestmark = [
     pytest.mark.real,
@@ -339,13 +340,12 @@ def test_accounts_are_restored_and_the_account_of_qlop_keeps_its_privileges(
     assert "nurse" in pair.test.server.sql(OWNERS[engine], "lis3")
 
 
+@pytest.mark.guide("dumps.md", "Restore a dump without qlop")
 def test_page_shows_how_to_restore_a_dump_without_qlop(
-    pair: Pair, taken: tuple[Path, StoredDump], tmp_path: Path
+    guide: Guide, pair: Pair, taken: tuple[Path, StoredDump], tmp_path: Path
 ) -> None:
     (root, dump), test = taken, pair.test.server
-    page = (Path(__file__).parents[2] / "docs" / "dumps.md").read_text()
-    blocks = re.findall(r"```sh\n(.*?)```", page.partition("dump without qlop\n")[2], re.DOTALL)
-    script = blocks[0 if test.engine == "postgresql" else 1]
+    script = {"postgresql": guide.take("psql"), "mariadb": guide.take("mariadb")}[test.engine]
     (tmp_path / "offline.key").write_text(OFFLINE_KEY)
     (folder,) = root.glob("hospital/db/*")
     script = re.sub(r"^cd .*", f"cd {folder}", script).replace("simrs", "lis")

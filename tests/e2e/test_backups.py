@@ -9,6 +9,8 @@ import pytest
 from pvesim import cluster_spec
 from pvesim.accidents import commands
 from tests.e2e.commands import qlop, served_cluster
+from tests.guides.guide import Guide
+from tests.guides.shell import Shell
 
 pytestmark = [
     pytest.mark.real,
@@ -34,8 +36,12 @@ spec:
 BACKUP = 'backup: {schedule: "02:30", storage: nas, keep: {last: 1}}'
 
 
+@pytest.mark.guide("backups.md", "Before backups are deleted", "Check the backups")
 def test_backups_of_a_guest_from_the_manifest_to_the_report(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    guide: Guide,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
 ) -> None:
     manifest = tmp_path / "desired" / "clinic.yaml"
     manifest.parent.mkdir()
@@ -53,13 +59,13 @@ def test_backups_of_a_guest_from_the_manifest_to_the_report(
         code, out, _ = qlop(capsys, "status")
         found = re.search(r"qlop approve (\w+)", out)
         assert found is not None, out
-        assert qlop(capsys, "approve", found[1])[0] == 0
+        shell = Shell(directory=tmp_path, replace={"75e74607": found[1]})
+        guide.run(shell, "approve")
         code, out, err = qlop(capsys, "apply")
         assert code == 0, out + err
         assert server.cluster.world.jobs["qlop-web"]["prune-backups"] == "keep-last=1"
 
-        code, out, _ = qlop(capsys, "backups")
-        assert (code, out.split()[:2]) == (0, ["web", "good"]), out
+        assert re.search(r"web +good", guide.run(shell, "qlop backups"))
         (row,) = json.loads(qlop(capsys, "backups", "--json")[1])
         assert (row["guest"], row["state"], row["storage"]) == ("web", "good", "nas")
         _, out, _ = qlop(capsys, "explain", "backup-job/web")

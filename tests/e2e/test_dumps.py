@@ -15,6 +15,8 @@ from tests.dumps.servers import Server
 from tests.dumps.site import OFFLINE_KEY, TEST_KEY, public
 from tests.e2e import served
 from tests.e2e.served import Daemon, Site, managed_vm, service, wait_until
+from tests.guides.guide import Guide
+from tests.guides.shell import Shell
 from tests.remote import sshd
 
 pytestmark = [
@@ -124,7 +126,8 @@ def status_of(daemon: Daemon) -> dict[str, Any]:
     return found[0] if found else {}
 
 
-def test_dumps_are_taken_verified_shown_and_restored(hospital: Hospital) -> None:
+@pytest.mark.guide("dumps.md", "5. Check it", "Restore a dump")
+def test_dumps_are_taken_verified_shown_and_restored(guide: Guide, hospital: Hospital) -> None:
     place = hospital.place
     place.confirm_missing()
     hospital.declare()
@@ -139,13 +142,13 @@ def test_dumps_are_taken_verified_shown_and_restored(hospital: Hospital) -> None
         assert shown.returncode == 0, shown.stderr
         assert "verified in lis-test" in shown.stdout
 
-        done = place.qlop("dump", "lis")
-        assert done.returncode == 0, done.stderr
+        names = {"--into simrs-db": "--into lis-test", "simrs-db": "lis", "simrs": "lis"}
+        shell = Shell(directory=place.home, environment=place.environment, replace=names)
+        guide.run(shell, "qlop dump ")
         assert len(status_of(daemon)["dumps"]) == 2
 
-        again = ("restore-dump", "lis", "--into", "lis-test", "--database", "lis")
-        restored = place.qlop(*again, "--confirm", "lis-test")
-        assert restored.returncode == 0, restored.stderr
-        assert hospital.test.sql("SELECT count(*) FROM patients", "lis") == "2"
+        guide.run(shell, "restore-dump", typed="lis-test\n")
+        assert hospital.test.sql("SELECT count(*) FROM patients", "lis_restored") == "2"
+        again = ("restore-dump", "lis", "--into=lis-test", "--database=lis", "--as=lis_restored")
         assert "already exists" in place.qlop(*again, "--confirm", "lis-test").stderr
     assert place.cluster.changes == []

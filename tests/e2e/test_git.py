@@ -23,6 +23,8 @@ from tests.e2e.served import (
     spec,
     wait_until,
 )
+from tests.guides.guide import Guide
+from tests.guides.shell import Shell
 from tests.pve.http.https_server import make_certificate, serving
 from tests.sources import git_server
 from tests.sources.forgejo import REPOSITORY, TOKEN, Forgejo
@@ -235,3 +237,21 @@ def test_commands_read_the_repository(site: Site, clone: Clone) -> None:
     assert refused.returncode == 1
     assert f"{clone.origin} can't be used" in refused.stderr
     assert f"{clone.origin} can't be used" in site.qlop("doctor").stdout
+
+
+@pytest.mark.guide("git.md", "See the impact before a merge", "Comments on pull requests")
+def test_commands_for_pull_requests_work(guide: Guide, site: Site, clone: Clone) -> None:
+    merged = clone.git("rev-parse", "HEAD")
+    clone.git("switch", "--quiet", "-c", "more-memory")
+    head = clone.push(manifests("768MiB"))
+    clone.git("push", "--quiet", "origin", "HEAD:refs/pull/7/head")
+    variables = {**site.environment, "HEAD_COMMIT": head, "MERGE_COMMIT": merged}
+    shell = Shell(directory=site.home, environment=variables)
+    with run_daemon(site) as daemon:
+        wait_until(daemon.is_converged, why=daemon.log)
+
+        assert guide.run(shell, "more-memory", code=2).count("1 to change") == 2
+        guide.run(shell, "--markdown")
+
+    assert head[:10] in (site.home / "impact.md").read_text()
+    assert merged[:10] in (site.home / "result.md").read_text()

@@ -46,9 +46,7 @@ class Shell:
         return output
 
     def _adapted(self, script: str) -> str:
-        script = "\n".join(
-            ":" if not_run.is_listed(line) else line for line in script.splitlines()
-        )
+        script = "\n".join(_checked(line) for line in script.splitlines())
         examples = [re.escape(text) for text in sorted(self.replace, key=len, reverse=True)]
         return re.sub(
             "|".join([*examples, _SYSTEM_PATH.pattern]),
@@ -80,3 +78,10 @@ class Shell:
                 with contextlib.suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGKILL)
         return process.returncode, output
+
+
+def _checked(line: str) -> str:
+    """Return the line to run. Bash itself ignores a failure before ``&&``."""
+    if not_run.is_listed(line):
+        return ":"
+    return f"{line}\n(exit $?)" if " && " in line else line

@@ -126,10 +126,11 @@ def _fits(value: Scalar | tuple[str, ...], spec: dict[str, Any]) -> bool:
             return str(value).replace(".", "", 1).isdecimal()
         case _:
             text = str(value)
+            pattern = spec.get("pattern", "").replace("(?^:", "(?:")  # Perl's form of a group
             return (
                 text in spec.get("enum", [text])
                 and len(text) <= spec.get("maxLength", len(text))
-                and ("pattern" not in spec or re.fullmatch(spec["pattern"], text) is not None)
+                and (not pattern or re.fullmatch(pattern, text) is not None)
             )
 
 

@@ -1,13 +1,13 @@
 """Commands of ``pvesim do`` change a cluster as people and failures do."""
 
-import re
-from pathlib import Path
+import shlex
 
 import pytest
 
 from pvesim.accidents import commands
 from pvesim.lab import Lab
 from pvesim.messages import ScriptError
+from tests.guides.guide import Guide
 
 
 def test_guest_can_be_edited_by_hand(lab: Lab, guest: str) -> None:
@@ -185,16 +185,18 @@ def test_fault_can_be_added_and_removed_by_command(lab: Lab) -> None:
     assert lab.call("GET", "/version").status == 200
 
 
-_PAGE = Path(__file__).parents[2] / "docs" / "simulator.md"
+@pytest.mark.slow  # a new cluster for each example
+@pytest.mark.guide("simulator.md")
+def test_documented_examples_work_when_copied(guide: Guide) -> None:
+    while guide.remaining:
+        for line in guide.take().splitlines():
+            *program, command = shlex.split(line)
+            lab = Lab()
+            lab.do("POST", f"{lab.clone(110)}/status/start")
+            lab.by_hand("backup 110")
 
-
-@pytest.mark.parametrize("command", re.findall(r'qlop sim do "(.+)"', _PAGE.read_text()))
-def test_documented_example_works_when_copied(lab: Lab, command: str) -> None:
-    guest = lab.clone(110)
-    lab.do("POST", f"{guest}/status/start")
-    lab.by_hand("backup 110")
-
-    assert lab.by_hand(command)
+            assert program == ["qlop", "sim", "do"]
+            assert lab.by_hand(command)
 
 
 def test_every_command_is_in_the_help() -> None:
