@@ -53,7 +53,9 @@ somebody is writing it."""
 
 def check_cluster(entry: Entry, spec: ClusterSpec) -> Iterator[Finding]:
     """Yield the errors in the Cluster document."""
-    for key, names in (("nodes", spec.nodes), ("storages", spec.storages or [])):
+    inventory = [about.node for about in spec.inventory or ()]
+    lists = {"nodes": spec.nodes, "storages": spec.storages or [], "inventory": inventory}
+    for key, names in lists.items():
         for position, name in enumerate(names):
             if name in names[:position]:
                 path: Path = ("spec", key, position)
@@ -137,8 +139,10 @@ def lower_cluster(entry: Entry, spec: ClusterSpec) -> DesiredCluster:
         objects=cluster_objects.lower_objects(entry, spec),
         test_network=restore_tests.lower_test_network(spec),
         inventory={
-            NodeName(name): NodeHardware(**about.model_dump(exclude_none=True, by_alias=False))
-            for name, about in (spec.inventory or {}).items()
+            NodeName(about.node): NodeHardware(
+                **about.model_dump(exclude={"node"}, exclude_none=True, by_alias=False)
+            )
+            for about in spec.inventory or ()
         },
     )
 

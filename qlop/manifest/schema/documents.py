@@ -365,8 +365,8 @@ class ClusterSpec(ManifestModel):
     maintenance: list[field_types.NodeRef] | None = Field(
         None, description="Nodes that qlop drains and keeps empty. See [drain](drain.md)."
     )
-    inventory: dict[field_types.NodeRef, NodeHardware] | None = Field(
-        None, description="Hardware of each node, by its name. See [handbook](handbook.md)."
+    inventory: list[NodeHardware] | None = Field(
+        None, description="Hardware of the nodes. See [handbook](handbook.md)."
     )
     storages: list[field_types.StorageRef] | None = Field(
         None,

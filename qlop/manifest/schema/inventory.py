@@ -2,12 +2,14 @@
 
 from pydantic import Field
 
+from qlop.manifest.schema import field_types
 from qlop.manifest.schema.base import ManifestModel
 
 
 class NodeHardware(ManifestModel):
     """The hardware of a node, for the handbook. It changes nothing in the cluster."""
 
+    node: field_types.NodeRef = Field(description="Name of the node.")
     model: str | None = Field(None, description="Maker and model (`Dell R250`).")
     serial_number: str | None = Field(None, description="Serial number or service tag.")
     rack: str | None = Field(None, description="Room and rack (`server room, rack A`).")

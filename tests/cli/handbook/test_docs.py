@@ -150,3 +150,16 @@ def test_proof_of_a_dump_comes_from_the_daemon() -> None:
 
     assert read_facts.verified_at(reply) == Known(status.verified_at)
     assert isinstance(read_facts.verified_at(None), Unknown)
+
+
+@pytest.mark.parametrize(
+    ("entries", "message"),
+    [
+        ("{node: pve1, serial: X}", "serialNumber"),
+        ("{node: pve1}, {node: pve1}", "pve1 occurs twice in inventory"),
+    ],
+)
+def test_mistake_in_the_inventory_is_explained(site: Site, entries: str, message: str) -> None:
+    site.declare(f"  inventory: [{entries}]\n", DB)
+
+    assert message in site.qlop("validate").stdout

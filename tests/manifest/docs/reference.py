@@ -105,7 +105,6 @@ def _parts(model: type[ManifestModel], above: str) -> Iterator[tuple[str, type[M
         if part is None:
             continue
         many = "[]" if "list[" in str(field.annotation) else ""
-        many += ".NAME" if "dict[" in str(field.annotation) else ""
         path = f"{above}{field.alias}{many}"
         yield path, part
         if part is not GuestSpec:
