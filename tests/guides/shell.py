@@ -13,6 +13,7 @@ from pathlib import Path
 from tests.guides import not_run
 
 PATIENCE_S = 240
+_CHANGES_SYSTEM = re.compile(r"(adduser|useradd|usermod|dpkg|apt|apt-get|sudo) ")
 _SYSTEM_PATH = re.compile(r"(?<![\w./:}-])/(?:etc|home|mnt|opt|root|srv|var|usr/local)/")
 
 
@@ -84,4 +85,5 @@ def _checked(line: str) -> str:
     """Return the line to run. Bash itself ignores a failure before ``&&``."""
     if not_run.is_listed(line):
         return ":"
+    assert not _CHANGES_SYSTEM.match(line.strip()), f"needs a throw-away machine: {line}"
     return f"{line}\n(exit $?)" if " && " in line else line
