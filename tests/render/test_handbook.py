@@ -7,6 +7,9 @@ from datetime import timedelta
 import pytest
 
 from qlop.model.backup_status import BackupState, BackupStatus
+from qlop.model.desired.backup import BackupPolicy
+from qlop.model.desired.restore_test import DesiredRestoreTest
+from qlop.model.desired.schedule import parse_schedule
 from qlop.model.history.records import History
 from qlop.model.history.restore_tests import RestoreTested, TestResult
 from qlop.model.ids import ServiceName, StorageId
@@ -107,3 +110,22 @@ def test_dependencies_are_drawn_and_followed_through_other_services() -> None:
     assert files["dependencies.svg"].count("marker-end") == 4
     assert re.search(r"affects: \[app].*\[report].*\[web]", files["runbook-db.md"])
     assert set(re.findall('href="#?(.*?)"', html)) == set(re.findall('section id="(.*?)"', html))
+
+
+def test_strictest_objective_is_shown() -> None:
+    nightly, hour = parse_schedule("02:30"), timedelta(hours=1)
+    backup = BackupPolicy(schedule=nightly, storage=StorageId("nas"), data_loss_max=6 * hour)
+    test = DesiredRestoreTest(
+        name="t",
+        services=(WEB,),
+        schedule=nightly,
+        time_max=hour,
+        data_loss_max=9 * hour,
+        origin=WANT.origin,
+    )
+    services = {WEB: replace(FACTS.desired.services[WEB], backup=backup)}
+    desired = replace(FACTS.desired, services=services, restore_tests=(test,))
+
+    page = book.files(replace(FACTS, desired=desired))["recovery.md"]
+
+    assert "| 6h | 1h | 02:30 to nas; keeps all | 02:30 |" in page
