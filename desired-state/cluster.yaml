@@ -14,9 +14,9 @@ spec:
   nodes: [pve1, pve2, pve3]
   # For the handbook (`qlop docs`). The serial numbers and places are examples.
   inventory:
-    - {node: pve1, model: Dell R250, serialNumber: EXAMPLE1, rack: rack A, position: U12}
-    - {node: pve2, model: Dell R250, serialNumber: EXAMPLE2, rack: rack A, position: U14}
-    - {node: pve3, model: Dell T150, serialNumber: EXAMPLE3, rack: rack A, position: shelf}
+    - {node: pve1, model: Dell R250, serial: EXAMPLE1, rack: rack A, position: U12}
+    - {node: pve2, model: Dell R250, serial: EXAMPLE2, rack: rack A, position: U14}
+    - {node: pve3, model: Dell T150, serial: EXAMPLE3, rack: rack A, position: shelf}
   storages:
     - local # a disk in each node: ISOs, container templates, snippets
     - local-lvm # a thin pool in each node: fast, but a migration has to copy the disks

@@ -11,6 +11,6 @@ class NodeHardware(ManifestModel):
 
     node: field_types.NodeRef = Field(description="Name of the node.")
     model: str | None = Field(None, description="Maker and model (`Dell R250`).")
-    serial_number: str | None = Field(None, description="Serial number or service tag.")
+    serial: str | None = Field(None, description="Serial number or service tag.")
     rack: str | None = Field(None, description="Room and rack (`server room, rack A`).")
     position: str | None = Field(None, description="Position in the rack (`U12`).")

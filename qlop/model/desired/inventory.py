@@ -8,6 +8,6 @@ class NodeHardware:
     """Facts that the API of PVE does not have. Empty values are not declared."""
 
     model: str = ""
-    serial_number: str = ""
+    serial: str = ""
     rack: str = ""
     position: str = ""

@@ -98,7 +98,7 @@ def _open_points(facts: Facts) -> str:
             one.name for one in services if not one.annotations.get("owner")
         ),
         "Serial number or rack is not declared": ", ".join(
-            node for node, about in hardware.items() if not (about.serial_number and about.rack)
+            node for node, about in hardware.items() if not (about.serial and about.rack)
         ),
     }
     return "\n".join(f"- {point}: {names}" for point, names in points.items() if names)

@@ -49,7 +49,7 @@ def _node(facts: Facts, name: NodeName) -> list[str]:
     state = "offline" if name in facts.observed.nodes else "not in the cluster"
     return [
         cells.text(name) + ("" if node.online else f" (**{state}**)"),
-        *map(cells.declared, (about.model, about.serial_number, about.rack, about.position)),
+        *map(cells.declared, (about.model, about.serial, about.rack, about.position)),
         str(node.cores or cells.UNKNOWN),
         _size(node.memory_bytes),
     ]

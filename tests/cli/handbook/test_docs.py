@@ -155,7 +155,7 @@ def test_proof_of_a_dump_comes_from_the_daemon() -> None:
 @pytest.mark.parametrize(
     ("entries", "message"),
     [
-        ("{node: pve1, serial: X}", "serialNumber"),
+        ("{node: pve1, serialNo: X}", "did you mean `serial`"),
         ("{node: pve1}, {node: pve1}", "pve1 occurs twice in inventory"),
     ],
 )
