@@ -4,8 +4,9 @@ import ssl
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from qlop.cli.settings import secrets
 from qlop.cli.support.terminal import CommandError
+from qlop.secrets import secret_file
+from qlop.secrets.secret_file import SecretFile
 
 _LOCAL = frozenset({"localhost", "127.0.0.1", "::1"})
 
@@ -49,7 +50,7 @@ def token(file: Path) -> str:
     Raises:
         CommandError: if the file has no token, or other users can read it.
     """
-    found = secrets.read(file, "the token")
+    found = secret_file.read(SecretFile(path=file, name="the token"))
     if found.refusal or not found.text.isprintable():
         raise CommandError(
             found.refusal or f"{file} must have one line",
