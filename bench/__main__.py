@@ -23,6 +23,7 @@ from bench import (
     idle,
     makespan,
     manifests,
+    page,
     plan,
     serve,
 )
@@ -43,6 +44,7 @@ PARTS: Mapping[str, Callable[[], Any]] = {
     "doctor": doctor.measure,
     "dumps": dumps.measure,
     "health": health.measure,
+    "page": page.measure,
     "git": git.measure,
 }
 
@@ -78,6 +80,7 @@ def _all() -> None:
         "doctor": _part("doctor"),
         "dumps": _part("dumps"),
         "health": _part("health"),
+        "page": _part("page"),
         "git": _part("git"),
     }
     console = Console(width=WIDTH)
@@ -93,6 +96,7 @@ def _all() -> None:
     console.print(_table("dumping a database, against the bare pipe", results["dumps"]))
     title = "health checks of 3,000 guests every 10 s, and restarts of hung services"
     console.print(_table(title, results["health"]))
+    console.print(_table("the page in Chromium", results["page"]))
     console.print(_table("git push to commit in force, with a webhook", results["git"]))
     console.print_json(data=results)
 

@@ -27,6 +27,9 @@ from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.dump_status import DumpRequest, DumpStatus, DumpTask
 from qlop.model.event import Event, EventKind
 from qlop.model.finding import Finding, Severity
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.usage import UsageSeries
 from qlop.model.orders import Order
 from qlop.model.plan.preview import Preview
 from qlop.ports import ErrorKind, PortError
@@ -313,6 +316,13 @@ class Daemon:
             # In a thread, so that cycles and requests continue.
             planning = preview.planned(manifests, last, records, SystemIds(), orders=orders)
             return await asyncio.to_thread(asyncio.run, planning)
+
+    async def usage_series(
+        self, guest: ObservedGuest, period: str
+    ) -> Known[UsageSeries] | Unknown:
+        """Read the statistics of a guest from PVE."""
+        assert self._parts is not None, "a guest was observed"
+        return await self._parts.observer.usage_series(guest, period)
 
     def ask_dump(self, request: DumpRequest, by: str) -> str:
         """Start a dump or restore for ``by``, and return its number."""

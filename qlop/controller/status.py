@@ -245,6 +245,7 @@ def _subject(
         vmid=verdict.vmid,
         kind=guest.kind if guest is not None else None,
         is_in_backup=guest is not None and guest.lock == "backup",
+        has_backup_task=guest is not None and _has_backup_task(guest, observed),
         has_failed_restore_test=bool(tests) and tests[-1].result is TestResult.FAILED,
         exporters=want.exporters if want is not None else (),
         node=guest.node if guest is not None else None,
@@ -254,17 +255,39 @@ def _subject(
         inflight=in_flight if in_flight is not None and in_flight.ended_at is None else None,
         health=_health(want, guest, observed) if guest is not None else None,
         is_in_service=want is not None and _is_in_service(want, history),
+        was_deleted=want is not None and guest is None and _was_deleted(want, observed, history),
         is_interrupted=guest is not None
         and guest.power is not Power.RUNNING
-        and (guest.lock == "backup" or _is_being_changed(name, verdict, observed, history)),
+        and (
+            _has_backup_task(guest, observed)
+            or _is_being_changed(name, verdict, observed, history)
+        ),
     )
+
+
+def _has_backup_task(guest: ObservedGuest, observed: Observed) -> bool:
+    """Return whether a guest is being backed up. A crash leaves the lock without its task."""
+    return guest.lock == "backup" and any(
+        task.verb == "vzdump"
+        and not task.exit_status
+        and task.node == guest.node
+        and task.vmid in {None, guest.vmid}
+        for task in observed.tasks
+    )
+
+
+def _was_deleted(want: DesiredGuest, observed: Observed, history: History) -> bool:
+    gone = history.vanished.get((want.service, want.index))
+    return gone is not None and gone.guest.has_run and gone.guest.vmid not in observed.guests
 
 
 def _is_in_service(want: DesiredGuest, history: History) -> bool:
     replica = want.service, want.index
     reserved = history.reservations.get(replica)
-    is_new = reserved is not None and not reserved.ran and replica not in history.vanished
-    return want.power is Power.RUNNING and not is_new
+    if reserved is None or reserved.ran or replica in history.vanished:
+        return want.power is Power.RUNNING
+    known = history.last_known.get(reserved.vmid)  # A person or PVE HA may have started it.
+    return want.power is Power.RUNNING and known is not None and known.has_run
 
 
 def _is_being_changed(

@@ -1,5 +1,6 @@
 """Decide what is down, and why. The page, the terminal, probes and notifications all ask here."""
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
@@ -65,6 +66,20 @@ def outages(status: Status) -> tuple[Outage, ...]:
     return (*found, *filter(None, guests))
 
 
+def with_guests(found: Collection[Outage]) -> list[tuple[Outage, list[str]]]:
+    """Return the outages for people: the guests of an offline node are only named with it."""
+    nodes: dict[NodeName | None, list[str]] = {}
+    groups = []
+    for outage in found:
+        if outage.cause is Cause.NODE_OFFLINE:
+            groups.append((outage, nodes.setdefault(outage.node, [])))
+        elif outage.cause is Cause.ON_OFFLINE_NODE and outage.node in nodes:
+            nodes[outage.node].append(outage.subject)
+        else:
+            groups.append((outage, []))
+    return groups
+
+
 def _of_cluster(status: Status) -> Outage | None:
     """Return why the state of the guests is unknown, None if it is known."""
     if status.quorate and status.reconciled_at == status.at:
@@ -114,7 +129,7 @@ def _of_guest(guest: SubjectStatus, status: Status, offline: list[NodeName]) -> 
     detail = held.message if held is not None else ""
     if guest.node in offline:
         cause, state = Cause.ON_OFFLINE_NODE, f"is on node {guest.node}, which is offline"
-    elif held is not None and held.reason is Hold.MISSING:
+    elif guest.was_deleted or (held is not None and held.reason is Hold.MISSING):
         cause, state = Cause.MISSING, "is missing"
     elif guest.power in {Power.STOPPED, Power.PAUSED, Power.SUSPENDED}:
         if guest.is_interrupted and guest.name not in status.unhealthy:

@@ -42,12 +42,16 @@ class SubjectStatus:
     kind: GuestKind | None = None
     """None if the guest does not exist."""
     is_in_backup: bool = False
+    has_backup_task: bool = False
+    """The backup that has locked the guest is still running."""
     has_failed_restore_test: bool = False
     exporters: tuple[Exporter, ...] = ()
     orphan: bool = False
     """The guest is managed, but in no manifest."""
     is_in_service: bool = False
     """The manifest says that the guest runs, and the guest is not waiting for its first start."""
+    was_deleted: bool = False
+    """The guest has run, and somebody has deleted it."""
     is_interrupted: bool = False
     """A backup or a change by qlop is under way, so the guest may be stopped for a short time."""
 
@@ -147,6 +151,10 @@ class Status:
     """The time zone of the site."""
     has_lost_quorum: bool = False
     """PVE has reported that there is no quorum. ``quorate`` is also False if this is unknown."""
+
+    def guest_named(self, name: str) -> SubjectStatus | None:
+        """Return the status of a guest, None if there is no such guest."""
+        return next((subject for subject in self.subjects if subject.name == name), None)
 
     @property
     def everything(self) -> tuple[SubjectStatus | ObjectStatus, ...]:

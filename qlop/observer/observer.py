@@ -16,7 +16,8 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import AnyIntended, ObjectIntended
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Known, Unknown
-from qlop.model.observed.state import Observed
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.observed.usage import UsageSeries
 from qlop.model.units import counted
 from qlop.observer import assemble
 from qlop.observer.assemble import Overview
@@ -31,7 +32,7 @@ from qlop.observer.plan_questions.answer import AnswerReader
 from qlop.observer.plan_questions.backups import BackupReader
 from qlop.observer.usage.reader import UsageReader
 from qlop.ports import Clock, Json, PveApi, RemoteShell
-from qlop.pve import calls, parse, parse_resources, versions
+from qlop.pve import calls, parse, parse_resources, parse_usage, versions
 from qlop.pve.parse_resources import ClusterStatus
 from qlop.pve.payload import FormatError, objects_of
 
@@ -134,6 +135,13 @@ class Observer:
         if rows is None or not interest.silence_of:
             return observed
         return replace(observed, silent_s=self._silence.take(rows, interest.silence_of))
+
+    async def usage_series(
+        self, guest: ObservedGuest, period: str
+    ) -> Known[UsageSeries] | Unknown:
+        """Read the statistics of a guest, for a person. No cycle needs them."""
+        call = calls.guest_history(guest.kind, guest.node, guest.vmid, period)
+        return await api_reads.ask(self._api, call, parse_usage.parse_guest_history)
 
     @property
     def knowledge(self) -> Knowledge:

@@ -372,6 +372,12 @@ def agent_file_systems(node: NodeName, vmid: VmId) -> PveCall:
     return _guest_read(GuestKind.VM, node, vmid, "agent/get-fsinfo")
 
 
+def guest_history(kind: GuestKind, node: NodeName, vmid: VmId, period: str) -> PveCall:
+    """Read the usage of a guest during the last hour, day, week, month or year."""
+    at: dict[str, str | int] = {"node": node, "vmid": vmid}
+    return _read(f"/nodes/{{node}}/{kind.value}/{{vmid}}/rrddata", at, timeframe=period)
+
+
 def storage_history(node: NodeName, storage: StorageId) -> PveCall:
     """Read the used space of a storage during the last week."""
     at = {"node": node, "storage": storage}

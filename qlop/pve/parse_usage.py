@@ -1,7 +1,7 @@
 """Read how much CPU, memory and space guests, nodes and storages use. Pure."""
 
 from qlop.model.guest.guest import GuestKind
-from qlop.model.observed.usage import FileSystem, Load
+from qlop.model.observed.usage import FileSystem, Load, UsageSeries
 from qlop.ports import Json
 from qlop.pve.payload import FormatError, Row, integer, reading_of, row_of, rows_of, text
 
@@ -74,3 +74,22 @@ def parse_storage_history(payload: Json) -> dict[int, int]:
     """Return the used bytes at each time in ``GET …/rrddata``. Times without data are missing."""
     rows = (row for row in rows_of(payload) if row.get("used") is not None)
     return {integer(row, "time"): integer(row, "used") for row in rows}
+
+
+@reading_of("guest's history")
+def parse_guest_history(payload: Json) -> UsageSeries:
+    """Return the points in ``GET …/rrddata`` of a guest. Any figure of a point may be missing."""
+    rows = sorted(rows_of(payload), key=lambda row: integer(row, "time"))
+
+    def whole(key: str) -> tuple[int | None, ...]:
+        return tuple(None if row.get(key) is None else integer(row, key) for row in rows)
+
+    shares = (row.get("cpu") for row in rows)
+    return UsageSeries(
+        times=tuple(integer(row, "time") for row in rows),
+        cpu=tuple(round(one, 4) if isinstance(one, int | float) else None for one in shares),
+        memory_bytes=whole("mem"),
+        memory_bytes_max=max((integer(row, "maxmem") for row in rows), default=0),
+        read_bytes_per_s=whole("diskread"),
+        written_bytes_per_s=whole("diskwrite"),
+    )

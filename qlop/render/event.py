@@ -48,13 +48,18 @@ MESSAGE_LENGTH_MAX = 90
 _SHORTENED = frozenset({EventKind.ACTION_STARTED, EventKind.ACTION_FINISHED})
 
 
+def tone_of(event: Event) -> Tone:
+    """Return whether an event is good, bad or neither."""
+    return _TONES[event.kind]
+
+
 def event_line(event: Event) -> Line:
     """Return an event as one line: ``08:00:00 action-started  web-1  clone …``."""
     is_shortened = event.kind in _SHORTENED
     message = short(event.message, MESSAGE_LENGTH_MAX) if is_shortened else event.message
     return line(
         Span(f"{event.at:%H:%M:%S}  ", Tone.DIM),
-        Span(f"{event.kind.value:<17}  ", _TONES[event.kind]),
+        Span(f"{event.kind.value:<17}  ", tone_of(event)),
         Span(f"{event.subject}  ", Tone.STRONG),
         message,
     )

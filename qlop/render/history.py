@@ -70,10 +70,11 @@ def with_orders(
 ) -> tuple[Entry, ...]:
     """Return ``entries`` and ``orders`` by time. With ``name``, leave out orders for others."""
     chosen = [order for order in orders if name is None or subject_of(order) == name]
-    return tuple(sorted([*entries, *chosen], key=_time_of))
+    return tuple(sorted([*entries, *chosen], key=time_of))
 
 
-def _time_of(entry: Entry) -> datetime:
+def time_of(entry: Entry) -> datetime:
+    """Return when an entry began."""
     return entry.intended.at if isinstance(entry, Attempt) else entry.at
 
 
@@ -121,7 +122,7 @@ def history_lines(entries: Sequence[Entry], *, now: datetime) -> list[Line]:
 
 def entry_lines(entry: Entry, *, now: datetime) -> list[Line]:
     """Return an entry: a line with its result, and below it the reason and the error message."""
-    when = Span(f"{_time_of(entry):%Y-%m-%d %H:%M:%S}Z  ", Tone.DIM)
+    when = Span(f"{time_of(entry):%Y-%m-%d %H:%M:%S}Z  ", Tone.DIM)
     if isinstance(entry, Order):
         return [line(when, Span("order: ", Tone.STRONG), order_text(entry))]
     if isinstance(entry, CommitRecord):

@@ -179,11 +179,18 @@ def approval_lines(waiting: Iterable[Planned]) -> list[Line]:
         text = f"  {action_text(planned.action)}"
         lines.append(line("  ", short_id, text, impact_span(planned)))
         lines.append(line(indent, Span(f"because {planned.reason}", Tone.DIM)))
-        if isinstance(planned.action, RebootGuest) and planned.action.applies:
-            applied = ", ".join(map(short, planned.action.applies))
-            lines.append(line(f"{indent}in effect then: {applied}"))
-        if not isinstance(planned.action, MarkForReplacement):  # Its reason has all changes.
-            lines += change_lines(planned.changes, indent=indent)
+        lines += approval_details(planned, indent=indent)
+    return lines
+
+
+def approval_details(planned: Planned, *, indent: str) -> list[Line]:
+    """Return the values that an action changes if it is approved."""
+    lines: list[Line] = []
+    if isinstance(planned.action, RebootGuest) and planned.action.applies:
+        applied = ", ".join(map(short, planned.action.applies))
+        lines.append(line(f"{indent}in effect then: {applied}"))
+    if not isinstance(planned.action, MarkForReplacement):  # Its reason has all changes.
+        lines += change_lines(planned.changes, indent=indent)
     return lines
 
 

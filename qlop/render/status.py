@@ -7,7 +7,9 @@ from typing import assert_never
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Condition
 from qlop.model.ids import NodeName, VmId
+from qlop.model.local_time import local_text, with_local_times
 from qlop.model.observed.unmanaged import Unmanaged
+from qlop.model.outage import CLUSTER, Outage, outages, with_guests
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict, held_in
 from qlop.model.status import NodeStatus, ObjectStatus, Status, SubjectStatus
 from qlop.model.units import counted
@@ -46,18 +48,23 @@ MESSAGE_LENGTH_MAX = 100
 
 def status_lines(status: Status, *, now: datetime, stale_after: timedelta) -> list[Line]:
     """Return the whole status. Data older than ``stale_after`` is marked as old."""
-    lines = [headline(status), line(*freshness(status, now=now, stale_after=stale_after))]
+    clock = Span(f" · now {local_text(now, status.zone)}", Tone.DIM)
+    lines = [headline(status), line(*freshness(status, now=now, stale_after=stale_after), clock)]
     if status.commit is not None:
         lines.append(line(commit_text(status.commit)))
     if status.stalled:
         lines.append(line(Span("Stalled: ", Tone.BAD), status.stalled))
     elif not status.quorate:
         lines.append(line(Span(NO_QUORUM, Tone.BAD)))
+    down = [outage for outage in outages(status) if outage.subject != CLUSTER]
+    listed = {outage.subject for outage in down}
+    others = [subject for subject in status.subjects if subject.name not in listed]
+    lines += _outage_lines(down, status.zone)
     lines += [line(Span("gap: ", Tone.WARN), gap) for gap in status.gaps]
     lines += fuse_lines(status.fuses)
     objects = [(Span(item.name), *verdict_spans(item)) for item in status.objects]
     sections = {
-        "Not healthy": _named_lines(unhealthy_rows(status.subjects, now)),
+        "Not healthy": _named_lines(unhealthy_rows(others, now)),
         "Orders": order_lines(with_end(status.orders), now=now),
         "Waiting for approval": approval_lines(status.awaiting_approval),
         "Nodes": nodes_lines(status),
@@ -76,6 +83,21 @@ def status_lines(status: Status, *, now: datetime, stale_after: timedelta) -> li
             lines += [line(), line(Span(title, Tone.STRONG)), *section]
     if status.findings:
         lines += [line(), *findings_lines(status.findings)]
+    return [tuple(_in_zone(span, status.zone, now) for span in spans) for spans in lines]
+
+
+def _in_zone(span: Span, zone: str, now: datetime) -> Span:
+    text = with_local_times(span.text, zone, now)
+    return span if text == span.text else Span(text, span.tone)
+
+
+def _outage_lines(down: Sequence[Outage], zone: str) -> list[Line]:
+    """Return a line for each node or guest that is down, with the reason."""
+    lines = []
+    for outage, guests in with_guests(down):
+        detail = f"Its guests: {names_text(guests)}" if guests else outage.detail
+        since = f" (since {local_text(outage.since, zone)})" if outage.since else ""
+        lines.append(line(Span(f"Down: {outage.message}", Tone.BAD), f" {detail}{since}"))
     return lines
 
 
@@ -174,10 +196,16 @@ def nodes_lines(status: Status) -> list[Line]:
             node_span(status, node),
             Span(counted(node.guests, "guest")),
             Span(memory_text(node)),
+            Span(_load_text(status, node), Tone.DIM),
         )
         for node in status.nodes
     ]
     return table(rows, indent="  ")
+
+
+def _load_text(status: Status, node: NodeStatus) -> str:
+    load = status.usage.nodes.get(node.name)
+    return f"CPU {load.cpu:.0%}, memory {load.memory_share:.0%}" if load and node.seen else ""
 
 
 def node_span(status: Status, node: NodeStatus) -> Span:
@@ -302,6 +330,8 @@ def status_document(status: Status) -> Document:
         "quorate": status.quorate,
         "ready": status.ready,
         "wanted": len(status.subjects),
+        "down": json_value(outages(status)),
+        "zone": status.zone,
         "nodes": json_value(status.nodes),
         "guests": [_subject_document(subject) for subject in status.subjects],
         "objects": [_object_document(item) for item in status.objects],

@@ -79,6 +79,11 @@ def decide(
     follows_link = method == "GET" and headers.get("Sec-Fetch-Mode") == "navigate"
     if not follows_link and headers.get("Sec-Fetch-Site", "none") not in {"none", "same-origin"}:
         return Refusal.FORBIDDEN
+    # Over plain HTTP, browsers send no Sec-Fetch-Site. They add a stored Basic password to the form
+    # of any site, but never a Bearer token. Each of their POST requests has an Origin.
+    has_bearer = headers.get("Authorization", "").lower().startswith("bearer ")
+    if method not in {"GET", "HEAD"} and "Origin" in headers and not has_bearer:
+        return Refusal.FORBIDDEN
     if path in OPEN_PATHS:
         return Caller(right=Right.READ)
     if path == webhook.PATH:  # It has a secret of its own, and can only start a fetch.

@@ -20,7 +20,6 @@ from qlop.render import (
     explain,
     history,
     order,
-    page,
     plan,
     preview,
     status,
@@ -32,7 +31,16 @@ from qlop.render.formats.line import Line
 from qlop.render.recovery import backups, dumps, healing, restore_report
 from qlop.settings import Address
 from qlop.sources import transfer
-from qlop.web import access, assistant, dump_requests, health, local_socket, monitoring, webhook
+from qlop.web import (
+    access,
+    assistant,
+    dump_requests,
+    health,
+    local_socket,
+    monitoring,
+    page,
+    webhook,
+)
 from qlop.web.access import Caller, Refusal, Right
 from qlop.web.tokens import Tokens
 from qlop.web.view import Control
@@ -48,14 +56,13 @@ USER_NAME_S = 2.0
 """How long to wait for the name of a user. Then the order has the number instead."""
 _HEADERS = {
     "Cache-Control": "no-store",
-    "Content-Security-Policy": "default-src 'none'; style-src 'unsafe-inline'",
+    "Content-Security-Policy": page.POLICY,
     "Referrer-Policy": "no-referrer",
     "X-Content-Type-Options": "nosniff",
     "X-Frame-Options": "DENY",
 }
 
 _Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
-_FindCaller = Callable[[web.Request], Awaitable[Caller | Refusal]]
 
 
 def network_application(
@@ -99,13 +106,13 @@ def local_application(control: Control) -> web.Application:
 
 
 def _application(
-    control: Control, find_caller: _FindCaller, webhook_secret: SecretStr | None = None
+    control: Control, find_caller: page.FindCaller, webhook_secret: SecretStr | None = None
 ) -> web.Application:
     pages = _Pages(control=control, find_caller=find_caller, webhook_secret=webhook_secret)
     app = web.Application(middlewares=[_guard(find_caller)], client_max_size=BODY_BYTES_MAX)
     app.add_routes(
         [
-            web.get("/", pages.home),
+            *page.Page(control, find_caller).routes(),
             web.get("/healthz", pages.healthz),
             web.get("/readyz", pages.readyz),
             web.get("/metrics", pages.metrics),
@@ -135,17 +142,23 @@ def _application(
     return app
 
 
-def _guard(find_caller: _FindCaller) -> Callable[..., Awaitable[web.StreamResponse]]:
+def _guard(find_caller: page.FindCaller) -> Callable[..., Awaitable[web.StreamResponse]]:
     @web.middleware
     async def guard(request: web.Request, handler: _Handler) -> web.StreamResponse:
         caller = await find_caller(request)
         response: web.StreamResponse
-        if caller is Refusal.TOKEN_NEEDED:
+        if caller is Refusal.TOKEN_NEEDED and not page.is_public(request):
             response = _text("A token is required: Authorization: Bearer TOKEN\n", 401)
-            response.headers["WWW-Authenticate"] = 'Basic realm="qlop", charset="UTF-8"'
+            # With Basic, a browser asks for the token. The page has its own form.
+            scheme = "Bearer" if request.path.startswith("/page/") else "Basic"
+            response.headers["WWW-Authenticate"] = f'{scheme} realm="qlop", charset="UTF-8"'
         elif caller is Refusal.FORBIDDEN:
             response = _text("Access without a token is possible from this machine only.", 403)
-        elif request.method not in {"GET", "HEAD"} and caller.right is not Right.OPERATE:
+        elif (
+            isinstance(caller, Caller)
+            and request.method not in {"GET", "HEAD"}
+            and caller.right is not Right.OPERATE
+        ):
             response = _text(f"The token of {caller.name} has the right `read` only.\n", 403)
         else:
             try:
@@ -163,21 +176,10 @@ def _guard(find_caller: _FindCaller) -> Callable[..., Awaitable[web.StreamRespon
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Pages:
     control: Control
-    find_caller: _FindCaller
+    find_caller: page.FindCaller
     webhook_secret: SecretStr | None
     planning: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Held during a preview, so that only the manifests of one request are in memory."""
-
-    async def home(self, _: web.Request) -> web.Response:
-        view = self.control.view()
-        text = page.status_page(
-            view.status,
-            events=view.events,
-            now=view.now,
-            stale_after=health.stale_after(view),
-            refused=health.why_not_ready(view),
-        )
-        return web.Response(text=text, content_type="text/html")
 
     async def healthz(self, _: web.Request) -> web.Response:
         return _verdict(health.why_not_alive(self.control.view()))

@@ -9,6 +9,9 @@ from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.dump_status import DumpRequest, DumpStatus, DumpTask
 from qlop.model.event import Event
 from qlop.model.history.records import JournalRecord
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.usage import UsageSeries
 from qlop.model.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.preview import Preview
@@ -84,6 +87,12 @@ class Control(Protocol):
         Raises:
             PortError: if the manifests do not come from git.
         """
+        ...
+
+    async def usage_series(
+        self, guest: ObservedGuest, period: str
+    ) -> Known[UsageSeries] | Unknown:
+        """Read the statistics of a guest from PVE."""
         ...
 
     def ask_dump(self, request: DumpRequest, by: str) -> str:

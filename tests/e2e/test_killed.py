@@ -186,7 +186,15 @@ def expect_no_secret(site: Site, running: Daemon) -> None:
     """Check that the secret of the token is on no page, and in no file or command line."""
     secret = (site.home / "sim" / "token").read_text().strip()
     command = Path(f"/proc/{running.process.pid}/cmdline").read_text()
-    pages = ["/", "/status", "/plan", "/events", "/history", "/metrics", "/explain/created"]
+    pages = [
+        "/page/overview",
+        "/status",
+        "/plan",
+        "/events",
+        "/history",
+        "/metrics",
+        "/explain/created",
+    ]
     texts = [running.get(path)[1] for path in pages]
     assert all(texts)
     state = (file for file in site.journal.parent.iterdir() if file.is_file())

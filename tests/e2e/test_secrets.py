@@ -29,7 +29,7 @@ pytestmark = [
 
 CHANGED = service("changed", onBoot="true")
 UNREAD = service("unread")
-PAGES = ("/", "/status", "/plan", "/history", "/events", "/metrics", "/readyz", "/orders",
+PAGES = ("/page/overview", "/status", "/plan", "/history", "/events", "/metrics", "/readyz", "/orders",
          "/explain/changed", "/explain/unread")  # fmt: skip
 SPELLINGS = (SECRET, SECRET[:13], b64encode(SECRET.encode()).decode()[4:-4])
 

@@ -7,6 +7,7 @@ import pytest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import NO_GUEST_ANSWERS, Condition, Health
 from qlop.model.outage import Cause, outages
+from qlop.model.plan.drain import DrainState, NodeDrain
 from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.status import Status, SubjectStatus
 from tests.render.worlds import DB, NOW, PVE2, STATUS, subject
@@ -35,6 +36,9 @@ def having(guest: SubjectStatus) -> Status:
             [Cause.MISSING],
             id="deleted",
         ),
+        pytest.param(
+            having(replace(ABSENT, was_deleted=True)), [Cause.MISSING], id="not-recreated-yet"
+        ),
         pytest.param(having(FAILING), [], id="still-starting"),
         pytest.param(
             replace(having(FAILING), unhealthy=frozenset({DB})), [Cause.UNHEALTHY], id="unhealthy"
@@ -51,6 +55,11 @@ def having(guest: SubjectStatus) -> Status:
             replace(STATUS, subjects=(replace(RUNNING, node=PVE2),)),
             [Cause.NODE_OFFLINE, Cause.ON_OFFLINE_NODE],
             id="node-offline",
+        ),
+        pytest.param(
+            replace(STATUS, drains=(NodeDrain(node=PVE2, state=DrainState.DRAINED),)),
+            [],
+            id="drained-node-reboots",
         ),
         pytest.param(replace(STATUS, at=NOW), [Cause.CLUSTER_UNREADABLE], id="not-read"),
         pytest.param(

@@ -75,7 +75,8 @@ def check_output(machine: Machine, script: str, *, code: int) -> None:
 def open_page(machine: Machine) -> None:
     fetch = "curl --silent --show-error --fail http://127.0.0.1:9650/"
     page = machine.run(fetch)
-    assert [name for name in pve1.VMS + pve1.CONTAINERS if name not in page] == []
+    overview = machine.run(f"{fetch}page/overview")
+    assert [name for name in pve1.VMS + pve1.CONTAINERS if name not in overview] == []
     for file in re.findall(r'<(?:script|link)[^>]* (?:src|href)="/?([^":]+)"', page):
         machine.run(f"{fetch}{file} --output /dev/null")
 

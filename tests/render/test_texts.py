@@ -24,7 +24,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict
 from qlop.model.subject import Subject, SubjectKind
-from qlop.render import event, explain, finding, history, page, plan, status, subject_names
+from qlop.render import event, explain, finding, history, plan, status, subject_names
 from qlop.render.formats import line
 from qlop.render.formats.json_value import json_value
 from tests import builders as b
@@ -116,13 +116,9 @@ def test_node_that_was_not_seen_is_not_shown_as_online() -> None:
     unseen = replace(worlds.STATUS, at=worlds.NOW, nodes=nodes)
 
     text = line.plain(status.status_lines(unseen, now=worlds.NOW, stale_after=STALE))
-    html = page.status_page(
-        unseen, events=(), now=worlds.NOW, stale_after=STALE, refused="not seen"
-    )
 
     assert "pve1  not seen" in text
     assert "online" not in text
-    assert ">online<" not in html
 
 
 def test_missing_quorum_is_shown_once() -> None:
@@ -131,10 +127,7 @@ def test_missing_quorum_is_shown_once() -> None:
 
     for shown in (lost, stalled):
         text = line.plain(status.status_lines(shown, now=worlds.NOW, stale_after=STALE))
-        html = page.status_page(
-            shown, events=(), now=worlds.NOW, stale_after=STALE, refused=shown.stalled
-        )
-        assert (text.count("no quorum"), html.count("no quorum")) == (1, 1)
+        assert text.count("no quorum") == 1
 
 
 def test_status_as_json() -> None:
@@ -231,53 +224,6 @@ def test_long_message_is_shortened_except_for_failures() -> None:
     assert len(line.plain([event.event_line(action)])) < 160
     assert line.plain([event.event_line(action)]).endswith(" end\n")
     assert "x" * 200 in line.plain([event.event_line(long)])
-
-
-def test_page_as_html() -> None:
-    golden.check(
-        "page.html",
-        page.status_page(
-            worlds.STATUS,
-            events=worlds.EVENTS,
-            now=worlds.NOW,
-            stale_after=STALE,
-            refused="",
-        ),
-    )
-
-
-def test_page_shows_errors_and_old_data_in_red() -> None:
-    trouble = replace(worlds.STATUS, quorate=False, stalled="no quorum")
-    later = worlds.NOW + timedelta(minutes=10)
-
-    text = page.status_page(
-        trouble, events=(), now=later, stale_after=STALE, refused="nothing observed for 10m"
-    )
-
-    assert '<span class="bad">observed 10m3s ago: the following data is OLD</span>' in text
-    assert "no quorum" in text
-    assert "nothing observed for 10m" in text
-
-
-def test_page_before_the_first_cycle_has_no_data() -> None:
-    text = page.status_page(None, events=(), now=worlds.NOW, stale_after=STALE, refused="starting")
-
-    assert "No data yet: no cycle has finished." in text
-
-
-def test_page_has_no_external_content_and_no_scripts() -> None:
-    hostile = replace(
-        worlds.STATUS,
-        subjects=(
-            replace(worlds.STATUS.subjects[2], verdict=Converged(note="<script>x</script>")),
-        ),
-    )
-
-    text = page.status_page(hostile, events=(), now=worlds.NOW, stale_after=STALE, refused="")
-
-    assert "<script" not in text
-    assert "http://" not in text
-    assert "https://" not in text
 
 
 def test_fingerprint_of_a_plan_depends_on_its_actions() -> None:
@@ -400,15 +346,6 @@ def test_orders_as_json() -> None:
     )
 
 
-def test_page_shows_orders_approvals_and_fuses() -> None:
-    text = page.status_page(
-        worlds.ORDERED, events=(), now=worlds.NOW, stale_after=STALE, refused=""
-    )
-
-    for part in ("freeze everything", "the lift is on fire", "ab12cd34", "Waiting for approval"):
-        assert part in text
-
-
 def test_history_contains_orders() -> None:
     entries = history.with_orders(history.entries(worlds.RECORDS), worlds.ORDERS)
     for_web = history.with_orders((), worlds.ORDERS, "web")
@@ -438,26 +375,6 @@ def test_plan_with_approvals_and_fuses() -> None:
     plan_ = replace(worlds.QUIET, awaiting_approval=(worlds.REBOOT,), fuses=(worlds.FUSE,))
 
     golden.check("plan-asks.txt", line.plain(plan.plan_lines(plan_)))
-
-
-def test_page_contains_no_control_characters_from_the_cluster() -> None:
-    evil = "a\x1b[2Jb\x9bc\x07\u202e<script>"
-    shown = page.status_page(
-        replace(
-            worlds.STATUS,
-            stalled=evil,
-            gaps=(evil,),
-            findings=(Finding(severity=Severity.ERROR, code="x", message=evil, hint=evil),),
-        ),
-        events=[replace(event_, message=evil, subject=evil) for event_ in worlds.EVENTS],
-        now=worlds.NOW,
-        stale_after=STALE,
-        refused=evil,
-    )
-
-    assert all(character.isprintable() or character == "\n" for character in shown)
-    assert "<script>" not in shown
-    assert "a\\x1b[2Jb" in shown
 
 
 def test_object_of_the_cluster_is_explained_by_its_text_form() -> None:
@@ -511,14 +428,11 @@ def test_unhealthy_guests_come_first() -> None:
     sick = replace(worlds.STATUS, subjects=(*worlds.STATUS.subjects, lis))
 
     text = line.plain(status.status_lines(sick, now=worlds.NOW, stale_after=STALE))
-    html = page.status_page(sick, events=(), now=worlds.NOW, stale_after=STALE, refused="")
 
     assert text.startswith("unhealthy: 1 guest · converged: 2/5 guests")
     assert "lis: no answer, for 3m" in text
     assert "lis    10009  pve1  running, unhealthy  unhealthy" in text
     assert text.index("Not healthy") < text.index("Nodes")
-    assert html.index("Not healthy") < html.index("Nodes")
-    assert "<title>qlop: unhealthy: 1 guest" in html
 
 
 def test_explanation_of_an_unhealthy_guest_begins_with_the_failure() -> None:

@@ -10,11 +10,11 @@ from qlop.cli.commands.ownership import claim as claims
 from qlop.cli.commands.ownership import rename
 from qlop.cli.commands.recovery.confirm_missing import unconfirmed
 from qlop.cli.support import restore_orders
-from qlop.cli.support.order_options import Head
 from qlop.controller.cycle import CycleResult
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.guest_copy import Purpose
 from qlop.model.ids import ClusterName, GuestName, NodeName, OrderId, ServiceName, VmId
+from qlop.model.order_head import Head
 from qlop.model.orders import (
     EVERYTHING,
     NO_END,

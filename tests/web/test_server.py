@@ -65,7 +65,8 @@ def ask(
 @pytest.mark.parametrize(
     ("path", "expected"),
     [
-        ("/", "converged: 1/4 guests"),
+        ("/", "static/main.js"),
+        ("/page/overview", '"converged":[1,4]'),
         ("/healthz", "ok\n"),
         ("/readyz", "ok\n"),
         ("/metrics", "qlop_up 1\n"),

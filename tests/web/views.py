@@ -6,6 +6,9 @@ from datetime import timedelta
 
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.dump_status import DumpRequest, DumpTask
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.usage import UsageSeries
 from qlop.model.orders import Order
 from qlop.model.plan.preview import Preview
 from qlop.ports import PortError
@@ -65,6 +68,11 @@ class Obedient:
         if self.error is not None:
             raise self.error
         return SourceTree(root=f"commit {revision}", files=())
+
+    async def usage_series(
+        self, guest: ObservedGuest, period: str
+    ) -> Known[UsageSeries] | Unknown:
+        return Unknown(f"{guest.vmid} has no statistics for this {period}")
 
     def ask_dump(self, request: DumpRequest, by: str) -> str:
         if self.error is not None:

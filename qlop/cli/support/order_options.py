@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Annotated, TypedDict
+from typing import Annotated
 
 import typer
 
@@ -18,6 +18,7 @@ from qlop.journal import order_json
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model import units
 from qlop.model.ids import OrderId
+from qlop.model.order_head import Head
 from qlop.model.orders import Order, Orders, fold, in_force, with_proven_user
 from qlop.ports import ErrorKind, PortError
 from qlop.render.formats.json_value import Plain
@@ -54,16 +55,6 @@ class OrderOptions:
     ] = ""
     config: options.Config = None
     overrides: options.Overrides = None
-
-
-class Head(TypedDict):
-    """The fields that every order has."""
-
-    id: OrderId
-    at: datetime
-    by: str
-    reason: str
-    until: datetime
 
 
 def head(

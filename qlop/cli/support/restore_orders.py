@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from qlop.cli.support.order_options import Head
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.model.desired.source_name import is_restored
@@ -16,6 +15,7 @@ from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedBackup, ObservedGuest
 from qlop.model.observed.verification import Verification
+from qlop.model.order_head import Head
 from qlop.model.orders import MakeCopy, Restore, UndoRestore
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Hold, held_in

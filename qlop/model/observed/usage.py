@@ -11,6 +11,9 @@ from qlop.model.ids import NodeName, StorageId, VmId
 
 DAY_S = 86_400
 
+PERIODS = ("hour", "day", "week", "month", "year")
+"""The periods for which PVE keeps statistics."""
+
 HISTORY_DAYS_MIN = 3
 """With a shorter history, one new disk would look like daily growth."""
 
@@ -92,6 +95,18 @@ class Usage:
     storages: tuple[StorageUsage, ...] = ()
     inactive_storages: tuple[tuple[StorageId, NodeName], ...] = ()
     """Storages that an online node can't use."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class UsageSeries:
+    """The usage of a guest at ``times``, in seconds since 1970. None means: not measured."""
+
+    times: tuple[int, ...]
+    cpu: tuple[float | None, ...]
+    memory_bytes: tuple[int | None, ...]
+    memory_bytes_max: int
+    read_bytes_per_s: tuple[int | None, ...]
+    written_bytes_per_s: tuple[int | None, ...]
 
 
 def daily_growth(used_bytes: Mapping[int, int]) -> float | None:

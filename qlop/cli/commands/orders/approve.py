@@ -11,11 +11,10 @@ from qlop.cli.support.order_options import EndOptions, OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.model.desired.maintenance_window import parse_time
 from qlop.model.ids import ActionId, ServiceName
+from qlop.model.order_head import APPROVED_FOR
 from qlop.model.orders import Acknowledge, Approve
 from qlop.render.formats.json_value import Plain
 
-APPROVED_FOR = timedelta(hours=24)
-"""How long an approval lasts by default."""
 AT_FOR = timedelta(hours=1)
 """How long an approval with ``--at`` lasts by default. Other guests may have to go first."""
 ACKNOWLEDGED_FOR = timedelta(hours=24)

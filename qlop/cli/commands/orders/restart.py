@@ -1,6 +1,5 @@
 """``qlop restart NAME``: restart a guest that does not work."""
 
-from datetime import timedelta
 from typing import Annotated
 
 import typer
@@ -9,10 +8,8 @@ from qlop.cli.support import options, order_options
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.model.ids import ServiceName, VmId
+from qlop.model.order_head import RESTART_WITHIN
 from qlop.model.orders import Restart
-
-ORDERED_FOR = timedelta(minutes=10)
-"""A restart that was not possible until then would come as a surprise."""
 
 Name = Annotated[str, typer.Argument(help="A running guest.")]
 Reset = Annotated[
@@ -40,7 +37,7 @@ def restart(
         )
     service, index, vmid = running[name]
     order = Restart(
-        **order_options.head(given, default=ORDERED_FOR),
+        **order_options.head(given, default=RESTART_WITHIN),
         service=ServiceName(service),
         index=index,
         vmid=VmId(vmid),

@@ -1,7 +1,6 @@
 """``qlop suspend``, ``freeze`` and ``break-glass``, and the commands that end them."""
 
 from collections.abc import Iterable
-from datetime import timedelta
 from typing import Annotated
 
 import typer
@@ -9,6 +8,7 @@ import typer
 from qlop.cli.support import options, order_options
 from qlop.cli.support.order_options import EndOptions, OrderOptions, State
 from qlop.cli.support.terminal import CommandError
+from qlop.model.order_head import REVOKED_FOR
 from qlop.model.orders import (
     EVERYTHING,
     BreakGlass,
@@ -21,9 +21,6 @@ from qlop.model.orders import (
 )
 from qlop.model.subject import SubjectKind, parse_subject
 from qlop.render.order import what_text
-
-REVOKED_FOR = timedelta(minutes=1)
-"""A ``Revoke`` has its effect at once. Only its record needs an end."""
 
 Name = Annotated[
     str | None, typer.Argument(help="A guest, a service, or `node/NAME`.", show_default=False)

@@ -9,13 +9,14 @@ import typer
 
 from qlop.cli.commands.ownership import adopt
 from qlop.cli.support import options, order_options, read_cluster
-from qlop.cli.support.order_options import Head, OrderOptions
+from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import GuestName, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.order_head import Head
 from qlop.model.orders import NO_END, Claim, NotOurs, Order, Release
 from qlop.planner.adoption import claim as claims
 from qlop.planner.builder.plan_builder import PlanBuilder

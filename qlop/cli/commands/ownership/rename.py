@@ -8,13 +8,14 @@ import typer
 
 from qlop.cli.commands.ownership.claim import CLAIMED_FOR, genuine_mark
 from qlop.cli.support import options, order_options, read_cluster, run_adoption, terminal
-from qlop.cli.support.order_options import Head, OrderOptions
+from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.run_adoption import MarkOrder
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.model.history.records import OURS
 from qlop.model.ids import ClusterName, ServiceName, VmId
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.order_head import Head
 from qlop.model.orders import NO_END, Rename, RenameCluster
 from qlop.model.units import counted
 from qlop.observer.observer import Knowledge

@@ -1,11 +1,12 @@
 """``qlop status``: the state of the cluster and of every guest."""
 
+import contextlib
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from qlop.cli.support import daemon_client, options, terminal
+from qlop.cli.support import daemon_client, options, status_watch, terminal
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.cli.support.terminal import CommandError
 from qlop.render.formats.line import line
@@ -13,17 +14,28 @@ from qlop.render.formats.line import line
 Unmanaged = Annotated[
     bool, typer.Option("--unmanaged", help="Only list unmanaged guests, with the reason.")
 ]
+Watch = Annotated[
+    bool, typer.Option("--watch", help="Show the daemon's status every two seconds, until Ctrl-C.")
+]
 
 
 def status(
     *,
     unmanaged: Unmanaged = False,
+    watch: Watch = False,
     fresh: options.Fresh = False,
     config: options.Config = None,
     overrides: options.Overrides = None,
     as_json: options.Json = False,
 ) -> int:
     """Show the cluster, its nodes and every guest. Asks the daemon if one is running."""
+    if watch:
+        if unmanaged or fresh or as_json:
+            raise typer.BadParameter("--watch can't be used with --unmanaged, --fresh or --json")
+        socket = options.socket_of(config, overrides)
+        with contextlib.suppress(KeyboardInterrupt):
+            status_watch.watch(lambda: daemon_client.ask(socket, "status"))
+        return 0
     reply, code = None, 0
     if not fresh:
         reply = daemon_client.ask(options.socket_of(config, overrides), "status")

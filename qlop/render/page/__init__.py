@@ -1,0 +1,1 @@
+"""The data of the web page. The scripts in ``web/static`` show it."""

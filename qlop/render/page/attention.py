@@ -1,0 +1,98 @@
+"""List what needs the attention of a person, although it is not down."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from qlop.model.finding import Finding, Severity
+from qlop.model.plan.verdict import Hold
+from qlop.render.formats.line import Tone
+from qlop.render.page.situation import FULL_SHARE, Situation, lasting_hold
+from qlop.render.plan import held_by, names_text, short
+from qlop.render.recovery.backups import problem_rows
+from qlop.render.recovery.dumps import summary_rows
+
+FUSE_LENGTH_MAX = 600
+"""A fuse may hold thousands of guests. The plan lists all of them."""
+
+_SHOWN_ELSEWHERE = frozenset({Hold.FUSE, Hold.SUSPENDED, Hold.FROZEN, Hold.NODE_OFFLINE})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Item:
+    """A problem of the subjects in ``names``. The page has a word for each ``topic``."""
+
+    topic: str
+    message: str
+    names: str = ""
+    remedy: str = ""
+    hold: Hold | None = None
+
+
+def items(situation: Situation) -> list[Item]:
+    """Return all problems, the most important first."""
+    status = situation.status
+    errors = [_finding(one) for one in status.findings if one.severity is Severity.ERROR]
+    warnings = [_finding(one) for one in status.findings if one.severity is Severity.WARNING]
+    if not situation.is_current:
+        return [*errors, *warnings]
+    fuses = [
+        Item(
+            topic="fuse",
+            message=f"{fuse.message} {short('; '.join(held_by(fuse)), FUSE_LENGTH_MAX)}",
+            remedy=f"Read the plan. If it is right, run `qlop acknowledge {fuse.fingerprint}`.",
+        )
+        for fuse in status.fuses
+    ]
+    unreadable = [Item(topic="unreadable", message=gap) for gap in status.gaps]
+    unreadable += [
+        Item(topic="unreadable", names=storage, message=f"Node {node} can't use this storage.")
+        for storage, node in status.usage.inactive_storages
+    ]
+    urgent = [*fuses, *errors, *_full_disks(situation), *_backups(situation)]
+    return [*urgent, *_holds(situation), *warnings, *unreadable]
+
+
+def _finding(finding: Finding) -> Item:
+    return Item(
+        topic=finding.severity.value,
+        names=str(finding.origin or ""),
+        message=finding.text,
+        remedy=finding.hint,
+    )
+
+
+def _full_disks(situation: Situation) -> Iterator[Item]:
+    usage = situation.status.usage
+    for one in usage.storages:
+        if one.used_bytes > FULL_SHARE * one.total_bytes > 0:
+            text = f"Storage {one.storage} is {one.used_bytes / one.total_bytes:.0%} full."
+            yield Item(topic="space", names=one.node or "", message=text)
+    for guest in situation.status.subjects:
+        if text := situation.full_disk_of(guest):
+            yield Item(topic="space", names=guest.name, message=text)
+
+
+def _backups(situation: Situation) -> Iterator[Item]:
+    for name, *facts in summary_rows(situation.status.dumps, situation.now):
+        if bad := [fact.text for fact in facts if fact.tone is Tone.BAD]:
+            yield Item(topic="dump", names=name.text, message="; ".join(bad))
+    shared: dict[str, list[str]] = {}
+    for guest, message in problem_rows(situation.status):
+        shared.setdefault(message, []).append(guest)
+    for message, names in shared.items():
+        yield Item(topic="backup", names=names_text(names), message=message)
+
+
+def _holds(situation: Situation) -> Iterator[Item]:
+    """Yield the holds that no other part of the page explains. Equal ones share an item."""
+    shared: dict[tuple[Hold, str, str], list[str]] = {}
+    for subject in situation.status.everything:
+        held = lasting_hold(subject)
+        if held is None or held.repeats_request or subject.name in situation.outages:
+            continue
+        if held.reason not in _SHOWN_ELSEWHERE:
+            shared.setdefault((held.reason, held.message, held.remedy), []).append(subject.name)
+    for (hold, message, remedy), names in shared.items():
+        yield Item(
+            topic="held", names=names_text(names), hold=hold, message=message, remedy=remedy
+        )

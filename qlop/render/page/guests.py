@@ -1,0 +1,150 @@
+"""Describe guests for the page: as rows of a list, and one in detail."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from qlop.model.guest.guest import Power
+from qlop.model.orders import BreakGlass, Freeze, Order, Suspend
+from qlop.model.plan.verdict import Converged, Held, held_in
+from qlop.model.status import SubjectStatus
+from qlop.render import history
+from qlop.render.formats import line
+from qlop.render.order import subject_of
+from qlop.render.page.decisions import approval_rows, order_rows
+from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation
+from qlop.render.plan import short
+from qlop.render.recovery.backups import HARMLESS
+
+GUESTS_SHOWN = 50
+CHANGES_SHOWN = 12
+REASON_LENGTH_MAX = 200
+"""In the list. The view of one guest has the whole text."""
+
+RatedGuest = tuple[GuestState, SubjectStatus]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Filter:
+    """The guests that a person wants to see. ``first`` is the number of rows to leave out."""
+
+    search: str = ""
+    node: str = ""
+    only_problems: bool = False
+    first: int = 0
+
+    def finds(self, *facts: object) -> bool:
+        """Return whether the facts contain all words of the search."""
+        text = " ".join(str(fact) for fact in facts if fact).casefold()
+        return all(word in text for word in self.search.casefold().split())
+
+
+def by_urgency(situation: Situation) -> list[RatedGuest]:
+    """Return all guests with their states, the most urgent first."""
+    ranks = {state: rank for rank, state in enumerate(GuestState)}
+    rated = ((situation.state_of(guest), guest) for guest in situation.status.subjects)
+    return sorted(rated, key=lambda pair: ranks[pair[0]])
+
+
+def guest_list(situation: Situation, guests: Sequence[RatedGuest], wanted: Filter) -> Fields:
+    """Return the wanted rows. If the list has become too short for them, return its last ones."""
+    found = [
+        guest
+        for state, guest in guests
+        if wanted.node in {"", guest.node}
+        and (not wanted.only_problems or state in PROBLEMS)
+        and (
+            not wanted.search
+            or wanted.finds(
+                guest.name, guest.vmid, guest.service, guest.node, _reason(situation, guest)
+            )
+        )
+    ]
+    first = max(0, min(wanted.first, len(found) - 1)) // GUESTS_SHOWN * GUESTS_SHOWN
+    rows = [_row(situation, guest) for guest in found[first : first + GUESTS_SHOWN]]
+    return {"rows": rows, "total": len(found), "first": first, "step": GUESTS_SHOWN}
+
+
+def guest_view(situation: Situation, guest: SubjectStatus) -> Fields:
+    """Return everything about one guest, except its plots and changes."""
+    status, held, load = situation.status, held_in(guest.verdict), situation.load_of(guest)
+    waiting = [one for one in status.awaiting_approval if one.action.subject == guest.name]
+    remedy = held.remedy if held is not None and not held.repeats_request else ""
+    disks = load.file_systems if load is not None else ()
+    return {
+        "guest": {
+            **_row(situation, guest),
+            "service": guest.service,
+            "may_restart": guest.power is Power.RUNNING,
+        },
+        "outage": situation.outages.get(guest.name),
+        "verdict": {"messages": _messages(guest), "remedy": remedy},
+        "health": guest.health,
+        "backup": situation.backups.get(guest.name),
+        "disks": [(disk.mountpoint, disk.used_bytes, disk.total_bytes) for disk in disks],
+        "approvals": approval_rows(waiting),
+        "orders": order_rows([order for order in status.orders if applies_to(order, guest)]),
+    }
+
+
+def applies_to(order: Order, guest: SubjectStatus) -> bool:
+    """Return whether an order concerns a guest."""
+    if isinstance(order, Suspend | BreakGlass):
+        return order.scope.covers(guest.name, guest.service, [guest.node or ""])
+    names = {guest.name, f"{guest.service}-{guest.index}"}
+    return isinstance(order, Freeze) or subject_of(order) in names
+
+
+def change_rows(entries: Sequence[history.Entry], now: datetime) -> list[Fields]:
+    """Return the last entries of a guest's history, the newest first."""
+    rows: list[Fields] = []
+    for entry in reversed(entries[-CHANGES_SHOWN:]):
+        (_time, *summary), *details = history.entry_lines(entry, now=now)
+        lines = line.document([tuple(summary), *details])
+        rows.append({"at": history.time_of(entry), "lines": lines})
+    return rows
+
+
+def _row(situation: Situation, guest: SubjectStatus) -> Fields:
+    held, load = held_in(guest.verdict), situation.load_of(guest)
+    backup = situation.backups.get(guest.name)
+    return {
+        "name": guest.name,
+        "vmid": guest.vmid,
+        "node": guest.node,
+        "state": situation.state_of(guest),
+        "verdict": _verdict(guest),
+        "hold": held.reason if held else None,
+        "why": short(_reason(situation, guest), REASON_LENGTH_MAX),
+        "cpu": round(load.cpu, 3) if load else None,
+        "memory": round(load.memory_share, 3) if load else None,
+        "backup": backup.state if backup else None,
+        "backup_at": backup.newest_at if backup else None,
+    }
+
+
+def _verdict(guest: SubjectStatus) -> str:
+    if isinstance(guest.verdict, Converged):
+        return "converged"
+    return "held" if isinstance(guest.verdict, Held) and guest.inflight is None else "acting"
+
+
+def _messages(guest: SubjectStatus) -> list[str]:
+    held = held_in(guest.verdict)
+    note = guest.verdict.note if isinstance(guest.verdict, Converged) else ""
+    running = guest.inflight.intended.summary if guest.inflight is not None else ""
+    return [text for text in (held.message if held else running, *guest.warnings, note) if text]
+
+
+def _reason(situation: Situation, guest: SubjectStatus) -> str:
+    """Return the most important thing that is wrong with a guest, empty if nothing is."""
+    if (outage := situation.outages.get(guest.name)) is not None:
+        return outage.detail or outage.message
+    backup = situation.backups.get(guest.name)
+    texts = (
+        *_messages(guest),
+        guest.health.message if guest.health is not None else "",
+        situation.full_disk_of(guest),
+        backup.message if backup is not None and backup.state not in HARMLESS else "",
+    )
+    return next(filter(None, texts), "")

@@ -1,0 +1,137 @@
+"""Describe the whole cluster for the first view of the page."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+
+from qlop.model.backup_status import BackupState
+from qlop.model.guest.guest import Power
+from qlop.model.observed.usage import StorageUsage
+from qlop.model.outage import CLUSTER, Cause, Outage, with_guests
+from qlop.model.plan.drain import DrainState, MoveState, NodeDrain
+from qlop.model.status import NodeStatus
+from qlop.render.commit import commit_text
+from qlop.render.formats import line
+from qlop.render.page import attention
+from qlop.render.page.decisions import approval_rows, order_rows
+from qlop.render.page.guests import Filter, RatedGuest, by_urgency, guest_list
+from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation, first_rows
+from qlop.render.recovery.dumps import summary_rows
+from qlop.render.status import short_revision
+
+NAMES_ON_NODE_MAX = 24
+"""A node with more guests only counts them."""
+BLOCKED_SHOWN = 2
+STORAGES_SHOWN = 12
+
+
+def headline(situation: Situation) -> Fields:
+    """Return what each view shows about the status."""
+    status, outages = situation.status, situation.outages
+    nodes_down = sum(outage.cause is Cause.NODE_OFFLINE for outage in outages.values())
+    return {
+        "now": situation.now,
+        "zone": status.zone,
+        "observed_at": status.observed_at,
+        "is_current": situation.is_current,
+        "revision": short_revision(status),
+        "commit": commit_text(status.commit) if status.commit is not None else "",
+        "cluster_cause": outages[CLUSTER].cause if CLUSTER in outages else None,
+        "guests_unknown": sum(
+            situation.state_of(one) is GuestState.UNKNOWN for one in status.subjects
+        ),
+        "nodes_down": nodes_down,
+        "guests_down": len(outages) - nodes_down - (CLUSTER in outages),
+    }
+
+
+def overview(situation: Situation, wanted: Filter) -> Fields:
+    """Return the overview, with the ``wanted`` guests."""
+    status, guests = situation.status, by_urgency(situation)
+    on_node = defaultdict[str | None, list[RatedGuest]](list)
+    for state, guest in guests:
+        on_node[guest.node].append((state, guest))
+    storages = sorted(
+        status.usage.storages, key=lambda one: -one.used_bytes / (one.total_bytes or 1)
+    )
+    unmanaged = [
+        guest
+        for guest in (*status.unknown, *(() if wanted.only_problems else status.unmanaged))
+        if wanted.node in {"", guest.node} and wanted.finds(guest.name, guest.vmid, guest.node)
+    ]
+    return {
+        "outages": first_rows(with_guests(situation.outages.values()), _outage),
+        "totals": _totals(situation),
+        "approvals": approval_rows(status.awaiting_approval),
+        "warnings": first_rows(attention.items(situation)),
+        "orders": order_rows(status.orders),
+        "nodes": [_node(situation, node, on_node[node.name]) for node in status.nodes],
+        "guests": guest_list(situation, guests, wanted),
+        "storages": first_rows(storages, _storage, STORAGES_SHOWN),
+        "dumps": first_rows(line.document(summary_rows(status.dumps, situation.now))),
+        "unmanaged": first_rows(unmanaged),
+    }
+
+
+def _outage(group: tuple[Outage, Sequence[str]]) -> Fields:
+    outage, guests = group
+    return {
+        "subject": outage.subject,
+        "is_guest": outage.subject != CLUSTER and outage.cause is not Cause.NODE_OFFLINE,
+        "cause": outage.cause,
+        "node": outage.node,
+        "detail": outage.detail,
+        "remedy": outage.remedy,
+        "since": outage.since,
+        "guests": first_rows(guests),
+    }
+
+
+def _totals(situation: Situation) -> Fields:
+    """Return for each figure how many are good, and how many should be."""
+    status = situation.status
+    serving = [guest for guest in status.subjects if guest.is_in_service]
+    up = sum(one.power is Power.RUNNING and one.name not in situation.outages for one in serving)
+    backups = [one for one in status.backups if one.state is not BackupState.UNDECLARED]
+    good = sum(one.state is BackupState.GOOD and one.newest_at is not None for one in backups)
+    return {
+        "up": (up, len(serving)),
+        "online": (sum(node.online for node in status.nodes), len(status.nodes)),
+        "converged": (status.ready, len(status.subjects)),
+        "backed_up": (good, len(backups)),
+    }
+
+
+def _node(situation: Situation, node: NodeStatus, guests: Sequence[RatedGuest]) -> Fields:
+    status = situation.status
+    named = guests if len(guests) <= NAMES_ON_NODE_MAX else ()
+    load = status.usage.nodes.get(node.name)
+    drain = next((one for one in status.drains if one.node == node.name), None)
+    is_drained = drain is not None and drain.state is DrainState.DRAINED
+    return {
+        "name": node.name,
+        "state": "online" if node.online else "maintenance" if is_drained else "offline",
+        "cpu": round(load.cpu, 3) if load else None,
+        "memory": (load.memory_used_bytes, load.memory_bytes) if load else None,
+        "guests": {"rows": [(guest.name, state) for state, guest in named], "total": len(guests)},
+        "problems": sum(state in PROBLEMS for state, _ in guests),
+        "drain": _drain(drain) if drain is not None else None,
+    }
+
+
+def _drain(drain: NodeDrain) -> Fields:
+    blocked = [guest for guest in drain.guests if guest.state is MoveState.BLOCKED]
+    return {
+        "state": drain.state,
+        "cause": drain.cause,
+        "warning": drain.warning,
+        "moved": drain.moved,
+        "total": drain.moved + len(drain.guests),
+        "blocked": first_rows(blocked, limit=BLOCKED_SHOWN),
+    }
+
+
+def _storage(storage: StorageUsage) -> Fields:
+    return {
+        "name": f"{storage.storage} · {storage.node}" if storage.node else storage.storage,
+        "space": (storage.used_bytes, storage.total_bytes),
+    }

@@ -1,0 +1,121 @@
+"""Decide the state of each guest and node on the page."""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from enum import Enum
+from typing import TypeVar
+
+from qlop.model.backup_status import BackupStatus
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
+from qlop.model.ids import GuestName
+from qlop.model.observed.usage import Load
+from qlop.model.outage import CLUSTER, Cause, Outage, outages
+from qlop.model.plan.verdict import Converged, Held, Hold, held_in
+from qlop.model.status import BEFORE_FIRST_CYCLE, ObjectStatus, Status, SubjectStatus
+from qlop.render.recovery.backups import HARMLESS
+
+ROWS_MAX = 10
+"""Lists have only their first rows, so that an update is small in a cluster of any size."""
+
+FULL_SHARE = 0.9
+"""Fuller storages and file systems need attention."""
+
+_PASSING_HOLDS = frozenset(
+    {Hold.IN_FLIGHT, Hold.TASK_RUNNING, Hold.ROLLOUT, Hold.BUDGET, Hold.VERIFYING}
+)
+"""Holds that are part of a normal change."""
+
+Fields = dict[str, object]
+T = TypeVar("T")
+
+
+class GuestState(Enum):
+    """The state of a guest in one word, the most urgent first."""
+
+    DOWN = "down"
+    ATTENTION = "attention"
+    UNKNOWN = "unknown"
+    CHANGING = "changing"
+    RUNNING = "running"
+    STOPPED = "stopped"
+
+
+PROBLEMS = frozenset({GuestState.DOWN, GuestState.ATTENTION, GuestState.UNKNOWN})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Situation:
+    """A status, with the conclusions that all parts of the page share."""
+
+    status: Status
+    now: datetime
+    is_current: bool
+    """The status shows the cluster as it is now."""
+    outages: Mapping[str, Outage]
+    backups: Mapping[GuestName, BackupStatus]
+
+    def state_of(self, guest: SubjectStatus) -> GuestState:
+        """Return the state of a guest."""
+        backup = self.backups.get(guest.name)
+        if not self.is_current:
+            return GuestState.UNKNOWN
+        if guest.name in self.outages:
+            return GuestState.DOWN
+        if guest.inflight is not None:
+            return GuestState.CHANGING
+        if guest.power is Power.UNKNOWN:
+            return GuestState.UNKNOWN
+        if lasting_hold(guest) is not None or self.full_disk_of(guest):
+            return GuestState.ATTENTION
+        if guest.warnings or (backup is not None and backup.state not in HARMLESS):
+            return GuestState.ATTENTION
+        if not isinstance(guest.verdict, Converged):
+            return GuestState.CHANGING
+        if guest.power is not Power.RUNNING:
+            return GuestState.STOPPED
+        is_healthy = guest.health is None or guest.health.condition is Condition.HEALTHY
+        return GuestState.RUNNING if is_healthy else GuestState.UNKNOWN
+
+    def load_of(self, guest: SubjectStatus) -> Load | None:
+        """Return the usage of a guest, None if it is unknown."""
+        return self.status.usage.guests.get(guest.vmid) if guest.vmid is not None else None
+
+    def full_disk_of(self, guest: SubjectStatus) -> str:
+        """Return which file system of a guest is almost full, empty if none is."""
+        load = self.load_of(guest)
+        disk = load.fullest if load is not None and load.file_systems else None
+        if disk is None or disk.used_share <= FULL_SHARE:
+            return ""
+        return f"File system {disk.mountpoint} is {disk.used_share:.0%} full."
+
+
+def lasting_hold(subject: SubjectStatus | ObjectStatus) -> Held | None:
+    """Return the hold of a subject, unless it is part of a normal change or of a backup."""
+    held = held_in(subject.verdict)
+    if held is None or held.reason in _PASSING_HOLDS:
+        return None
+    is_in_backup = isinstance(subject, SubjectStatus) and subject.has_backup_task
+    return None if is_in_backup and held.reason is Hold.LOCKED else held
+
+
+def situation_of(status: Status | None, *, now: datetime, is_old: bool) -> Situation:
+    """Return the situation. ``status`` is None before the first cycle."""
+    found = {outage.subject: outage for outage in outages(status)} if status is not None else {}
+    is_read = CLUSTER not in found or found[CLUSTER].cause is Cause.NO_GUEST_ANSWERS
+    known = status or BEFORE_FIRST_CYCLE
+    return Situation(
+        status=known,
+        now=now,
+        is_current=status is not None and is_read and not is_old,
+        outages=found,
+        backups={backup.guest: backup for backup in known.backups},
+    )
+
+
+def first_rows(
+    items: Sequence[T], row: Callable[[T], object] = lambda item: item, limit: int = ROWS_MAX
+) -> Fields:
+    """Return the rows of the first items, and the number of all items."""
+    return {"rows": [row(item) for item in items[:limit]], "total": len(items)}

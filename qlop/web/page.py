@@ -1,0 +1,238 @@
+"""Serve the web page: its files, the data of its views, and the orders of its buttons."""
+
+import asyncio
+import json
+from collections.abc import Awaitable, Callable, Mapping
+from hashlib import sha256
+from pathlib import Path
+
+from aiohttp import web
+
+from qlop import __version__
+from qlop.model.local_time import with_local_times
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.usage import PERIODS
+from qlop.model.status import SubjectStatus
+from qlop.ports import PortError
+from qlop.render import event, history, plan
+from qlop.render.formats import line
+from qlop.render.formats.json_value import Plain, json_value
+from qlop.render.page import decisions, guests, overview
+from qlop.render.page.situation import Fields, Situation, first_rows, situation_of
+from qlop.web import health, page_orders
+from qlop.web.access import Caller, Refusal, Right
+from qlop.web.view import Control, View
+
+STATIC = Path(__file__).parent / "static"
+POLICY = (
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self';"
+    " base-uri 'none'; form-action 'none'; frame-ancestors 'none';"
+    " require-trusted-types-for 'script'"
+)
+"""The browser runs only the page's own files, asks only this daemon, and turns no text into HTML."""
+PLAN_LINES_SHOWN = 200
+EVENTS_SHOWN = 100
+FORM_BYTES_MAX = 4096
+PLOTS_S = 6.0
+"""How long to wait for PVE's statistics. The page waits a little longer."""
+
+_TYPES = {
+    ".html": "text/html",
+    ".js": "text/javascript",
+    ".css": "text/css",
+    ".svg": "image/svg+xml",
+}
+
+FindCaller = Callable[[web.Request], Awaitable[Caller | Refusal]]
+
+
+def is_public(request: web.Request) -> bool:
+    """Return whether a request is needed for the sign-in form. Its answer has no cluster data."""
+    return (request.match_info.route.name or "").startswith("public.")
+
+
+class Page:
+    """Answers the requests of the page."""
+
+    def __init__(self, control: Control, find_caller: FindCaller) -> None:
+        self._control = control
+        self._find_caller = find_caller
+        # Read once, so that the files still fit this process after an upgrade has replaced them.
+        self._files = {
+            path.relative_to(STATIC).as_posix(): path.read_bytes()
+            for path in sorted(STATIC.rglob("*"))
+            if path.suffix in _TYPES
+        }
+        self._digest = sha256(b"".join(self._files.values())).hexdigest()[:16]
+        self._plotting = asyncio.Lock()
+        """One call at a time, so that viewers can't use up the connections of the cycles."""
+
+    def routes(self) -> list[web.RouteDef]:
+        """Return the routes. Those below ``/page`` may change with each version."""
+        return [
+            web.get("/", self._file, name="public.index"),
+            web.get("/static/{name:.+}", self._file, name="public.file"),
+            web.get("/page/caller", self._caller, name="public.caller"),
+            web.get("/page/{view:overview|guest|plan|events}", self._view),
+            web.get("/page/changes", self._changes),
+            web.get("/page/plots", self._plots),
+            web.post("/page/orders", self._give),
+        ]
+
+    async def _file(self, request: web.Request) -> web.Response:
+        name = request.match_info.get("name", "index.html")
+        if name not in self._files:
+            raise web.HTTPNotFound
+        kind = _TYPES[Path(name).suffix]
+        return web.Response(body=self._files[name], content_type=kind, charset="utf-8")
+
+    async def _caller(self, request: web.Request) -> web.Response:
+        return web.json_response(_caller_fields(await self._find_caller(request)))
+
+    async def _view(self, request: web.Request) -> web.Response:
+        caller, view = await self._find_caller(request), self._control.view()
+        hangs = bool(health.why_not_alive(view))
+        situation = situation_of(view.status, now=view.now, is_old=hangs)
+        site = {
+            **overview.headline(situation),
+            "cluster": view.source.desired.cluster.name if view.source is not None else "",
+            "version": __version__,
+            "has_status": view.status is not None,
+            "hangs": hangs,
+            "problem": health.why_not_ready(view),
+            "planned": len(view.plan.actions) + len(view.plan.awaiting_approval)
+            if view.plan
+            else 0,
+        }
+        content = _VIEWS[request.match_info["view"]](view, situation, request.query)
+        return _answer(
+            view, site=site, content=content, caller=_caller_fields(caller), files=self._digest
+        )
+
+    async def _changes(self, request: web.Request) -> web.Response:
+        view = self._control.view()
+        guest = _guest_in(view, request.query)
+        if guest is None:
+            raise web.HTTPNotFound
+        try:
+            orders = [order for order in view.orders() if guests.applies_to(order, guest)]
+            entries = history.with_orders(history.entries(view.records(), guest.name), orders)
+        except PortError as error:
+            return _answer(view, changes=[], problem=str(error))
+        return _answer(view, changes=guests.change_rows(entries, view.now), problem="")
+
+    async def _plots(self, request: web.Request) -> web.Response:
+        view, period = self._control.view(), request.query.get("period", "")
+        guest = _guest_in(view, request.query)
+        if period not in PERIODS:
+            raise web.HTTPNotFound
+        observed = view.source.observed.guests if view.source is not None else {}
+        if guest is None or guest.vmid is None or guest.vmid not in observed:
+            return _answer(view, series=None, problem="qlop does not see this guest now.")
+        try:
+            async with asyncio.timeout(PLOTS_S), self._plotting:
+                found = await self._control.usage_series(observed[guest.vmid], period)
+        except TimeoutError:
+            found = Unknown(f"PVE did not answer within {PLOTS_S:.0f} s.")
+        if not isinstance(found, Known):
+            return _answer(view, series=None, problem=found.reason)
+        answer = _answer(view, series=found.value, problem="")
+        answer.enable_compression()
+        return answer
+
+    async def _give(self, request: web.Request) -> web.Response:
+        caller = await self._find_caller(request)
+        if not isinstance(caller, Caller) or not caller.name:
+            raise web.HTTPForbidden(text="Orders require a token with a name: `qlop token`.")
+        form, view = await _form_in(request), self._control.view()
+        if view.status is None or health.why_not_alive(view):
+            raise web.HTTPConflict(text=f"qlop can't take orders: {health.why_not_ready(view)}.")
+        try:
+            orders = page_orders.orders_of(form, view.status, by=caller.name, now=view.now)
+            await self._control.give(orders)
+        except ValueError as error:
+            raise web.HTTPConflict(text=line.printable(str(error))) from None
+        except PortError as error:
+            raise web.HTTPConflict(text=f"The order was not stored: {error}") from None
+        return _answer(view, orders=[order.id for order in orders])
+
+
+def _caller_fields(caller: Caller | Refusal) -> Fields:
+    if isinstance(caller, Refusal):
+        return {"needs_token": True}
+    return {"name": caller.name, "may_order": bool(caller.name) and caller.right is Right.OPERATE}
+
+
+async def _form_in(request: web.Request) -> page_orders.Form:
+    if 0 < (request.content_length or 0) <= FORM_BYTES_MAX:
+        try:
+            form = json.loads(await request.read())
+        except (ValueError, RecursionError):
+            form = None
+        if isinstance(form, dict) and all(isinstance(value, str) for value in form.values()):
+            return form
+    raise web.HTTPBadRequest(text="This request is not valid. Reload the page.")
+
+
+def _guest_in(view: View, query: Mapping[str, str]) -> SubjectStatus | None:
+    return view.status.guest_named(query.get("name", "")) if view.status is not None else None
+
+
+def _overview(_: View, situation: Situation, query: Mapping[str, str]) -> Fields:
+    first = query.get("first", "")[:9]
+    wanted = guests.Filter(
+        search=query.get("search", "")[:200],
+        node=query.get("node", ""),
+        only_problems="problems" in query,
+        first=int(first) if first.isdecimal() else 0,
+    )
+    return overview.overview(situation, wanted)
+
+
+def _guest(view: View, situation: Situation, query: Mapping[str, str]) -> Fields:
+    guest = _guest_in(view, query)
+    if guest is None:
+        return {}
+    last_event = max((one.at for one in view.events if one.subject == guest.name), default=None)
+    return {**guests.guest_view(situation, guest), "last_event": last_event}
+
+
+def _plan(view: View, situation: Situation, _: Mapping[str, str]) -> Fields:
+    lines = plan.plan_lines(view.plan) if view.plan is not None else []
+    return {
+        "approvals": decisions.approval_rows(situation.status.awaiting_approval),
+        "lines": first_rows(line.document(lines), limit=PLAN_LINES_SHOWN),
+    }
+
+
+def _events(view: View, _situation: Situation, _: Mapping[str, str]) -> Fields:
+    newest = reversed(view.events[-EVENTS_SHOWN:])
+    return {
+        "events": [{**event.event_document(one), "tone": event.tone_of(one)} for one in newest]
+    }
+
+
+_VIEWS: Mapping[str, Callable[[View, Situation, Mapping[str, str]], Fields]] = {
+    "overview": _overview,
+    "guest": _guest,
+    "plan": _plan,
+    "events": _events,
+}
+
+
+def _answer(view: View, **fields: object) -> web.Response:
+    """Return the fields as JSON. Texts get the site's time zone, and lose control characters."""
+    zone = view.status.zone if view.status is not None else "UTC"
+
+    def shown(value: Plain) -> Plain:
+        match value:
+            case str():
+                return with_local_times(line.Span(value).text, zone, view.now)
+            case list():
+                return [*map(shown, value)]
+            case dict():
+                return {key: shown(item) for key, item in value.items()}
+            case _:
+                return value
+
+    return web.json_response(text=json.dumps(shown(json_value(fields)), separators=(",", ":")))

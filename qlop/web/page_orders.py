@@ -1,0 +1,115 @@
+"""Turn a confirmed dialog of the page into orders, if they still fit the state of the cluster."""
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
+
+from qlop.model.action.action_id import approval_key
+from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
+from qlop.model.ids import NodeName, OrderId
+from qlop.model.order_head import APPROVED_FOR, RESTART_WITHIN, REVOKED_FOR, Head
+from qlop.model.orders import (
+    NO_END,
+    Approve,
+    Drain,
+    Order,
+    Restart,
+    Revoke,
+    Scope,
+    ScopeKind,
+    Suspend,
+)
+from qlop.model.status import Status
+from qlop.model.units import parse_span
+from qlop.telemetry.clock import SystemIds
+
+REASON_LENGTH_MAX = 200
+SUSPENDED_FOR_MAX = timedelta(days=3)
+
+Form = Mapping[str, str]
+
+
+def orders_of(form: Form, status: Status, *, by: str, now: datetime) -> Sequence[Order]:
+    """Return the orders that the person ``by`` has asked for.
+
+    Raises:
+        ValueError: if the form is invalid or outdated. The message is for this person.
+    """
+    target, reason = form.get("target", ""), form.get("reason", "").strip()
+    if not 0 < len(reason) <= REASON_LENGTH_MAX or not reason.isprintable():
+        raise ValueError(
+            f"A reason is required: one line, {REASON_LENGTH_MAX} characters at most."
+        )
+
+    def head(until: datetime) -> Head:
+        return Head(id=OrderId(SystemIds().cycle_id()), at=now, by=by, reason=reason, until=until)
+
+    match form.get("kind"):
+        case "approve":
+            return [_approval(target, form.get("confirmation"), status, head(now + APPROVED_FOR))]
+        case "restart":
+            return [_restart(target, form.get("vmid"), status, head(now + RESTART_WITHIN))]
+        case "suspend":
+            return [_suspension(target, status, head(now + _duration(form.get("duration", ""))))]
+        case "drain":
+            return [_drain(target, status, head(NO_END))]
+        case "undrain":
+            return [
+                Revoke(**head(now + REVOKED_FOR), order=one) for one in _drains(target, status)
+            ]
+        case "revoke":
+            if all(order.id != target for order in status.orders):
+                raise ValueError("This order is no longer in force.")
+            return [Revoke(**head(now + REVOKED_FOR), order=OrderId(target))]
+        case _:
+            raise ValueError("This kind of order is not valid. Reload the page.")
+
+
+def _approval(key: str, confirmation: str | None, status: Status, head: Head) -> Approve:
+    """Return the approval of exactly the change that the person has seen."""
+    found = next(
+        (one for one in status.awaiting_approval if approval_key(one.action) == key), None
+    )
+    if found is None:
+        raise ValueError("This change no longer waits for approval, or it is different now.")
+    if found.impact is Impact.DATA_LOSS and confirmation != found.action.subject:
+        raise ValueError(f"Data may be lost. To confirm, type {found.action.subject}.")
+    return Approve(**head, action=approval_key(found.action))
+
+
+def _restart(name: str, vmid: str | None, status: Status, head: Head) -> Restart:
+    guest = status.guest_named(name)
+    if guest is None or guest.vmid is None or guest.index is None or str(guest.vmid) != vmid:
+        raise ValueError("This guest was removed or replaced. Check it, then try again.")
+    if guest.power is not Power.RUNNING:
+        raise ValueError(f"Guest {name} is not running.")
+    return Restart(**head, service=guest.service, index=guest.index, vmid=guest.vmid)
+
+
+def _suspension(name: str, status: Status, head: Head) -> Suspend:
+    if status.guest_named(name) is None:
+        raise ValueError("This guest was removed.")
+    return Suspend(**head, scope=Scope(kind=ScopeKind.GUEST, name=name))
+
+
+def _duration(text: str) -> timedelta:
+    try:
+        duration = parse_span(text)
+    except OverflowError:
+        duration = timedelta.max
+    if not timedelta() < duration <= SUSPENDED_FOR_MAX:
+        raise ValueError("The page suspends for up to three days. For more, use `qlop suspend`.")
+    return duration
+
+
+def _drain(name: str, status: Status, head: Head) -> Drain:
+    if not any(node.name == name and node.online for node in status.nodes):
+        raise ValueError("This node is not online, so its guests can't move.")
+    return Drain(**head, node=NodeName(name))
+
+
+def _drains(node: str, status: Status) -> list[OrderId]:
+    found = [one.id for one in status.orders if isinstance(one, Drain) and one.node == node]
+    if not found:
+        raise ValueError("No order drains this node. Check `maintenance` in the Cluster document.")
+    return found

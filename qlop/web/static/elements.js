@@ -1,0 +1,106 @@
+// Small elements that all views use. Preact inserts each value as text, never as HTML.
+
+import { number, percent, t } from "./format.js";
+import { isCurrent, state } from "./state.js";
+import htm from "./vendor/htm.js";
+import { h } from "./vendor/preact.js";
+
+export const html = htm.bind(h);
+
+const ICONS = {
+  good: "M5 12.5l4.5 4.5L19 7.5",
+  bad: "M6.5 6.5l11 11m0-11l-11 11",
+  warn: "M12 5v9m0 5v.01",
+  change: "M5 12h14m-6-6l6 6-6 6",
+  dim: "M7 12h10",
+  unknown: "M8.5 8.5a3.5 3.5 0 1 1 5.5 2.9c-1.2.8-2 1.4-2 3.1m0 4.5v.01",
+  theme: "M20 14.5A8.5 8.5 0 0 1 9.5 4 8.5 8.5 0 1 0 20 14.5z",
+};
+
+export function Icon({ name }) {
+  return html`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true"><path d=${ICONS[name]} /></svg>`;
+}
+
+// Return the tone and the word for a state. Without current data, each state is unknown.
+export function describe(name) {
+  return {
+    down: ["bad", t("Down")],
+    attention: ["warn", t("Needs attention")],
+    changing: ["change", t("Changing")],
+    running: ["good", t("Running")],
+    stopped: ["dim", t("Stopped")],
+    unknown: ["unknown", t("Unknown")],
+    online: ["good", t("Online")],
+    offline: ["bad", t("Offline")],
+    maintenance: ["dim", t("Offline")],
+  }[isCurrent() ? name : "unknown"];
+}
+
+export function Badge({ of }) {
+  const [tone, word] = describe(of);
+  return html`<span class="badge ${tone}"><${Icon} name=${tone} />${word}</span>`;
+}
+
+export const guestLink = (name) => `#/guest/${encodeURIComponent(name)}`;
+
+export function GuestChip({ name, of }) {
+  const [tone, word] = describe(of);
+  return html`<a class="chip ${tone}" href=${guestLink(name)} aria-label="${name}: ${word}">
+    <${Icon} name=${tone} />${name}
+  </a>`;
+}
+
+// A message of the daemon. These are English, and have commands between backticks.
+export function Message({ text, lang = "en" }) {
+  const parts = text.split("`").map((part, index) => (index % 2 ? html`<code>${part}</code>` : part));
+  return html`<span lang=${lang}>${parts}</span>`;
+}
+
+// Why a guest is not as it should be. In Indonesian, the kind of hold comes before the message.
+export function Reason({ hold, text }) {
+  return html`${hold && state.language !== "en" && `${t(hold)}. `}<${Message} text=${text} />`;
+}
+
+export function Remedy({ text, lang }) {
+  return text && html`<p><b>${t("What to do:")}</b> <${Message} text=${text} lang=${lang} /></p>`;
+}
+
+export function Spans({ of }) {
+  return of.map(([text, tone]) => html`<span lang="en" class="text ${tone}">${text}</span>`);
+}
+
+// Lines as a command prints them.
+export function Lines({ of }) {
+  return of.length > 0 && html`<pre>${of.map((spans) => html`<${Spans} of=${spans} />${"\n"}`)}</pre>`;
+}
+
+export function Section({ title, count, children }) {
+  return html`<section aria-label=${title}>
+    <h2>${title} ${count > 0 && html`<span class="count">${number(count)}</span>`}</h2>
+    ${children}
+  </section>`;
+}
+
+// A section with the first rows of a list. It is hidden if the list is empty.
+export function ListSection({ title, list, row, tone = "" }) {
+  if (!list.total) return null;
+  return html`<${Section} title=${title} count=${list.total}>
+    <ul class="card rows ${tone}">
+      ${list.rows.map((item, index) => html`<li key=${item.id ?? index}>${row(item)}</li>`)}
+      ${list.total > list.rows.length && html`<li class="minor">${moreText(list)}: <code>qlop status</code></li>`}
+    </ul>
+  <//>`;
+}
+
+export const moreText = (list) => t("and {count} more", { count: list.total - list.rows.length });
+
+// The memory of a guest may be full, because it includes the file cache.
+export function Meter({ label, share, text, mayBeFull }) {
+  const isKnown = share != null && isCurrent();
+  const tone = mayBeFull || share < 0.85 ? "change" : share < 0.95 ? "warn" : "bad";
+  return html`<div class="meter ${tone}">
+    ${label && html`<span class="minor">${label}</span>`}
+    <span class="value">${isKnown ? (text ?? percent(share)) : "–"}</span>
+    <div class="bar">${isKnown && html`<div style=${{ width: `${Math.min(share, 1) * 100}%` }} />`}</div>
+  </div>`;
+}

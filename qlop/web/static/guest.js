@@ -1,0 +1,98 @@
+// Show one guest: its verdict, health, backup, plots and last changes.
+
+import { Badge, Message, Meter, Reason, Remedy, Section, Spans, html } from "./elements.js";
+import { size, t, time } from "./format.js";
+import { backupAge, verdictText } from "./guest_list.js";
+import { Approvals, OrderButton, Orders } from "./orders.js";
+import { Plots } from "./plots.js";
+import { ask, isCurrent } from "./state.js";
+import { outageTitle } from "./summary.js";
+import { Component } from "./vendor/preact.js";
+
+export function Guest({ guest, outage, verdict, health, backup, disks, approvals, orders, last_event: lastEvent }) {
+  if (!guest) return html`<h1>${t("Guest not found")}</h1><p><a href="#/">${t("Show all guests")}</a></p>`;
+  const { name, vmid, node, service } = guest;
+  const facts = [vmid && `VMID ${vmid}`, node && `${t("Node")} ${node}`, `${t("Service")} ${service}`];
+  return html`
+    <div class="title">
+      <div>
+        <div class="name"><h1>${name}</h1><${Badge} of=${guest.state} /></div>
+        <p class="minor">${facts.filter(Boolean).join(" · ")}</p>
+        ${outage && html`<p class="text bad"><b>${outageTitle(outage)}</b></p>`}
+      </div>
+      <div class="buttons">
+        ${guest.may_restart && html`<${OrderButton} kind="restart" target=${name} vmid=${vmid} />`}
+        <${OrderButton} kind="suspend" target=${name} />
+      </div>
+    </div>
+    <div class="grid">${verdictCard(guest, verdict)}${healthCard(health)}${backupCard(guest, backup)}</div>
+    <${Approvals} list=${approvals} />
+    <${Orders} list=${orders} />
+    ${node && html`<${Plots} key=${vmid} name=${name} />`}
+    ${disks.length > 0 && html`<${Section} title=${t("Disk space")}>
+      <div class="card grid storages">
+        ${disks.map(([path, used, whole]) => html`<${Meter} label=${path} share=${used / whole} text="${size(used)} / ${size(whole)}" />`)}
+      </div>
+    <//>`}
+    <${Changes} name=${name} version=${[lastEvent, guest.verdict, ...orders.rows.map(({ id }) => id)].join()} />
+  `;
+}
+
+function card(title, tone, value, details) {
+  return html`<section class="card fact" aria-label=${title}>
+    <h2>${title}</h2><p class="value text ${isCurrent() ? tone : "dim"}">${value}</p>${details}
+  </section>`;
+}
+
+function verdictCard(guest, { messages, remedy }) {
+  const tone = { converged: "good", acting: "change", held: "warn" }[guest.verdict];
+  return card(t("Verdict"), tone, verdictText(guest), html`
+    ${messages.map((text, index) => html`<p><${Reason} hold=${index ? null : guest.hold} text=${text} /></p>`)}
+    <${Remedy} text=${remedy} />
+  `);
+}
+
+function healthCard(health) {
+  if (!health) return card(t("Health"), "dim", t("Not checked"));
+  const words = { healthy: ["good", t("Healthy")], unhealthy: ["bad", t("Unhealthy")], unknown: ["dim", t("Unknown")] };
+  return card(t("Health"), ...words[health.condition], html`
+    <p class="minor">${t("since {time}", { time: time(health.since) })}</p>
+    ${health.checks.map(({ check, condition, message }) => html`<p>
+      <code>${check}</code> ${message ? html`<${Message} text=${message} />` : words[condition][1]}
+    </p>`)}
+  `);
+}
+
+function backupCard(guest, backup) {
+  if (!backup || (backup.state === "undeclared" && !backup.newest_at)) return card(t("Last backup"), "dim", t("Not in the manifest"));
+  return card(t("Last backup"), backup.state === "good" ? "good" : "dim", backupAge(guest), html`
+    ${backup.newest_at && html`<p class="minor">${time(backup.newest_at)} · ${backup.storage} · ${size(backup.size_bytes)}</p>`}
+    <p><${Message} text=${backup.message} /></p>
+    ${backup.left_out.length > 0 && html`<p>${t("Disks in no backup:")} ${backup.left_out.join(", ")}</p>`}
+  `);
+}
+
+// The daemon reads its whole journal for this list. So it is asked again only after a change.
+class Changes extends Component {
+  componentDidMount() {
+    this.load();
+  }
+
+  componentDidUpdate(before) {
+    if (before.version !== this.props.version) this.load();
+  }
+
+  async load() {
+    const query = new URLSearchParams({ name: this.props.name });
+    this.setState(await ask(`changes?${query}`).catch(() => ({ changes: [], problem: t("qlop does not answer") })));
+  }
+
+  render(_, { changes, problem }) {
+    const row = ({ at, lines }) => html`<li>
+      <time>${time(at)}</time><div>${lines.map((spans) => html`<p><${Spans} of=${spans} /></p>`)}</div>
+    </li>`;
+    return changes && html`<${Section} title=${t("Last changes")}>
+      <ul class="card rows">${changes.length ? changes.map(row) : html`<li class="minor">${problem || t("No changes yet.")}</li>`}</ul>
+    <//>`;
+  }
+}

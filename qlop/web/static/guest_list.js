@@ -1,0 +1,75 @@
+// List the guests. The daemon searches and sorts them, and sends only the rows that are shown.
+
+import { Badge, Meter, Reason, Section, guestLink, html } from "./elements.js";
+import { ago, t, time } from "./format.js";
+import { filter, state } from "./state.js";
+
+export function showGuests(chosen) {
+  filter({ search: "", problems: 0, node: "", ...chosen });
+  const filters = document.querySelector(".filters");
+  filters.focus({ preventScroll: true });
+  filters.parentElement.scrollIntoView();
+}
+
+export function GuestList({ list, nodes }) {
+  const heads = [t("Guest"), t("State"), t("Node"), "CPU", t("Memory"), t("Last backup"), t("Details")];
+  return html`<${Section} title=${t("Guests")} count=${list.total}>
+    <div class="card guests">
+      ${filters(state.route.query, nodes)}
+      ${list.total
+        ? html`<table>
+            <thead><tr>${heads.map((head) => html`<th>${head}</th>`)}</tr></thead>
+            <tbody>${list.rows.map(row)}</tbody>
+          </table>`
+        : html`<p class="empty" role="status">${t("No guests found.")}</p>`}
+      ${list.total > list.rows.length && pages(list)}
+    </div>
+  <//>`;
+}
+
+function filters(query, nodes) {
+  return html`<div class="filters" role="search" tabindex="-1">
+    <input type="search" aria-label=${t("Search")} aria-keyshortcuts="/" maxlength="200"
+      placeholder=${t("Search by name, VMID or reason")}
+      value=${query.get("search") ?? ""} onInput=${(event) => filter({ search: event.target.value })} />
+    <select aria-label=${t("Node")} value=${query.get("node") ?? ""} onChange=${(event) => filter({ node: event.target.value })}>
+      <option value="">${t("All nodes")}</option>
+      ${nodes.map(({ name }) => html`<option key=${name} value=${name}>${name}</option>`)}
+    </select>
+    <label class="check">
+      <input type="checkbox" checked=${query.has("problems")} onChange=${(event) => filter({ problems: Number(event.target.checked) })} />
+      ${t("Only problems")}
+    </label>
+  </div>`;
+}
+
+function row(guest) {
+  return html`<tr key=${guest.name}>
+    <th scope="row"><a href=${guestLink(guest.name)}>${guest.name}</a> <span class="minor">${guest.vmid}</span></th>
+    <td class="state"><${Badge} of=${guest.state} /></td>
+    <td class="where">${guest.node ?? "–"}</td>
+    <td class="load"><${Meter} share=${guest.cpu} /></td>
+    <td class="load"><${Meter} share=${guest.memory} mayBeFull /></td>
+    <td class="backup" data-label=${t("Backup")}>${backupAge(guest)}</td>
+    <td class="why">${guest.why ? html`<${Reason} hold=${guest.hold} text=${guest.why} />` : verdictText(guest)}</td>
+  </tr>`;
+}
+
+export function backupAge({ backup_at: at, backup }) {
+  const isHarmless = [null, "good", "undeclared"].includes(backup);
+  const without = { unknown: t("Unknown"), missing: t("No backup"), damaged: t("No backup") }[backup] ?? "–";
+  return html`<span class=${isHarmless ? "" : "text warn"} title=${at && time(at)}>${at ? ago(at) : without}</span>`;
+}
+
+function pages({ first, step, rows, total }) {
+  const last = first + rows.length;
+  return html`<div class="pages">
+    <span class="minor" role="status">${t("{first}–{last} of {total}", { first: first + 1, last, total })}</span>
+    <button disabled=${!first} onClick=${() => filter({ first: first - step })}>${t("Previous")}</button>
+    <button disabled=${last >= total} onClick=${() => filter({ first: last })}>${t("Next")}</button>
+  </div>`;
+}
+
+export function verdictText({ verdict }) {
+  return { converged: t("Matches its manifest"), acting: t("qlop is changing it"), held: t("Held") }[verdict];
+}

@@ -1,0 +1,154 @@
+// Draw the page: its header, the sign-in form, and the current view.
+
+import { Icon, Lines, Message, Section, html, moreText } from "./elements.js";
+import { ago, t, time } from "./format.js";
+import { Guest } from "./guest.js";
+import { Approvals, OrderDialog } from "./orders.js";
+import { Overview } from "./overview.js";
+import { isCurrent, isDark, prefer, signIn, signOut, start, state, storedToken, update } from "./state.js";
+import { ShortSummary, headline } from "./summary.js";
+import { Component, render } from "./vendor/preact.js";
+
+const VIEWS = { overview: Overview, guest: Guest, plan: Plan, events: Events };
+
+function Page() {
+  const skip = () => document.querySelector("main").focus();
+  return html`
+    <header>
+      <button class="skip" onClick=${skip}>${t("Skip to the content")}</button>
+      <a class="brand" href="#/"><img src="static/icon.svg" alt="" />${state.site?.cluster || "qlop"}</a>
+      ${state.site && navigation()} ${preferences()}
+    </header>
+    <main tabindex="-1" class=${state.site && !isCurrent() ? "old" : ""}>
+      ${state.caller?.needs_token ? html`<${SignIn} language=${state.language} />` : view()}
+      <div role="status" class="notice">${state.notice}</div>
+    </main>
+    ${state.site && footer(state.site)} ${state.order && html`<${OrderDialog} order=${state.order} />`}
+  `;
+}
+
+function view() {
+  const hasSummary = state.route.view === "overview" && state.content;
+  return html`
+    ${!hasSummary && html`<${ShortSummary} site=${state.site} />`}
+    ${state.content && html`<${VIEWS[state.route.view]} ...${state.content} />`}
+  `;
+}
+
+function navigation() {
+  const link = (name, href, label, count) => html`<a href=${href} aria-current=${state.route.view === name && "page"}>
+    ${label} ${count > 0 && html`<span class="count">${count}</span>`}
+  </a>`;
+  return html`<nav>
+    ${link("overview", "#/", t("Overview"))} ${link("plan", "#/plan", t("Plan"), state.site.planned)}
+    ${link("events", "#/events", t("Events"))}
+  </nav>`;
+}
+
+function preferences() {
+  const [other, name] = state.language === "id" ? ["en", "English"] : ["id", "Indonesia"];
+  return html`<div class="preferences">
+    <button lang=${other} onClick=${() => prefer("language", other)}>${name}</button>
+    <button aria-label=${t("Dark colors")} aria-pressed=${isDark()} onClick=${() => prefer("theme", isDark() ? "light" : "dark")}>
+      <${Icon} name="theme" />
+    </button>
+    ${state.site && storedToken() && html`<b class="user">${state.caller.name}</b><button onClick=${signOut}>${t("Sign out")}</button>`}
+  </div>`;
+}
+
+function footer(site) {
+  return html`<footer>
+    <span>qlop ${site.version}</span>
+    <span>${t("Revision")} ${site.revision}</span>
+    ${site.commit && html`<${Message} text=${site.commit} />`}
+    <span>${t("Time zone")} ${site.zone}</span>
+    ${!state.caller.may_order && html`<${Message} lang=${state.language} text=${t("Read only. To give orders, sign in with a token from `qlop token NAME --operate`.")} />`}
+  </footer>`;
+}
+
+class SignIn extends Component {
+  submit = async (event) => {
+    event.preventDefault();
+    const { token, stay } = event.target.elements;
+    try {
+      if (await signIn(token.value.trim(), stay.checked ? localStorage : sessionStorage)) return;
+      this.setState({ error: t("This token is not valid.") });
+    } catch {
+      this.setState({ error: t("qlop does not answer") });
+    }
+  };
+
+  componentDidMount() {
+    document.querySelector("[name=token]").focus();
+  }
+
+  render(_, { error }) {
+    return html`<form class="card sign-in" onSubmit=${this.submit}>
+      <h1>${t("Sign in")}</h1>
+      <input hidden autocomplete="username" value="qlop" />
+      <label>${t("Token")}<input name="token" type="password" autocomplete="current-password" required /></label>
+      <label class="check"><input name="stay" type="checkbox" />${t("Stay signed in on this device")}</label>
+      ${error && html`<p role="alert" class="text bad">${error}</p>`}
+      <button class="primary">${t("Sign in")}</button>
+      <p class="minor">
+        <${Message} lang=${state.language} text=${t("An administrator creates your token with `qlop token NAME`.")} />
+      </p>
+    </form>`;
+  }
+}
+
+function Plan({ approvals, lines }) {
+  return html`
+    <h1>${t("Plan")}</h1>
+    <${Approvals} list=${approvals} />
+    <${Section} title=${t("What qlop does next")}>
+      <div class="card">
+        ${lines.total ? html`<${Lines} of=${lines.rows} />` : t("No plan yet.")}
+        ${lines.total > lines.rows.length && html`<p class="minor">${moreText(lines)}: <code>qlop plan</code></p>`}
+      </div>
+    <//>
+  `;
+}
+
+function Events({ events }) {
+  const row = (event) => html`<li>
+    <time title=${ago(event.at)}>${time(event.at)}</time>
+    <div>
+      <b>${event.subject}</b> <span lang="en" class="badge ${event.tone}">${event.kind}</span>
+      <p><${Message} text=${event.message} /></p>
+    </div>
+  </li>`;
+  return html`
+    <h1>${t("Events")}</h1>
+    <ul class="card rows">${events.length ? events.map(row) : html`<li>${t("No events since qlop has started.")}</li>`}</ul>
+  `;
+}
+
+addEventListener("keydown", (event) => {
+  const search = document.querySelector("[type=search]");
+  if (event.key !== "/" || !search || event.target.closest("input, dialog")) return;
+  event.preventDefault();
+  search.focus();
+});
+matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => update({}));
+
+function draw() {
+  document.documentElement.lang = state.language;
+  document.documentElement.dataset.theme = isDark() ? "dark" : "light";
+  document.title = state.site ? `${headline().title} · ${state.site.cluster || "qlop"}` : "qlop";
+  render(Page(), document.getElementById("page"));
+}
+
+// After a bug, the last picture must not stay on the screen: it may say that nothing is down.
+start(() => {
+  try {
+    draw();
+  } catch (error) {
+    const broken = document.getElementById("page");
+    const empty = broken.cloneNode();
+    broken.replaceWith(empty);
+    document.title = "qlop";
+    render(html`<main><h1 class="text bad">${t("This page has an error")}</h1><pre>${String(error)}</pre></main>`, empty);
+    reportError(error);
+  }
+});

@@ -1,0 +1,101 @@
+// Say at the top of the page what is down, and why.
+
+import { GuestChip, Icon, Message, Remedy, guestLink, html, moreText } from "./elements.js";
+import { t, time } from "./format.js";
+import { showGuests } from "./guest_list.js";
+import { state } from "./state.js";
+
+// Return the most important fact. Problems of qlop itself come first: they make all else doubtful.
+export function headline() {
+  const { site, isLost } = state;
+  const bad = (title, remedy) => ({ tone: "bad", title, remedy });
+  const checkDaemon = t("Run `systemctl status qlop`. Guests keep running without qlop.");
+  if (isLost) return bad(t("qlop does not answer"), checkDaemon);
+  if (site.hangs) return bad(t("qlop has stopped checking the cluster"), checkDaemon);
+  if (!site.has_status) return { tone: "warn", title: t("qlop has not read the cluster yet") };
+  if (site.cluster_cause) return bad(outageTitle({ cause: site.cluster_cause }));
+  const down = [
+    site.nodes_down && t("{count} node is offline|{count} nodes are offline", { count: site.nodes_down }),
+    site.guests_down && t("{count} guest is down|{count} guests are down", { count: site.guests_down }),
+  ].filter(Boolean);
+  if (down.length) return bad(down.join(", "));
+  const count = site.guests_unknown;
+  if (count) return { tone: "warn", title: t("The state of {count} guest is unknown|The state of {count} guests is unknown", { count }) };
+  if (site.problem) return { tone: "warn", title: t("Nothing is down, but qlop has a problem") };
+  return { tone: "good", title: t("Nothing is down") };
+}
+
+export function outageTitle({ cause, subject: name, node }) {
+  return {
+    "cluster-unreadable": t("The state of the cluster is unknown"),
+    "no-quorum": t("The cluster has no quorum"),
+    "no-guest-answers": t("No guest answers its health checks"),
+    "node-offline": t("Node {node} is offline", { node }),
+    "on-offline-node": t("Node {node} is offline", { node }),
+    missing: t("{name} is missing", { name }),
+    "not-running": t("{name} is not running", { name }),
+    unhealthy: t("{name} fails its health checks", { name }),
+  }[cause];
+}
+
+function checkedText() {
+  const { site, isLost } = state;
+  if (!site?.observed_at) return "";
+  const values = { time: time(site.observed_at) };
+  if (isLost || !site.is_current) return t("The data below is from {time}. It may be wrong now.", values);
+  return t("Last checked {time}", values);
+}
+
+function daemonProblem(remedy) {
+  const problem = !state.isLost && (state.site.hangs || !state.site.cluster_cause) && state.site.problem;
+  return (problem || remedy) && html`<li><div>
+    ${problem && html`<p><b>qlop:</b> <${Message} text=${problem} /></p>`}
+    <${Remedy} text=${remedy} lang=${state.language} />
+  </div></li>`;
+}
+
+export function Summary({ outages, open }) {
+  const { tone, title, remedy } = headline();
+  const problem = daemonProblem(remedy);
+  return html`<div class="summary ${tone}">
+    <div class="headline">
+      <${Icon} name=${tone} />
+      <div><h1 aria-live="polite">${title}</h1><p>${checkedText()}</p></div>
+      ${tone === "good" && open > 0 && html`<span class="badge warn">${t("{count} item needs attention|{count} items need attention", { count: open })}</span>`}
+    </div>
+    ${(problem || outages.total > 0) && html`<ul class="rows">
+      ${problem} ${outages.rows.map(outageRow)}
+      ${outages.total > outages.rows.length && html`<li><button onClick=${() => showGuests({ problems: 1 })}>${moreText(outages)}</button></li>`}
+    </ul>`}
+  </div>`;
+}
+
+function outageRow(outage) {
+  const { guests, is_guest: isGuest } = outage;
+  const title = outageTitle(outage);
+  return html`<li key=${outage.subject}>
+    <div>
+      ${title !== headline().title && html`<h2>${isGuest ? html`<a href=${guestLink(outage.subject)}>${title}</a>` : title}</h2>`}
+      ${outage.detail && html`<p><${Message} text=${outage.detail} /></p>`}
+      ${guests.total > 0 && html`<div class="chips">
+        ${t("Guests on this node:")} ${guests.rows.map((name) => html`<${GuestChip} name=${name} of="down" />`)}
+        ${guests.total > guests.rows.length && html`<button class="chip" onClick=${() => showGuests({ node: outage.node })}>${moreText(guests)}</button>`}
+      </div>`}
+      <${Remedy} text=${isGuest ? outage.remedy : t(outage.remedy)} lang=${isGuest ? "en" : state.language} />
+    </div>
+    ${outage.since && html`<span class="minor">${t("since {time}", { time: time(outage.since) })}</span>`}
+  </li>`;
+}
+
+// The other views show only the headline, and only if something is wrong.
+export function ShortSummary({ site }) {
+  if (!site && !state.isLost) return null;
+  const { tone, title, remedy } = headline();
+  const problem = daemonProblem(remedy);
+  return tone !== "good" && html`<div class="summary short ${tone}">
+    <div class="headline">
+      <${Icon} name=${tone} /><div><a href="#/" aria-live="polite">${title}</a><p>${checkedText()}</p></div>
+    </div>
+    ${problem && html`<ul class="rows">${problem}</ul>`}
+  </div>`;
+}

@@ -1,0 +1,89 @@
+"""The page tells the truth when qlop does not work, and shows hostile text as text."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+from playwright.sync_api import Browser, Page, expect
+
+from qlop.model.guest.guest import Power
+from qlop.model.plan.verdict import Held, Hold
+from tests.page.browser import PHONE, visiting
+from tests.page.fixed_daemon import QUIET, serving
+from tests.render import worlds
+from tests.web.views import VIEW, Obedient
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(600)]  # runs a browser
+
+GOOD = replace(VIEW, status=QUIET)
+(GUEST,) = QUIET.subjects
+WITHOUT_KNOWLEDGE = {
+    "qlop has not read the cluster yet": replace(GOOD, status=None, source=None, plan=None),
+    "qlop has stopped checking the cluster": replace(GOOD, now=GOOD.now + timedelta(minutes=9)),
+    "The state of the cluster is unknown": replace(GOOD, status=replace(QUIET, at=GOOD.now)),
+    "The cluster has no quorum": replace(
+        GOOD, status=replace(QUIET, quorate=False, has_lost_quorum=True)
+    ),
+    "The state of 1 guest is unknown": replace(
+        GOOD, status=replace(QUIET, subjects=(replace(GUEST, power=Power.UNKNOWN),))
+    ),
+}
+
+
+def expect_headline(page: Page, text: str) -> None:
+    """Return to the tab, which updates the page at once."""
+    page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
+    expect(page.get_by_role("heading", level=1)).to_have_text(text)
+
+
+def test_no_guest_is_green_without_current_data(browser: Browser) -> None:
+    daemon = Obedient(seen=GOOD)
+    with serving(daemon) as url, visiting(browser, url) as visit:
+        page, green = visit.page, visit.page.locator(".summary.good, .chip.good, table .good")
+        expect(green).to_have_count(3)
+        expect(page.get_by_text("Last checked")).to_contain_text(
+            f"{worlds.NOW + timedelta(hours=7, seconds=-3):%T} WIB"
+        )
+        for headline, view in WITHOUT_KNOWLEDGE.items():
+            daemon.seen = view
+            expect_headline(page, headline)
+            expect(green).to_have_count(0)
+
+        daemon.seen = replace(GOOD, journal_error="No space left on device")
+        expect_headline(page, "Nothing is down, but qlop has a problem")
+        expect(page.locator(".summary")).to_contain_text("No space left on device")
+
+        daemon.seen, visit.may_fail_to_load = GOOD, True
+        expect_headline(page, "Nothing is down")
+        page.context.set_offline(True)
+        expect_headline(page, "qlop does not answer")
+        expect(green).to_have_count(0)
+        page.context.set_offline(False)
+        expect(green).to_have_count(3)
+
+        assert not visit.errors
+        daemon.seen = replace(GOOD, status=replace(QUIET, zone="Unknown/ToBrowsers"))
+        expect_headline(page, "This page has an error")
+        expect(green).to_have_count(0)
+        daemon.seen = GOOD
+        expect_headline(page, "Nothing is down")
+        visit.errors.clear()
+
+
+def test_all_problems_and_hostile_text_fit_a_phone(browser: Browser) -> None:
+    evil = "<img src=http://evil.test/>`<script>alert(1)</script>`\u202e\x1b[2J" + "w" * 90
+    held = replace(GUEST, verdict=Held(reason=Hold.LOCKED, message=evil, remedy=evil))
+    daemon = Obedient(seen=replace(VIEW, status=replace(worlds.ORDERED, subjects=(held,))))
+    with serving(daemon) as url, visiting(browser, url, **PHONE, color_scheme="dark") as visit:
+        page, main = visit.page, visit.page.get_by_role("main")
+        for text in ("freeze everything", "qlop acknowledge ab12cd34", "no verified dump"):
+            expect(main).to_contain_text(text)
+        expect(main).to_contain_text("<script>alert(1)</script>\\u202e\\x1b[2J")
+        expect(main.locator("img, script")).to_have_count(0)
+        visit.check_accessibility()
+
+        page.get_by_role("link", name="db", exact=True).tap()
+        expect(main).to_contain_text("The statistics can't be read")
+        visit.check_accessibility()
+        page.goto(f"{url}#/guest/%E0%<b>")
+        expect(main).to_contain_text("Guest not found")

@@ -1,0 +1,175 @@
+"""People use the page of a real daemon, and their orders change the simulated cluster."""
+
+import signal
+from collections.abc import Iterator
+
+import pytest
+from playwright.sync_api import Browser, Locator, Page, expect
+
+from tests.e2e.pseudo_terminal import PseudoTerminal
+from tests.e2e.served import clean_environment, wait_until
+from tests.guides.guide import Guide
+from tests.guides.shell import Shell
+from tests.page.browser import Visit, visiting
+from tests.page.hospital import VMIDS, Hospital, declare, running_hospital
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(600)]  # runs a browser
+
+
+@pytest.fixture(scope="module")
+def hospital(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hospital]:
+    with running_hospital(tmp_path_factory.mktemp("page")) as running:
+        yield running
+
+
+@pytest.fixture
+def ani(browser: Browser, hospital: Hospital) -> Iterator[Visit]:
+    with visiting(browser, hospital.url) as visit:
+        visit.sign_in(hospital.operator)
+        yield visit
+
+
+def order(page: Page, button: str, reason: str) -> None:
+    page.get_by_role("button", name=button).click()
+    page.get_by_label("Reason").fill(reason)
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("dialog")).to_be_hidden()
+
+
+def press_by_keyboard(page: Page, target: Locator) -> None:
+    for _ in range(10):
+        page.keyboard.press("Tab")
+        if target.evaluate("element => element.matches(':focus-visible')"):
+            page.keyboard.press("Enter")
+            return
+    pytest.fail(f"the Tab key does not reach {target}")
+
+
+@pytest.mark.guide("page.md", "Sign in")
+def test_token_gives_access_until_it_is_withdrawn(
+    browser: Browser, hospital: Hospital, guide: Guide
+) -> None:
+    site = hospital.site
+    printed = guide.run(Shell(directory=site.home, environment=site.environment), "qlop token")
+    token = printed.split()[0]
+    with visiting(browser, f"{hospital.url}#/guest/billing") as visit:
+        page = visit.page
+        page.get_by_label("Token").fill("wrong")
+        page.keyboard.press("Enter")
+        expect(page.get_by_role("alert")).to_have_text("This token is not valid.")
+        visit.check_accessibility()
+
+        address, bearer = f"http://127.0.0.1:{hospital.daemon.port}/plan", f"Bearer {token}"
+        wait_until(lambda: page.request.get(address, headers={"Authorization": bearer}).ok)
+        visit.sign_in(token)
+        page.get_by_role("button", name="Indonesia").click()
+        page.reload()
+        expect(page.get_by_role("region", name="Cadangan terakhir")).to_contain_text("WIB")
+        expect(page.get_by_role("button", name="Mulai ulang")).to_have_count(0)
+        assert token not in str(page.context.storage_state())
+
+        visit.may_fail_to_load = True
+        (site.home / "tokens" / "lobby").unlink()
+        expect(page.get_by_role("heading", level=1)).to_have_text("Masuk")
+
+
+def test_guest_is_found_and_restarted_by_keyboard(ani: Visit, hospital: Hospital) -> None:
+    page, guest = ani.page, hospital.site.cluster.world.guests[VMIDS["intranet"]]
+    before, restart = guest.run, page.get_by_role("button", name="Restart: intranet")
+
+    page.keyboard.type("/intra")
+    expect(page.get_by_role("rowheader")).to_have_count(1)
+    press_by_keyboard(page, page.get_by_role("link", name="intranet", exact=True))
+    expect(restart).to_be_visible()
+    press_by_keyboard(page, restart)
+    ani.check_accessibility()
+    page.keyboard.press("Escape")
+    expect(page.locator("dialog")).to_have_count(0)
+    expect(restart).to_be_focused()
+    page.keyboard.press("Enter")
+    page.keyboard.type("pages are ")
+    page.wait_for_event("requestfinished", lambda request: "page/guest" in request.url)
+    page.keyboard.type("slow\n")
+
+    changes = page.get_by_role("region", name="Last changes")
+    expect(changes).to_contain_text("restart intranet-1, by ani until")
+    expect(changes).to_contain_text("WIB: pages are slow")
+    wait_until(lambda: guest.run is not None and guest.run is not before)
+
+
+def test_approved_reboot_is_made(ani: Visit, hospital: Hospital) -> None:
+    page, guest = ani.page, hospital.site.cluster.world.guests[VMIDS["simrs"]]
+    declare(hospital.site, simrs=6)
+    page.get_by_role("link", name="Plan").click()
+    expect(page.get_by_role("region", name="What qlop does next")).to_contain_text(
+        "1 for an approval"
+    )
+    ani.check_accessibility()
+    assert guest.config["memory"] == "4096"
+
+    order(page, "Approve: simrs", "agreed with the ward")
+
+    wait_until(lambda: guest.config["memory"] == "6144")
+    page.get_by_role("link", name="Events").click()
+    expect(page.get_by_role("main")).to_contain_text("agreed with the ward")
+    ani.check_accessibility()
+    assert "by ani" in hospital.site.qlop("history", "simrs").stdout
+
+
+def test_suspended_guest_stays_down_until_the_order_ends(ani: Visit, hospital: Hospital) -> None:
+    page, vmid = ani.page, VMIDS["documents"]
+    page.get_by_role("link", name="documents", exact=True).click()
+    order(page, "Suspend changes: documents", "new scanner")
+    expect(page.get_by_role("region", name="Orders in force")).to_contain_text("by ani, until")
+
+    hospital.site.do(f"guest {vmid} stop")
+    expect(page.get_by_text("documents is not running", exact=True)).to_be_visible()
+    assert not hospital.site.cluster.world.guests[vmid].is_running
+    order(page, "End order: suspend documents", "done")
+
+    wait_until(lambda: hospital.site.cluster.world.guests[vmid].is_running)
+
+
+def test_node_is_drained_and_gets_its_guests_back(ani: Visit, hospital: Hospital) -> None:
+    page, guests = ani.page, hospital.site.cluster.world.guests
+
+    order(page, "Drain: pve3", "new memory")
+    expect(page.get_by_role("article", name="pve3")).to_contain_text("Drained 3 of 3 guests moved")
+    assert all(guests[vmid].node != "pve3" for vmid in VMIDS.values())
+    order(page, "End drain: pve3", "done")
+
+    wait_until(lambda: sum(guests[vmid].node == "pve3" for vmid in VMIDS.values()) == 3)
+
+
+def test_other_site_can_not_give_orders(ani: Visit, hospital: Hospital) -> None:
+    other = ani.page.context.new_page()
+    other.goto(hospital.url.replace("//", f"//ani:{hospital.operator}@") + "orders")
+    assert "records" in other.content(), "the browser has stored the token as a password"
+    field = '{"kind":"suspend","target":"billing","duration":"1h","reason":"forged'
+    form = f"""<form method=post enctype=text/plain action={hospital.url}page/orders>
+        <input name='{field}' value='"}}'><button>"""
+    other.route(
+        "http://evil.test/", lambda route: route.fulfill(body=form, content_type="text/html")
+    )
+    other.goto("http://evil.test/")
+
+    with other.expect_response("**/page/orders") as answer:
+        other.get_by_role("button").click()
+
+    assert answer.value.status == 403
+    assert "forged" not in hospital.site.qlop("history").stdout
+
+
+@pytest.mark.guide("page.md", "In a terminal")
+def test_watch_follows_the_daemon(hospital: Hospital, guide: Guide) -> None:
+    _, *arguments = guide.take("--watch").split()
+    (socket,) = (path for path in hospital.site.home.glob("state/*") if path.is_socket())
+    link = socket.with_name("watched")
+    settings = {**hospital.site.environment, "QLOP_SOCKET": str(link)}
+    with PseudoTerminal(clean_environment(settings), *arguments) as terminal:
+        terminal.wait_for("No daemon answers")
+        link.hardlink_to(socket)
+        assert "WIB" in terminal.wait_for("CPU ")
+        terminal.process.send_signal(signal.SIGINT)
+
+        assert terminal.exit_code() == 0

@@ -1,0 +1,103 @@
+"""A day in the hospital, as the page shows it. This makes the screenshots of the documentation.
+
+``QLOP_TEST_SCREENSHOTS=docs/images pytest tests/page/test_screenshots.py`` replaces them.
+"""
+
+import os
+from pathlib import Path
+
+import pytest
+from playwright.sync_api import Browser, expect
+
+from tests.page.browser import PHONE, Visit, visiting
+from tests.page.fixed_daemon import large_cluster, serving
+from tests.page.hospital import VMIDS, declare, running_hospital
+from tests.web.views import Obedient
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(600)]  # runs a browser
+
+
+@pytest.fixture
+def images(tmp_path: Path) -> Path:
+    return Path(os.environ.get("QLOP_TEST_SCREENSHOTS", tmp_path))
+
+
+def photograph(visit: Visit, file: Path, *, height: int = 4000) -> None:
+    visit.page.mouse.move(0, 0)
+    visit.page.screenshot(
+        path=file, full_page=True, clip={"x": 0, "y": 0, "width": 1280, "height": height}
+    )
+    visit.check_accessibility()
+
+
+def test_page_follows_a_day_without_a_reload(
+    browser: Browser, tmp_path: Path, images: Path
+) -> None:
+    with running_hospital(tmp_path) as hospital, visiting(browser, hospital.url) as visit:
+        page, title = visit.page, visit.page.get_by_role("heading", level=1)
+        visit.sign_in(hospital.operator)
+        expect(title).to_have_text("Nothing is down")
+        expect(page.get_by_role("cell", name="Running")).to_have_count(12)
+        expect(page.get_by_role("cell", name="4 hours ago")).to_have_count(12)
+        photograph(visit, images / "page-light.png")
+
+        declare(hospital.site, simrs=6)
+        expect(page.get_by_role("button", name="Approve: simrs")).to_be_visible()
+        page.get_by_role("button", name="Dark colors").click()
+        photograph(visit, images / "page-dark.png", height=1000)
+        page.get_by_role("button", name="Dark colors").click()
+
+        page.get_by_role("link", name="simrs", exact=True).click()
+        expect(page.locator("canvas")).to_have_count(3)
+        expect(page.get_by_role("region", name="Last changes")).to_contain_text("succeeded")
+        photograph(visit, images / "page-guest.png")
+
+        hospital.site.do("node pve3 down")
+        hospital.site.do(f"guest {VMIDS['pharmacy']} hang")
+        page.get_by_role("link", name="1 node is offline, 4 guests are down").click()
+        expect(page.locator(".headline")).to_have_css("background-color", "rgb(192, 34, 42)")
+        expect(page.locator(".summary").get_by_role("heading", level=2)).to_have_text(
+            ["Node pve3 is offline", "pharmacy fails its health checks"]
+        )
+        photograph(visit, images / "page-node-down.png", height=1000)
+        status = hospital.site.qlop("status").stdout
+        assert "Down: Node pve3 is offline. Its guests: assets, bpjs-bridge, laboratory" in status
+        assert "Down: Guest pharmacy is unhealthy. agent: " in status
+
+        with visiting(browser, hospital.url, **PHONE, locale="id-ID") as phone:
+            phone.sign_in(hospital.reader)
+            expect(phone.page).to_have_title("1 node offline, 4 guest terganggu · hospital")
+            photograph(phone, images / "page-phone.png", height=844)
+            phone.page.get_by_role("link", name="simrs", exact=True).tap()
+            expect(phone.page.locator("canvas")).to_have_count(3)
+            photograph(phone, tmp_path / "phone-guest.png")
+
+        visit.may_fail_to_load = True
+        hospital.daemon.kill()
+        expect(title).to_have_text("qlop does not answer")
+        expect(page.get_by_role("cell", name="Unknown", exact=True)).to_have_count(12)
+        expect(page.get_by_text("Online", exact=True)).to_have_count(0)
+        expect(page.get_by_role("button", name="Approve: simrs")).to_be_disabled()
+        photograph(visit, tmp_path / "gone.png")
+
+
+def test_large_cluster_is_searched_with_small_updates(browser: Browser, images: Path) -> None:
+    with serving(Obedient(seen=large_cluster())) as url, visiting(browser, url) as visit:
+        page, names = visit.page, visit.page.get_by_role("rowheader").get_by_role("link")
+        expect(page.get_by_role("heading", level=1)).to_have_text(
+            "1 node is offline, 150 guests are down"
+        )
+        photograph(visit, images / "page-3000-guests.png", height=1800)
+        assert len(page.request.get(f"{url}page/overview").body()) < 50_000
+
+        page.get_by_role("button", name="Next").click()
+        expect(page.get_by_text("51\N{EN DASH}100 of 3,000")).to_be_visible()
+        page.get_by_label("Only problems").check()
+        expect(page.get_by_text("1\N{EN DASH}50 of 150")).to_be_visible()
+        page.get_by_role("searchbox").press_sequentially("APP-298")
+        expect(names).to_have_text(["app-2986"])
+        page.reload()
+        expect(names).to_have_text(["app-2986"])
+
+        page.get_by_role("article", name="pve01").get_by_role("button").click()
+        expect(page.get_by_role("cell", name="pve01")).to_have_count(50)

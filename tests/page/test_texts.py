@@ -1,0 +1,52 @@
+"""The texts of the page exist in Indonesian, and have the times of the site."""
+
+import inspect
+import re
+from datetime import UTC, datetime
+
+import pytest
+
+from qlop.model import outage
+from qlop.model.local_time import with_local_times
+from qlop.model.plan.verdict import Hold
+from qlop.render.plan import IMPACT_WORDS
+from qlop.web.page import STATIC
+
+SCRIPTS = {path.name: path.read_text(encoding="utf-8") for path in STATIC.glob("*.js")}
+INDONESIAN = dict(re.findall(r'"(.+)": "(.+)",', SCRIPTS["indonesian.js"]))
+
+
+def test_each_text_is_in_indonesian_js() -> None:
+    english = {
+        *re.findall(r'\bt\("([^"]+)"', "".join(SCRIPTS.values())),
+        *re.findall(r'remedy="(.+)"', inspect.getsource(outage)),
+        *(hold.value for hold in Hold),
+        *IMPACT_WORDS.values(),
+    }
+
+    assert english - set(INDONESIAN) == set()
+
+
+def test_translations_have_the_same_values() -> None:
+    for english, translated in INDONESIAN.items():
+        assert {*re.findall(r"{\w+}", english)} == {*re.findall(r"{\w+}", translated)}, english
+
+
+@pytest.mark.parametrize("cause", outage.Cause)
+def test_each_cause_of_an_outage_has_a_title(cause: outage.Cause) -> None:
+    assert re.search(rf'{cause.value}"?: t\(', SCRIPTS["summary.js"])
+
+
+@pytest.mark.parametrize(
+    ("text", "zone", "local"),
+    [
+        ("until 2026-12-31 20:00 UTC.", "Asia/Jakarta", "until 2027-01-01 03:00 WIB."),
+        ("since 23:59:07 UTC: start", "Asia/Jakarta", "since 06:59:07 WIB: start"),
+        pytest.param("23:30 UTC", "Europe/Berlin", "01:30 CEST", id="before-the-clocks-changed"),
+        pytest.param("…2-31 20:00 UTC", "Asia/Jakarta", "…2-31 20:00 UTC", id="shortened-date"),
+        pytest.param("…10:07 UTC", "Asia/Jakarta", "…10:07 UTC", id="shortened-time"),
+        pytest.param("99:99 UTC", "Asia/Jakarta", "99:99 UTC", id="invalid"),
+    ],
+)
+def test_times_in_messages_get_the_zone_of_the_site(text: str, zone: str, local: str) -> None:
+    assert with_local_times(text, zone, datetime(2026, 10, 25, 2, tzinfo=UTC)) == local
