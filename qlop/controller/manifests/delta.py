@@ -6,6 +6,7 @@ from itertools import islice
 
 from qlop.model.desired.commit import Commit
 from qlop.model.desired.database_dump import DesiredDump
+from qlop.model.desired.restore_test import DesiredRestoreTest
 from qlop.model.desired.state import Desired, DesiredCluster, DesiredGuest, DesiredService
 from qlop.model.finding import Finding
 from qlop.model.ids import Revision, ServiceName
@@ -37,6 +38,7 @@ class ReadResult:
     is_changed: bool
     cluster: DesiredCluster | None = None
     revision: Revision | None = None
+    restore_tests: tuple[DesiredRestoreTest, ...] = ()
     dumps: tuple[DesiredDump, ...] = ()
     secrets: Mapping[str, bytes] = field(default_factory=dict)
     removed: tuple[ServiceName, ...] = ()
@@ -103,6 +105,7 @@ class ReceivedState:
             cluster=result.cluster,
             services={service.name: service for service, _ in ordered},
             guests={guest.name: guest for _, guests in ordered for guest in guests},
+            restore_tests=result.restore_tests,
             dumps=result.dumps,
             secrets=result.secrets,
         )

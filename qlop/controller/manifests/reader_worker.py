@@ -155,6 +155,7 @@ class _Reader:
             is_changed=is_changed,
             cluster=fresh.cluster if fresh is not None else None,
             revision=fresh.revision if fresh is not None else None,
+            restore_tests=fresh.restore_tests if fresh is not None else (),
             dumps=fresh.dumps if fresh is not None else (),
             secrets=fresh.secrets if fresh is not None else {},
             removed=services_removed(self._sent, fresh) if fresh is not None else (),

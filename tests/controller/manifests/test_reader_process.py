@@ -68,6 +68,17 @@ async def until(
     return found
 
 
+def test_other_process_returns_every_kind_of_document() -> None:
+    example = Path(__file__).parents[3] / "desired-state"
+
+    async def story(manifests: ManifestProcess) -> None:
+        found = await manifests.refresh()
+        assert found.desired is not None
+        assert found.desired == Manifests(lambda: files.load(example)).load().desired
+
+    reading(example, story)
+
+
 def test_other_process_returns_the_same_desired_state(root: Path) -> None:
     async def story(manifests: ManifestProcess) -> None:
         first = await manifests.refresh()
