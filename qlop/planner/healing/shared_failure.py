@@ -11,7 +11,7 @@ from functools import cached_property
 
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Nic, Power
-from qlop.model.guest.health import Check, Condition, HttpCheck, RunningCheck, TcpCheck
+from qlop.model.guest.health import Check, Condition, HttpCheck, RunningCheck, TcpCheck, check_text
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
@@ -74,22 +74,27 @@ class SharedFailures:
         A neighbour is a healthy guest in the same network with a check over the network or, for
         checks of the guest agent, any guest with such a check. If the path was broken, its check
         would have failed too after this time. None if there is no healthy neighbour.
+
+        A check of the guest itself that still succeeds, on another port, is such a proof too.
         """
         networks = _networks(self._checked[want.name])
         times = (
             check.failures * (check.interval + check.timeout)
             for name, guest in self._checked.items()
-            if name != want.name and self._is_healthy(name, timedelta())
+            if name == want.name or self._is_healthy(name, timedelta())
             if not uses_network or networks & _networks(guest)
-            for check in self._checks_of(name)
+            for check in self._succeeding_checks(name)
             if isinstance(check, TcpCheck | HttpCheck) is uses_network
             and not isinstance(check, RunningCheck)
         )
         return min(times, default=None)
 
-    def _checks_of(self, name: GuestName) -> tuple[Check, ...]:
-        desired = self._builder.source.desired
-        return desired.services[desired.guests[name].service].checks
+    def _succeeding_checks(self, name: GuestName) -> list[Check]:
+        source = self._builder.source
+        states = source.observed.health[self._checked[name].vmid].checks
+        others = {state.check for state in states if state.condition is not Condition.HEALTHY}
+        checks = source.desired.services[source.desired.guests[name].service].checks
+        return [check for check in checks if check_text(check) not in others]
 
     @cached_property
     def _counts(self) -> tuple[Counter[str], Counter[str]]:

@@ -10,6 +10,7 @@ from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit, Verb
 from qlop.model.desired.healing import HealingMode
 from qlop.model.desired.maintenance_window import CalendarWindow
 from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition, health_of
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.records import EXPECTS_HEALING, Finished, JournalRecord, Outcome
 from qlop.model.ids import GuestName, OrderId, Upid
@@ -23,10 +24,12 @@ from tests.journal.records import intended
 from tests.planner import look
 from tests.planner.healing.site import (
     BAD,
+    CHECK,
     GOOD,
     RESET,
     RESTART,
     UNIT,
+    UNKNOWN,
     VMIDS,
     Site,
     health,
@@ -312,3 +315,15 @@ def test_guest_that_replaced_another_one_is_healed() -> None:
     found.others = (old,)
 
     assert look.answer(found.plan(), GuestName("web")) == ("restart-unit",)
+
+
+@pytest.mark.parametrize(("ssh", "steps"), [(GOOD, 1), (BAD, 0), (UNKNOWN, 0)])
+def test_only_guest_of_a_network_is_healed_while_another_port_answers(
+    ssh: Condition, steps: int
+) -> None:
+    site = Site(checks=(CHECK, replace(CHECK, port=22)))
+    alone = b.config(b.mark(), nics=(b.nic(bridge="vmbr5"),), options={"agent": "1"})
+    site.changed["web"] = b.guest(config=alone)
+    site.health["web"] = health_of(site.health["web"].checks + health(ssh, check="tcp :22").checks)
+
+    assert len(site.plan().actions) == steps
