@@ -80,3 +80,12 @@ def test_node_maintenance_agrees_with_its_recording() -> None:
 def test_schema_table_equals_published_schema() -> None:
     shipped = (Path(pvesim.__file__).parent / "schema.json").read_text()
     assert schema_table.shipped(recordings.SCHEMAS) == shipped
+
+
+@pytest.mark.slow  # plays 900 exchanges
+@pytest.mark.parametrize("story", ["restore", "backup jobs", "agent"])
+def test_each_recording_about_recovery_agrees_by_itself(story: str) -> None:
+    shares = play_all(InProcess, [story]).all
+
+    assert shares["status"].percent >= 98
+    assert min(shares["texts"].percent, shares["outcome"].percent) >= 95

@@ -93,6 +93,38 @@ def guest_at(world: World, address: str) -> Guest | None:
     return None
 
 
+def reached_from(world: World, source: Guest, address: str) -> Guest | None:
+    """Return the guest that ``source`` reaches at ``address``.
+
+    A bridge without a port connects only the guests of one node.
+    """
+    if any(address == ip for _, ip, _ in addresses(source)):
+        return source
+    cards = [*drives.numbered(source.config, "net")]
+    bridges = {_bridge(source, card) for card in cards} - {None}
+    for guest in world.guests.values():
+        if (
+            guest.is_running
+            and guest.node == source.node
+            and any(
+                address == ip and _bridge(guest, f"net{name[3:]}") in bridges
+                for name, ip, _ in addresses(guest)
+            )
+        ):
+            return guest
+    is_connected = any(_is_connected(world, source, card) for card in cards)
+    return guest_at(world, address) if is_connected else None
+
+
+def _bridge(guest: Guest, card: str) -> str | None:
+    """Return the bridge of a network card, None without a link."""
+    return (
+        None
+        if is_unplugged(guest, card)
+        else drives.parse(guest.config[card], "model").get("bridge")
+    )
+
+
 def is_unplugged(guest: Guest, card: str) -> bool:
     """Return whether a network card has no link."""
     return drives.parse(guest.config[card], "model").get("link_down") == "1"

@@ -94,13 +94,12 @@ class _Shell:
         self._variables = {
             "$": str(session.pid),
             "?": "0",
-            "#": str(max(0, len(arguments) - 1)),
-            "0": name,
-            "@": " ".join(arguments[1:]),
+            "0": arguments[0] if arguments else name,
             "HOME": "/root",
             "PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-            **{str(index): text for index, text in enumerate(arguments)},
         }
+        self._arguments: Sequence[str] = ()
+        self._set_arguments(arguments[1:])
         self._streams = Streams()
         self._expander = Expander(self._variables, self._substitute)
 
@@ -113,6 +112,16 @@ class _Shell:
         except (ScriptSyntaxError, RecursionError) as error:
             streams.complain(f"{self._name}: 1: Syntax error: {error}")
             return _WRONG_USAGE
+
+    def _set_arguments(self, arguments: Sequence[str]) -> None:
+        for index in range(len(self._arguments)):
+            del self._variables[str(index + 1)]
+        self._arguments = arguments
+        self._variables |= {str(index): text for index, text in enumerate(arguments, 1)}
+        self._variables |= {"#": str(len(arguments)), "@": " ".join(arguments)}
+
+    def _fields(self, word: str) -> Sequence[str]:
+        return self._arguments if word == '"$@"' else self._expander.fields(word)
 
     def _substitute(self, text: str) -> str:
         """Return the output of a script, for ``$(…)``."""
@@ -200,7 +209,7 @@ class _Shell:
                 return status
             case syntax.Each(name=name, words=words):
                 status = 0
-                for value in [field for word in words for field in self._expander.fields(word)]:
+                for value in [field for word in words for field in self._fields(word)]:
                     self._variables[name] = value
                     status = self._steps(part.body, streams)
                 return status
@@ -215,12 +224,17 @@ class _Shell:
         while rest and rest[0].partition("=")[0].isidentifier() and "=" in rest[0]:
             name, _, value = rest.pop(0).partition("=")
             self._variables[name] = self._expander.text(value)
-        arguments = [field for word in rest for field in self._expander.fields(word)]
+        arguments = [field for word in rest for field in self._fields(word)]
         if not arguments:
             return 0
         match arguments[0]:
             case "exit":
                 raise _Exit(int(arguments[1] if len(arguments) > 1 else self._variables["?"]))
+            case "exec" if arguments[1:]:
+                raise _Exit(self._program(arguments[1:], streams))
+            case "shift":
+                self._set_arguments(self._arguments[int([*arguments, "1"][1]) :])
+                return 0
             case "read":
                 line, found, streams.stdin = streams.stdin.partition("\n")
                 names = [word for word in arguments[1:] if not word.startswith("-")]

@@ -3,8 +3,8 @@
 import datetime as dt
 from collections.abc import Callable, Mapping
 
-from pvesim.guests import applications, files, power
-from pvesim.shell import effects, file_programs, systemctl, text_programs
+from pvesim.guests import files, power
+from pvesim.shell import curl, effects, file_programs, systemctl, text_programs
 from pvesim.shell.session import Killed, Session, Streams
 
 Program = Callable[[Session, list[str], Streams], int]
@@ -89,44 +89,6 @@ def _uptime(session: Session, _: list[str], streams: Streams) -> int:
     return 0
 
 
-_REFUSED, _ERROR_STATUS, _TOO_LATE = 7, 22, 28
-"""Exit statuses of ``curl``."""
-
-
-def _curl(session: Session, words: list[str], streams: Streams) -> int:
-    """Send a request to one of the guest's own services."""
-    url = next(word for word in words if "://" in word or word.startswith(("localhost", "127.")))
-    scheme, _, rest = url.rpartition("://")
-    host, _, port = rest.partition("/")[0].partition(":")
-    flags = "".join(word for word in words if word.startswith("-") and not word.startswith("--"))
-    limit = next((float(words[at + 1]) for at, word in enumerate(words) if word in _LIMITS), None)
-    number = int(port or (443 if scheme == "https" else 80))
-    served = applications.serves(session.world, session.guest, number)
-    if served is None:
-        streams.complain(
-            f"curl: (7) Failed to connect to {host} port {number} after 0 ms: Couldn't connect to "
-            f"server"
-        )
-        return _REFUSED
-    if served.status is None or (limit is not None and served.delay_s > limit):
-        session.seconds += float("inf") if limit is None else limit
-        milliseconds = int(1000 * (limit or 0))
-        streams.complain(
-            f"curl: (28) Operation timed out after {milliseconds} milliseconds with 0 bytes received"
-        )
-        return _TOO_LATE
-    session.seconds += served.delay_s
-    if served.status >= 400 and ("f" in flags or "--fail" in words):
-        streams.complain(f"curl: (22) The requested URL returned error: {served.status}")
-        return _ERROR_STATUS
-    if any("%{http_code}" in word for word in words):
-        streams.write(str(served.status))
-    return 0
-
-
-_LIMITS = {"-m", "--max-time"}
-
-
 def _power(session: Session, words: list[str], _: Streams) -> int:
     (effects.reboot if "-r" in words else effects.power_off)(session)
     return 0
@@ -153,7 +115,7 @@ ALL: Mapping[str, Program] = {
     "cat": text_programs.cat,
     "chmod": _true,  # Simulated files have no permissions.
     "cp": file_programs.cp,
-    "curl": _curl,
+    "curl": curl.curl,
     "date": _date,
     "dd": file_programs.dd,
     "dmesg": _dmesg,
@@ -163,6 +125,7 @@ ALL: Mapping[str, Program] = {
     "halt": _power,
     "head": text_programs.head,
     "hostname": _hostname,
+    "ip": _true,  # Simulated guests reach each other without addresses or routes of their own.
     "kill": _kill,
     "killall": _killall,
     "ls": file_programs.ls,

@@ -1,0 +1,54 @@
+"""Simulate ``curl`` in a guest: a request to one of its own services, or to another guest."""
+
+import re
+from itertools import pairwise
+
+from pvesim.guests import applications
+from pvesim.shell.session import Session, Streams
+
+_REFUSED, _ERROR_STATUS, _TOO_LATE = 7, 22, 28
+"""Exit statuses of ``curl``."""
+
+_OTHER_ADDRESS = re.compile(r"(?!127\.0\.0\.)\d+(?:\.\d+){3}")
+
+
+def curl(session: Session, words: list[str], streams: Streams) -> int:
+    """Send a request, and return the exit status. All names mean the guest itself."""
+    values = dict(pairwise(words))
+    host, port = _destination(words, values.get("--connect-to", ""))
+    limit = float(values.get("--max-time") or values.get("-m") or "inf")
+    world, guest = session.world, session.guest
+    target = (
+        applications.reached_from(world, guest, host) if _OTHER_ADDRESS.fullmatch(host) else guest
+    )
+    served = applications.serves(world, target, port) if target is not None else None
+    status = served.status if served is not None and served.delay_s <= limit else None
+    connected = "0.001000" if served is not None and served.connects else "0.000000"
+    report = next((word for word in words if "%{" in word), "").replace("\\n", "\n")
+    streams.write(
+        report.replace("%{http_code}", f"{status or 0:03}").replace("%{time_connect}", connected)
+    )
+    if served is None:
+        streams.complain(
+            f"curl: (7) Failed to connect to {host} port {port} after 0 ms: Couldn't connect to server"
+        )
+        return _REFUSED
+    if status is None:
+        session.seconds += limit
+        streams.complain(
+            f"curl: (28) Operation timed out after {1000 * limit:.0f} milliseconds with 0 bytes received"
+        )
+        return _TOO_LATE
+    session.seconds += served.delay_s
+    flags = "".join(word for word in words if word.startswith("-") and not word.startswith("--"))
+    if status >= 400 and ("f" in flags or "--fail" in words):
+        streams.complain(f"curl: (22) The requested URL returned error: {status}")
+        return _ERROR_STATUS
+    return 0
+
+
+def _destination(words: list[str], connect_to: str) -> tuple[str, int]:
+    url = next(word for word in words if "://" in word or word.startswith(("localhost", "127.")))
+    scheme, _, rest = url.rpartition("://")
+    host, _, port = (connect_to.split(":", 2)[-1] or rest.partition("/")[0]).partition(":")
+    return host, int(port or (443 if scheme == "https" else 80))
