@@ -11,7 +11,7 @@ import re
 import resource
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, replace
 from datetime import timedelta
 from multiprocessing.connection import Connection
@@ -35,14 +35,19 @@ INTERVAL = timedelta(seconds=10)
 MEASURED_S = 30.0
 RESTARTS = 40
 HUNG_AT_S = 600.0
+QUICK = ("interval: 1s", "timeout: 1s", "failures: 2")
+PVE_HA_S = "3 to 9"
+"""Recorded on a real cluster, for a guest that has stopped. PVE HA never notices a hung service."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HealthFigures:
     """What was measured.
 
-    ``cpu_share`` is the share of one core. ``restart_*`` are seconds from the hang of a service to
-    the start of its restart, with a check every 10 s that fails after three failures.
+    ``cpu_share`` is the share of one core at the full rate, also if a busy machine ran fewer checks.
+    ``restart_*`` are seconds from the hang of a service to
+    the start of its restart, with a check every 10 s that fails after three failures. ``quick_*`` are
+    the same with the settings in ``QUICK``.
     """
 
     guests: int
@@ -51,6 +56,9 @@ class HealthFigures:
     resident_mb: float
     restart_p50_s: float
     restart_p99_s: float
+    quick_p50_s: float
+    quick_p99_s: float
+    pve_ha_stopped_guest_s: str = PVE_HA_S
 
 
 def measure() -> dict[str, Any]:
@@ -58,7 +66,7 @@ def measure() -> dict[str, Any]:
     with _server() as port:
         checks_per_s, cpu_share = asyncio.run(_checks(port))
     resident_mb = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
-    delays = quantiles(map(_restart_delay_s, range(RESTARTS)), n=100, method="inclusive")
+    delays, quick = _percentiles(()), _percentiles(QUICK)
     return asdict(
         HealthFigures(
             guests=GUESTS,
@@ -67,6 +75,8 @@ def measure() -> dict[str, Any]:
             resident_mb=resident_mb,
             restart_p50_s=delays[49],
             restart_p99_s=delays[98],
+            quick_p50_s=quick[49],
+            quick_p99_s=quick[98],
         )
     )
 
@@ -93,7 +103,7 @@ async def _checks(port: int) -> tuple[float, float]:
     health = monitor.look(desired, observed)
     bad = [vmid for vmid, found in health.items() if found.condition is not Condition.HEALTHY]
     assert not bad, f"{len(bad)} guests are not healthy"
-    return checks / took, used / took
+    return checks / took, used / checks * GUESTS / INTERVAL.total_seconds()
 
 
 class _CountingProber(NetworkProber):
@@ -152,8 +162,9 @@ def _server() -> Iterator[int]:
 
 def _serve(ready: Connection) -> None:
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        await reader.readuntil(b"\r\n\r\n")
-        writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+        with suppress(asyncio.IncompleteReadError):  # The last checks are cancelled.
+            await reader.readuntil(b"\r\n\r\n")
+            writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
         writer.close()
 
     async def main() -> None:
@@ -164,10 +175,18 @@ def _serve(ready: Connection) -> None:
     asyncio.run(main())
 
 
-def _restart_delay_s(number: int) -> float:
+def _percentiles(settings: tuple[str, ...]) -> list[float]:
+    delays = (_restart_delay_s(number, settings) for number in range(RESTARTS))
+    return quantiles(delays, n=100, method="inclusive")
+
+
+def _restart_delay_s(number: int, settings: tuple[str, ...]) -> float:
     """Return the seconds from the hang of a service to the start of its restart."""
     hung_at = HUNG_AT_S + number * INTERVAL.total_seconds() / RESTARTS
     found = story.read("healing-a-hung-application")
+    check = "\n      ".join((*settings, "heal:"))
+    manifests = {name: text.replace("heal:", check) for name, text in found.manifests.items()}
+    found = replace(found, manifests=manifests)
     (step,) = found.script
     transcript = stage.play(replace(found, script=(replace(step, at=hung_at),))).transcript
     started = re.search(r"^ *([\d.]+)  web-2 +action-started", transcript, re.MULTILINE)
