@@ -306,8 +306,13 @@ def _is_being_changed(
 
 
 def _health(want: DesiredGuest | None, guest: ObservedGuest, observed: Observed) -> Health | None:
-    """Return the health of a guest. A guest that was replaced or removed may be stopped."""
-    if want is None and guest.power is Power.STOPPED:
+    """Return the health of a guest. A guest that was replaced or removed may be stopped.
+
+    A copy has no users, so its failed checks are no alert. Its verdict shows them.
+    """
+    mark = guest.config.value.mark if isinstance(guest.config, Known) else None
+    is_copy = mark is not None and purpose_of(mark.service) is not None
+    if is_copy or (want is None and guest.power is Power.STOPPED):
         return None
     return observed.health.get(guest.vmid)
 

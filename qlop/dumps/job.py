@@ -42,7 +42,7 @@ class TakeDump:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VerifyDump:
-    """Restore the newest dump in the test guest, unless it is verified already.
+    """Restore the newest dump in the test guest.
 
     ``guest`` is the reason if the test guest can't be used.
     """

@@ -14,9 +14,11 @@ import socket
 import stat
 import struct
 import sys
+import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
-from datetime import UTC, datetime
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Final, assert_never
 
@@ -178,23 +180,41 @@ async def _do(step: Step, job: Job, folder: DumpFolder, report: Report) -> None:
 
 
 async def _test(job: Job, guest: ReachableGuest | str, folder: DumpFolder, report: Report) -> None:
-    """Test the newest dump, unless it is verified, and store the result with the dump."""
+    """Test the newest dump, and store the result with the dump.
+
+    A verified dump stays verified if another test can't begin.
+    """
     dumps = (await folder.read()).dumps
-    if not dumps or dumps[-1].is_verified:
-        return
-    if isinstance(guest, str):
-        test = RestoreTest(at=folder.now(), guest=job.dump.test_on, problem=guest)
-    else:
-        report(f"testing the dump in {job.dump.test_on}")
-        try:
-            async with _server(job.dump, guest) as server:
-                restorer = _restorer(job, folder, dumps[-1], server, job.dump.test_on)
-                test = await restorer.test()
-        except (DumpError, PortError) as error:
-            test = RestoreTest(at=folder.now(), guest=job.dump.test_on, problem=str(error))
+    if not dumps:
+        raise DumpError(f"There are no dumps of {job.dump.name}.")
+    test = (
+        guest
+        if isinstance(guest, str)
+        else await _timed_test(job, guest, folder, dumps[-1], report)
+    )
+    if isinstance(test, str):
+        if dumps[-1].is_verified:
+            raise DumpError(f"The dump was not tested again: {test}")
+        test = RestoreTest(at=folder.now(), guest=job.dump.test_on, problem=test)
     await folder.note_test(dumps[-1], test)
     if test.problem:
         raise DumpError(f"The dump is not verified: {test.problem}")
+
+
+async def _timed_test(
+    job: Job, guest: ReachableGuest, folder: DumpFolder, dump: StoredDump, report: Report
+) -> RestoreTest | str:
+    """Return the result of a test with its duration, or why the test could not begin."""
+    report(f"testing the dump in {job.dump.test_on}")
+    began = time.monotonic()
+    try:
+        async with _server(job.dump, guest) as server:
+            test = await _restorer(job, folder, dump, server, job.dump.test_on).test()
+    except (DumpError, PortError) as error:
+        return str(error)
+    return (
+        test if test.problem else replace(test, took=timedelta(seconds=time.monotonic() - began))
+    )
 
 
 async def _restore(job: Job, step: Restore, folder: DumpFolder, report: Report) -> None:

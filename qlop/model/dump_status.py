@@ -52,6 +52,13 @@ class TakeRequest:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class VerifyRequest:
+    """Test the newest dump now, also if it was verified before."""
+
+    dump: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RestoreRequest:
     """Restore databases of a dump into a guest.
 
@@ -67,4 +74,4 @@ class RestoreRequest:
     accounts: bool = False
 
 
-DumpRequest = TakeRequest | RestoreRequest
+DumpRequest = TakeRequest | VerifyRequest | RestoreRequest

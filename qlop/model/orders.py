@@ -11,7 +11,8 @@ from datetime import UTC, datetime
 from enum import Enum
 from itertools import chain
 
-from qlop.model.guest.guest_copy import Purpose
+from qlop.model.desired.tried_commit import TriedCommit
+from qlop.model.guest.guest_copy import Purpose, Recovery
 from qlop.model.ids import ActionId, ClusterName, GuestName, NodeName, OrderId, ServiceName, VmId
 
 NO_END = datetime(9999, 12, 31, tzinfo=UTC)
@@ -227,6 +228,8 @@ class MakeCopy(_ReplicaOrder):
     volume: str
     taken_at: datetime
     kept_until: datetime
+    recoveries: tuple[Recovery, ...] | None = None
+    commit: TriedCommit | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -40,6 +40,8 @@ class RestoreTest:
     at: datetime
     guest: str
     problem: str = ""
+    took: timedelta | None = None
+    """How long a successful test took. None in the dumps of older versions."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -162,7 +162,9 @@ def notice_text(notice: Notice) -> str:
         case TombstoneCleared(name=name, vmid=vmid, reason=reason):
             return f"deletion of {name} ({vmid}) cancelled: {reason}"
         case CopyChecked(name=name, result=result, message=message):
-            return f"checks of {name}: {result.value}{f': {message}' if message else ''}"
+            what = notice.recovery.value if notice.recovery is not None else "checks"
+            took = f" in {duration_text(notice.took)}" if notice.took is not None else ""
+            return f"{what} of {name}: {result.value}{took}{f': {message}' if message else ''}"
         case RestoreTested(name=name, result=result, message=message):
             took = f" in {duration_text(notice.took)}" if notice.took is not None else ""
             backup = f" from {notice.backup}" if notice.backup else ""

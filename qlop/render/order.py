@@ -86,7 +86,8 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
         case Restore(volume=volume):
             return f"restore {order.service}-{order.index} from {volume}"
         case MakeCopy(purpose=purpose, volume=volume):
-            return f"{purpose.value} of {order.service}-{order.index} from {volume}"
+            commit = f", with commit {order.commit.id}" if order.commit is not None else ""
+            return f"{purpose.value} of {order.service}-{order.index} from {volume}{commit}"
         case DeleteCopy():
             return f"delete the test copy of {order.service}-{order.index}"
         case UndoRestore(previous=previous):

@@ -2,7 +2,7 @@
 
 from datetime import datetime
 
-from qlop.model.dump_status import DumpRequest, RestoreRequest, TakeRequest
+from qlop.model.dump_status import DumpRequest, RestoreRequest, TakeRequest, VerifyRequest
 from qlop.model.ids import GuestName
 from qlop.render.formats.json_value import Document, json_value
 
@@ -12,6 +12,8 @@ def document(request: DumpRequest) -> Document:
     match request:
         case TakeRequest(dump=dump):
             return {"take": dump}
+        case VerifyRequest(dump=dump):
+            return {"verify": dump}
         case RestoreRequest():
             return {"restore": json_value(request)}
 
@@ -25,6 +27,8 @@ def parse(sent: object) -> DumpRequest:
     match sent:
         case {"take": str() as dump}:
             return TakeRequest(dump=dump)
+        case {"verify": str() as dump}:
+            return VerifyRequest(dump=dump)
         case {
             "restore": {
                 "dump": str() as dump,
@@ -44,4 +48,4 @@ def parse(sent: object) -> DumpRequest:
                 accounts=accounts,
             )
         case _:
-            raise ValueError("expected `take` or `restore`")
+            raise ValueError("expected `take`, `verify` or `restore`")

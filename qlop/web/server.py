@@ -291,7 +291,8 @@ class _Pages:
         return _answer(request, document, commit_report.report_lines(found))
 
     async def restore_tests(self, request: web.Request) -> web.Response:
-        found = restore_report.report(self.control.view().records())
+        view = self.control.view()
+        found = restore_report.report(view.records(), view.dumps)
         document = restore_report.report_document(found)
         return _answer(request, document, restore_report.report_lines(found))
 

@@ -147,6 +147,13 @@ def test_dumps_are_taken_verified_shown_and_restored(guide: Guide, hospital: Hos
         guide.run(shell, "qlop dump ")
         assert len(status_of(daemon)["dumps"]) == 2
 
+        before = json.loads(place.qlop("restore-test", "report", "--json").stdout)["tests"][-1]
+        tested = place.qlop("restore-test", "lis", "--dump", "--json")
+        after = json.loads(tested.stdout)["tests"][-1]
+        assert (after["guest"], after["result"]) == ("lis (dump)", "passed")
+        assert after["lost_s"] > before["lost_s"]
+        assert after["recovery_s"] > 0
+
         guide.run(shell, "restore-dump", typed="lis-test\n")
         assert hospital.test.sql("SELECT count(*) FROM patients", "lis_restored") == "2"
         again = ("restore-dump", "lis", "--into=lis-test", "--database=lis", "--as=lis_restored")

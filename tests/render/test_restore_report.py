@@ -4,7 +4,8 @@ from dataclasses import replace
 from datetime import timedelta
 
 from qlop.model.action.action import Verb
-from qlop.model.history.restore_tests import RestoreTested, TestResult
+from qlop.model.guest.guest_copy import Recovery
+from qlop.model.history.restore_tests import CopyChecked, RestoreTested, TestResult
 from qlop.model.history.trial import TrialJudged, TrialResult
 from qlop.model.ids import GuestName
 from qlop.render.formats.line import plain
@@ -37,10 +38,22 @@ JUDGED = TrialJudged(
     fingerprint="",
     result=TrialResult.BAD,
 )
+REBOOTED = CopyChecked(
+    at=b.NOW,
+    service=b.WEB,
+    index=1,
+    vmid=b.WEB_VMID,
+    name=GuestName("web"),
+    result=TestResult.PASSED,
+    recovery=Recovery.REBOOT,
+    took=timedelta(seconds=90),
+)
 RECORDS = (
+    REBOOTED,
+    replace(REBOOTED, result=TestResult.FAILED, took=None, message="no answer"),
     FIRST,
     b.intended(Verb.REBOOT),
-    b.finished(Verb.REBOOT, at=b.NOW + timedelta(seconds=90)),
+    b.finished(Verb.REBOOT, at=b.NOW + timedelta(seconds=2)),  # The guest still boots.
     JUDGED,
     replace(JUDGED, at=b.NOW + timedelta(seconds=30), result=TrialResult.RESTORED),
     SECOND,
@@ -54,6 +67,7 @@ def test_report_shows_results_objectives_and_the_study() -> None:
     assert "16m (objective 30m)" in text
     assert "12m → 16m" in text
     assert "db<1>: wrong checksum" in text
+    assert "reboot of web: failed: no answer" in text
     lines = [" ".join(line.split()) for line in text.splitlines()]
     assert "server reboot 3.63 1.8 1.50 (median of 1)" in lines
     assert "misconfiguration 0.12 0.08 0.50 (median of 1)" in lines

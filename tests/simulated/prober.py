@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing_extensions import override
 
 from pvesim.cluster import Cluster
-from pvesim.guests.applications import guest_at, serves
+from pvesim.guests.applications import guest_at, is_unplugged, serves
 from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply
 from qlop.ports import Clock, Prober
 
@@ -28,6 +28,8 @@ class SimProber(Prober):
         world = self._cluster.world
         named = world.guests.get(self._vmid) if self._vmid is not None else None
         guest = named or guest_at(world, address)
+        if named is not None and is_unplugged(named, "net0"):
+            guest = None
         node_is_up = guest is not None and world.nodes[guest.node].up
         served = serves(world, guest, check.port) if guest is not None and node_is_up else None
         await self._clock.sleep(timedelta(seconds=_CONNECT_S))

@@ -8,3 +8,5 @@ spec:
   schedule: "sun 04:00"
   maxRestoreTime: 1h
   maxDataLoss: 24h
+  # With a tcp or http check in the services, add bad-change.
+  measure: [reboot]

@@ -9,6 +9,7 @@ from qlop.cli.support import read_cluster, restore_orders, terminal
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.preview import problem_of
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedBackup
@@ -54,6 +55,21 @@ def read(
     restore_orders.check_content(seen, restore_orders.wanted_guest(seen, guest), backup)
     _show(seen, backup)
     return seen, backup
+
+
+def guests_called(settings: Settings, name: str) -> tuple[CycleResult, list[DesiredGuest]]:
+    """Return the state of the cluster, and the guest ``name`` or all guests of this service.
+
+    Raises:
+        CommandError: if no manifest has this name, or the cluster could not be read.
+    """
+    seen, _ = read_cluster.read(settings)
+    names = [GuestName(name)]
+    if seen.source is not None and name not in seen.source.desired.guests:
+        guests = seen.source.desired.guests.values()
+        names = [want.name for want in guests if want.service == name] or names
+    check(seen, names[0])
+    return seen, [restore_orders.wanted_guest(seen, guest) for guest in names]
 
 
 def check(seen: CycleResult, guest: GuestName) -> None:

@@ -9,7 +9,7 @@ from qlop.controller.cycle import CycleResult
 from qlop.model.desired.source_name import is_restored
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.guest_copy import Purpose
+from qlop.model.guest.guest_copy import Purpose, service_of_copy
 from qlop.model.ids import GuestName, VmId
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.reading import Known, Unknown
@@ -210,13 +210,21 @@ def make_copy(
     """Return the order for a copy on the test network, which is kept until the order ends.
 
     Raises:
-        CommandError: if the Cluster document has no test network.
+        CommandError: if the Cluster document has no test network, or a test copy exists.
     """
     assert seen.source is not None, "the cluster was read"
     if seen.source.desired.cluster.test_network is None:
         raise CommandError(
             "The Cluster document has no testNetwork, so no copy can be made.",
             "write testNetwork: {bridge: …, storage: …, vmids: …, runner: …}",
+        )
+    copy = PlanBuilder(seen.source).ownership.copies.get(
+        (service_of_copy(purpose, want.service), want.index)
+    )
+    if copy is not None and purpose is Purpose.TEST_COPY:
+        raise CommandError(
+            f"A copy of {want.name} already exists: guest {copy.vmid}.",
+            f"delete it first: qlop test-copy {want.name} --delete",
         )
     return MakeCopy(
         **head,

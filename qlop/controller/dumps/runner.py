@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta
+from datetime import timedelta
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, NoReturn, assert_never
@@ -17,8 +17,8 @@ import structlog
 
 from qlop.controller.dumps import due, reachable_guest
 from qlop.controller.dumps.due import Due
+from qlop.controller.dumps.dump_state import DumpState
 from qlop.dumps import process
-from qlop.dumps.archive import Archive
 from qlop.dumps.job import (
     Access,
     Job,
@@ -32,8 +32,14 @@ from qlop.dumps.job import (
     VerifyDump,
 )
 from qlop.dumps.take import missing_bytes
-from qlop.model.desired.database_dump import DesiredDump
-from qlop.model.dump_status import DumpRequest, DumpStatus, DumpTask, RestoreRequest, TakeRequest
+from qlop.model.dump_status import (
+    DumpRequest,
+    DumpStatus,
+    DumpTask,
+    RestoreRequest,
+    TakeRequest,
+    VerifyRequest,
+)
 from qlop.model.event import Event, EventKind
 from qlop.model.ids import CycleId, GuestName, Upid
 from qlop.model.local_time import local_text
@@ -82,39 +88,6 @@ class DumpAccess:
         )
 
 
-@dataclass(slots=True, eq=False)
-class _DumpState:
-    """The dumps of one server, and the current work on them."""
-
-    dump: DesiredDump
-    archive: Archive | None = None
-    read_at: datetime | None = None
-    unread: str = ""
-    """Why the dumps can't be read."""
-    problem: str = ""
-    """Why the last dump or test failed."""
-    wanted: Due = Due.NOTHING
-    """The last scheduled step."""
-    failed: Due = Due.NOTHING
-    failures: int = 0
-    retry_at: datetime | None = None
-    doing: str = ""
-    work: asyncio.Task[None] | None = None
-    requests: list[tuple[str, DumpRequest]] = field(default_factory=list)
-
-    @property
-    def trouble(self) -> str:
-        """Return the current problem, empty if there is none. A restart keeps the last test result."""
-        dumps = self.archive.dumps if self.archive is not None else ()
-        test = dumps[-1].test if dumps else None
-        return self.unread or self.problem or (test.problem if test is not None else "")
-
-    @property
-    def is_idle(self) -> bool:
-        """Return whether no work is in progress."""
-        return self.work is None or self.work.done()
-
-
 @dataclass(slots=True, kw_only=True)
 class DumpRunner:
     """Manages the dumps of all servers.
@@ -131,7 +104,7 @@ class DumpRunner:
     on_event: Callable[[Event], None]
     request_cycle: Callable[[], None]
     do: Callable[[Job, Report], Awaitable[JobResult]] = process.run
-    _states: dict[str, _DumpState] = field(default_factory=dict)
+    _states: dict[str, DumpState] = field(default_factory=dict)
     _busy: dict[GuestName, ObservedTask] = field(default_factory=dict)
     _locks: dict[GuestName, asyncio.Lock] = field(default_factory=dict)
     """Two tests at once in one guest would use the same database."""
@@ -204,7 +177,7 @@ class DumpRunner:
     def _missing_settings(self) -> str:
         return "" if self.access is not None else "The settings guest_ssh and dumps are missing."
 
-    def _wanted(self) -> list[_DumpState]:
+    def _wanted(self) -> list[DumpState]:
         """Return the dumps in the manifests. If a manifest has changed, its dumps are read again."""
         source = self.source()
         if source is None:
@@ -213,10 +186,10 @@ class DumpRunner:
             state = self._states.get(dump.name)
             if state is None or (state.dump != dump and state.is_idle):
                 requests = state.requests if state is not None else []
-                self._states[dump.name] = _DumpState(dump, requests=requests)
+                self._states[dump.name] = DumpState(dump, requests=requests)
         return [self._states[dump.name] for dump in source.desired.dumps]
 
-    def _next(self, state: _DumpState) -> Work | None:
+    def _next(self, state: DumpState) -> Work | None:
         """Return the next step, None if nothing is due."""
         now = self.clock.now()
         if self.access is None:
@@ -233,7 +206,7 @@ class DumpRunner:
             return partial(self._take if wanted is Due.TAKE else self._test, state)
         return partial(self._job, state, ()) if now - state.read_at >= READ_EVERY else None
 
-    async def _guarded(self, state: _DumpState, work: Work) -> None:
+    async def _guarded(self, state: DumpState, work: Work) -> None:
         """Run ``work``. A bug in it must not end the daemon."""
         try:
             await work()
@@ -245,7 +218,7 @@ class DumpRunner:
             self._news.set()
             self.request_cycle()
 
-    async def _asked(self, state: _DumpState, number: str, request: DumpRequest) -> None:
+    async def _asked(self, state: DumpState, number: str, request: DumpRequest) -> None:
         """Run the request of a person, and store its result."""
 
         def report(text: str) -> None:
@@ -256,6 +229,8 @@ class DumpRunner:
             match request:
                 case TakeRequest():
                     problem = await self._take(state, report) or await self._test(state, report)
+                case VerifyRequest():
+                    problem = await self._test(state, report)
                 case RestoreRequest():
                     problem = await self._restore(state, request, report)
                 case _ as never:
@@ -263,7 +238,7 @@ class DumpRunner:
         finally:
             self._tasks[number] = DumpTask(doing="", has_ended=True, problem=problem)
 
-    async def _take(self, state: _DumpState, report: Report = _ignore) -> str:
+    async def _take(self, state: DumpState, report: Report = _ignore) -> str:
         """Take a dump. Return the reason if this failed, otherwise an empty text."""
         dump = state.dump
         async with self._occupied(dump.guest) as guest:
@@ -279,7 +254,7 @@ class DumpRunner:
             return self._failed(state, Due.TAKE, result.problem)
         return self._succeeded(state)
 
-    async def _test(self, state: _DumpState, report: Report = _ignore) -> str:
+    async def _test(self, state: DumpState, report: Report = _ignore) -> str:
         """Test the newest dump. Return the reason if it is not verified, otherwise an empty text."""
         async with self._occupied(state.dump.test_on) as guest:
             result = await self._job(state, (VerifyDump(guest=guest),), report)
@@ -291,7 +266,7 @@ class DumpRunner:
             self._tell(state, EventKind.DUMP_VERIFIED, text)
         return self._succeeded(state)
 
-    async def _restore(self, state: _DumpState, request: RestoreRequest, report: Report) -> str:
+    async def _restore(self, state: DumpState, request: RestoreRequest, report: Report) -> str:
         """Restore databases. Return the reason if this failed, otherwise an empty text."""
         async with self._occupied(request.into) as guest:
             if isinstance(guest, str):
@@ -305,7 +280,7 @@ class DumpRunner:
         return result.problem
 
     async def _job(
-        self, state: _DumpState, steps: Sequence[Step], report: Report = _ignore
+        self, state: DumpState, steps: Sequence[Step], report: Report = _ignore
     ) -> JobResult:
         """Run ``steps`` in a separate process, and store the new list of dumps."""
         source = self.source()
@@ -379,12 +354,12 @@ class DumpRunner:
             waited += PLANNED_POLL
         return None
 
-    def _succeeded(self, state: _DumpState) -> str:
+    def _succeeded(self, state: DumpState) -> str:
         state.problem, state.failures, state.retry_at = "", 0, None
         return ""
 
     def _failed(
-        self, state: _DumpState, what: Due, problem: str, pause: timedelta | None = None
+        self, state: DumpState, what: Due, problem: str, pause: timedelta | None = None
     ) -> str:
         """Store the reason of a failure, and the time of the next attempt."""
         if problem != state.problem:
@@ -394,7 +369,7 @@ class DumpRunner:
         state.retry_at = self.clock.now() + (pause or due.pause_after(state.failures))
         return problem
 
-    def _tell(self, state: _DumpState, kind: EventKind, message: str) -> None:
+    def _tell(self, state: DumpState, kind: EventKind, message: str) -> None:
         at, cycle = self.clock.now(), CycleId("")
         self.on_event(
             Event(at=at, cycle=cycle, kind=kind, subject=state.dump.name, message=message)

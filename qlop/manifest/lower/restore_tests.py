@@ -10,6 +10,7 @@ from qlop.manifest.schema.validate import Entry, error
 from qlop.model.desired.restore_test import DesiredRestoreTest, TestNetwork
 from qlop.model.desired.schedule import parse_schedule
 from qlop.model.finding import Finding
+from qlop.model.guest.guest_copy import Recovery
 from qlop.model.ids import ServiceName, StorageId, VmId
 
 
@@ -75,6 +76,7 @@ def lower_restore_tests(
                 time_max=spec.max_restore_time,
                 data_loss_max=spec.max_data_loss,
                 origin=entry.origin,
+                recoveries=tuple(map(Recovery, spec.measure or ())),
             )
         )
         digest.update(f"{entry.name} {spec.model_dump_json(exclude_none=True)}".encode())

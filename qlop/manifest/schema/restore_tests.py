@@ -50,6 +50,12 @@ class RestoreTestSpec(ManifestModel):
         description="How old the newest backup may be. If it is older, the test fails. Default:"
         " `backup.maxDataLoss` of the service.",
     )
+    measure: list[Literal["reboot", "bad-change"]] | None = Field(
+        None,
+        description="More recoveries to measure on the copy, after the restore. `reboot`: qlop"
+        " reboots the copy. `bad-change`: qlop disconnects its network, and undoes this when a check"
+        " fails.",
+    )
 
 
 class RestoreProofPart(ManifestModel):

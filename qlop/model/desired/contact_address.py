@@ -1,5 +1,7 @@
 """Find the address of a guest in its manifest."""
 
+from ipaddress import ip_interface
+
 from qlop.model.desired.state import DesiredGuest, DesiredNic
 from qlop.model.guest.guest import GuestKind, Properties
 
@@ -17,13 +19,16 @@ def static_address(want: DesiredGuest) -> str:
 def gateway(want: DesiredGuest) -> str:
     """Return the gateway of a guest with a fixed IPv4 address, with its prefix (``10.0.0.1/24``).
 
-    Empty if it has none.
+    Without a gateway, return another address of its network. Empty without a fixed address.
     """
     for nic in want.nics:
         found = ip_config(want, nic)
         _, slash, prefix = found.get("ip", "").partition("/")
-        if slash and found.get("gw"):
-            return f"{found['gw']}/{prefix}"
+        if slash:
+            own = ip_interface(found["ip"])
+            others = (str(host) for host in own.network.hosts() if host != own.ip)
+            address = found.get("gw") or next(others, "")
+            return f"{address}/{prefix}" if address else ""
     return ""
 
 

@@ -5,6 +5,7 @@ from datetime import timedelta
 
 from qlop.model.desired.schedule import Schedule
 from qlop.model.finding import Origin
+from qlop.model.guest.guest_copy import Recovery
 from qlop.model.ids import ServiceName, StorageId, VmId
 
 
@@ -37,3 +38,4 @@ class DesiredRestoreTest:
     time_max: timedelta | None
     data_loss_max: timedelta | None
     origin: Origin
+    recoveries: tuple[Recovery, ...] = ()

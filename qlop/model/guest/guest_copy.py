@@ -18,6 +18,13 @@ class Purpose(Enum):
     """For people, until the time in its owner mark."""
 
 
+class Recovery(Enum):
+    """A recovery that a restore test can measure on its copy, after the restore."""
+
+    REBOOT = "reboot"
+    BAD_CHANGE = "bad-change"
+
+
 def service_of_copy(purpose: Purpose, service: ServiceName) -> ServiceName:
     """Return the service name of the copies of a service."""
     return ServiceName(f"{purpose.value}/{service}")

@@ -9,10 +9,12 @@ from qlop.model.history.records import Finished, Inflight, Intended, Outcome
 from qlop.model.history.restore_tests import (
     EXPECTS_BACKUP,
     EXPECTS_RUN,
+    EXPECTS_STEP,
     EXPECTS_TAKEN_AT,
     RESULTS_MAX,
     CopyChecked,
     CopyRun,
+    MeasuredStep,
     RestoreTested,
 )
 from qlop.model.ids import ReplicaId
@@ -52,6 +54,11 @@ class CopyFold:
         is_failure = finished.ending is Outcome.FAILED and in_flight.dispatched
         if is_failure and intended.verb is Verb.RESTORE:
             copy = replace(copy, error=finished.message, failures=copy.failures + 1)
+        step = intended.expects.get(EXPECTS_STEP)
+        if step and (is_failure or finished.ending is Outcome.SUCCEEDED):
+            error = f"{intended.verb.value} failed: {finished.message}" if is_failure else ""
+            ended = MeasuredStep(begun_at=intended.at, error=error)
+            copy = replace(copy, steps={**copy.steps, step: ended})
         if finished.ending is Outcome.SUCCEEDED:
             match intended.verb:
                 case Verb.RESTORE:

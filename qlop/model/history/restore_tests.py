@@ -1,15 +1,19 @@
 """Describe copies of guests, and the results of restore tests, as the journal has them."""
 
-from dataclasses import dataclass, replace
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import Enum
 
+from qlop.model.guest.guest_copy import Recovery
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
 
 EXPECTS_RUN = "run"
 """A key of ``Intended.expects``: why this copy was made, an id of an order or a scheduled time."""
 EXPECTS_BACKUP, EXPECTS_TAKEN_AT = "backup", "taken-at"
 """Keys of ``Intended.expects``: the backup of a copy, and when the backup was made."""
+EXPECTS_STEP = "measured-step"
+"""A key of ``Intended.expects``: which step of a measured recovery an action on a copy is."""
 
 RESTORE_TEST_FAILED = "restore-test-failed"
 """The code of the finding about a guest whose last restore test has failed."""
@@ -41,6 +45,10 @@ class CopyChecked:
     name: GuestName
     result: TestResult
     message: str = ""
+    recovery: Recovery | None = None
+    """The recovery before this check. None for the first check, after the restore."""
+    took: timedelta | None = None
+    """The time from the beginning of ``recovery`` until the copy worked. None if it did not."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -74,6 +82,14 @@ class RestoreTested:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class MeasuredStep:
+    """An action of a measured recovery that has ended. ``error`` is empty if it succeeded."""
+
+    begun_at: datetime
+    error: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CopyRun:
     """The progress of one copy."""
 
@@ -91,7 +107,13 @@ class CopyRun:
     """How often PVE could not restore the backup."""
     error: str = ""
     """The last error of the restore."""
+    steps: Mapping[str, MeasuredStep] = field(default_factory=dict)
+    recoveries: Mapping[Recovery, TestResult] = field(default_factory=dict)
 
     def with_check(self, checked: CopyChecked) -> "CopyRun":
         """Return the copy with the result of its checks. A check of another copy is ignored."""
-        return replace(self, checked=checked) if checked.vmid == self.vmid else self
+        if checked.vmid != self.vmid:
+            return self
+        if checked.recovery is None:
+            return replace(self, checked=checked)
+        return replace(self, recoveries={**self.recoveries, checked.recovery: checked.result})

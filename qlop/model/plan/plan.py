@@ -11,6 +11,7 @@ from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import Desired
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest_copy import purpose_of
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.history.records import GuestsSeen, History, Notice
@@ -164,7 +165,9 @@ class PlannedAction(ProposedAction):
 
     @property
     def disruption(self) -> Disruption | None:
-        """Return the fuse that counts the action, or None."""
+        """Return the fuse that counts the action, or None. Copies have no users to interrupt."""
+        if purpose_of(self.service) is not None:
+            return None
         worst = max((change.impact for change in self.changes), default=Impact.NONE)
         return disruption_of(self.action, max(self.impact, worst))
 

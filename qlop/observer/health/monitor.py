@@ -240,7 +240,7 @@ class HealthMonitor:
         replies = {
             vmid: checked.network_replies()
             for vmid, checked in self._guests.items()
-            if checked.power is Power.RUNNING
+            if checked.power is Power.RUNNING and checked.runner is None
         }
         asked = {vmid for vmid, answers in replies.items() if answers}
         if len(asked) < SILENT_FROM or any(replies[vmid] != {Reply.SILENT} for vmid in asked):

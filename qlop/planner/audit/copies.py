@@ -5,7 +5,7 @@ This uses only the owner marks, the Cluster document, the observation and the jo
 
 from collections.abc import Iterator, Mapping
 
-from qlop.model.action.action import DeleteCopy, RestoreGuest, StartGuest, StopCopy
+from qlop.model.action.action import DeleteCopy, RebootGuest, RestoreGuest, StartGuest, StopCopy
 from qlop.model.desired.restore_test import TestNetwork
 from qlop.model.finding import Finding
 from qlop.model.guest.guest_copy import purpose_of
@@ -20,16 +20,19 @@ def check_copies(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     network = source.desired.cluster.test_network
     for planned in plan.on_guests:
         action, is_copy = planned.action, purpose_of(planned.service) is not None
-        if isinstance(action, StopCopy | DeleteCopy) and not _is_copy(source, planned):
+        changes_copy = is_copy and not isinstance(action, RestoreGuest)
+        if (changes_copy or isinstance(action, StopCopy | DeleteCopy)) and not _is_copy(
+            source, planned
+        ):
             yield broken(
-                "not-a-copy", f"{planned.id} deletes guest {action.vmid}, which is no copy"
+                "not-a-copy", f"{planned.id} changes guest {action.vmid}, which is no copy"
             )
         if not is_copy:
             continue
         if isinstance(action, RestoreGuest) and not _restores_closed(action, network):
             yield refused(planned, "open-copy", "restores a copy outside of the test network")
         config = known_config(source.observed.guests.get(action.vmid))
-        if isinstance(action, StartGuest) and not _is_closed(config, network):
+        if isinstance(action, StartGuest | RebootGuest) and not _is_closed(config, network):
             yield refused(planned, "open-copy", "starts a copy that can reach other guests")
 
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
 from qlop.model.guest.device import is_cloud_init_drive, is_local_path, nic_text
-from qlop.model.guest.guest import Disk, GuestKind, Nic
+from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue
 from qlop.model.ids import VmId
 from qlop.model.observed.state import GuestConfig
 
@@ -55,18 +55,24 @@ def closing(kind: GuestKind, vmid: VmId, have: GuestConfig, bridge: str) -> Clos
     return Closing(set=written, delete=tuple(sorted(_foreign(vmid, have))))
 
 
+def uses_node(key: str, value: OptionValue) -> bool:
+    """Return whether an option gives a guest a device, a directory or a program of its node."""
+    is_node_port = _NODE_SERIAL.fullmatch(key) is not None and value != "socket"
+    return is_node_port or key in _ROOT_ONLY or _DEVICES.fullmatch(key) is not None
+
+
 def _is_closed(kind: GuestKind, nic: Nic, bridge: str) -> bool:
     return nic.properties.get("bridge") == bridge and nic.properties.keys() <= {
         *_KEPT[kind],
         "bridge",
+        "link_down",
     }
 
 
 def _foreign(vmid: VmId, have: GuestConfig) -> Iterator[str]:
     """Yield the devices, and the disks that do not belong to the copy alone."""
     for key, value in have.options.items():
-        is_node_port = _NODE_SERIAL.fullmatch(key) and value != "socket"
-        if _DEVICES.fullmatch(key) or is_node_port:
+        if uses_node(key, value):
             yield key
     for slot, disk in have.disks.items():
         if not _is_own(vmid, disk):

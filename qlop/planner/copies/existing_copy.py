@@ -4,6 +4,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from qlop.model.action.action import ConfigureGuest, DeleteCopy, StartGuest, StopCopy
+from qlop.model.desired.restore_test import TestNetwork
+from qlop.model.desired.tried_commit import TriedCommit
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_copy import Purpose, original_service, purpose_of
 from qlop.model.guest.health import Condition
@@ -18,7 +20,7 @@ from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of
 from qlop.planner.config.config_diff import change_of
-from qlop.planner.copies import closed, restore_copy
+from qlop.planner.copies import closed, recoveries, restore_copy, result, try_commit
 from qlop.planner.copies.wanted import WantedCopy
 from qlop.planner.ownership import addresses
 from qlop.planner.ownership.ownership import config_of, mark_of
@@ -47,6 +49,13 @@ class ExistingCopy:
     wanted: WantedCopy | None
     run: CopyRun | None
 
+    @property
+    def commit(self) -> TriedCommit | None:
+        """Return the commit that this copy was made to try, None if there is none."""
+        if self.wanted is None or self.run is None or self.run.run != self.wanted.run:
+            return None
+        return self.wanted.commit
+
 
 def next_step(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
     """Return the next step of a copy that exists."""
@@ -71,6 +80,20 @@ def next_step(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
     runner = restore_copy.runner_of(builder, network)
     if isinstance(runner, Held):
         return Proposal(held=runner)
+    return _use(builder, copy, network)
+
+
+def _use(builder: PlanBuilder, copy: ExistingCopy, network: TestNetwork) -> Proposal:
+    """Return the next step of a copy that is separated from other guests."""
+    guest, wanted, run = copy.guest, copy.wanted, copy.run
+    if wanted is not None and run is not None:
+        is_new = guest.power is Power.STOPPED and run.started_at is None
+        if is_new and copy.commit is not None:
+            step = try_commit.next_step(builder, wanted.original, copy.commit, guest, network)
+        else:
+            step = recoveries.measure(builder, guest, wanted, run)
+        if step is not None:
+            return step
     if guest.power is Power.STOPPED:
         held = _address_hold(builder, guest)
         return Proposal(held=held) if held is not None else Proposal(steps=(_start(copy),))
@@ -107,7 +130,11 @@ def _reason_to_delete(builder: PlanBuilder, copy: ExistingCopy) -> str:
         return f"{order.by} ordered it" if is_ordered and order is not None else ""
     if run is None or wanted is None or run.run != wanted.run:
         return "its restore test has ended"
-    return f"the restore test has {run.checked.result.value}" if run.checked is not None else ""
+    if run.checked is None or recoveries.next_recovery(wanted, run) is not None:
+        return ""
+    if run.checked.result is TestResult.NOT_VERIFIED:
+        return "the restore test could not be completed"
+    return f"the restore test has {run.checked.result.value}"
 
 
 def _checked(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
@@ -115,9 +142,11 @@ def _checked(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
     guest, run = copy.guest, copy.run
     until = mark_of(guest).until
     assert until is not None, "a copy without an end is deleted"
-    kept = f"a copy on the test network, deleted after {instant_text(until)}"
+    commit = f" with commit {copy.commit.id}" if copy.commit is not None else ""
+    kept = f"a copy{commit} on the test network, deleted after {instant_text(until)}"
     if run is not None and run.checked is not None:
-        return Proposal(note=f"{kept}; checks: {run.checked.result.value}")
+        why = f": {run.checked.message}" if run.checked.message else ""
+        return Proposal(note=f"{kept}; checks: {run.checked.result.value}{why}")
     health = builder.source.observed.health.get(guest.vmid)
     if health is not None and health.condition is Condition.HEALTHY:
         return _judged(builder, copy, TestResult.PASSED, "")
@@ -125,7 +154,7 @@ def _checked(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
     end = _end_of_boot(builder, started)
     message = health.message if health is not None else "it was not checked yet"
     if end <= builder.source.now:
-        return _judged(builder, copy, TestResult.FAILED, message)
+        return _judged(builder, copy, result.without_success(health), message)
     builder.replan_at(end)
     return Proposal(
         held=Held(

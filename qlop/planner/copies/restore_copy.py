@@ -10,7 +10,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import render_properties
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, derived_uuid, mark_text
 from qlop.model.history.restore_tests import EXPECTS_BACKUP, EXPECTS_RUN, EXPECTS_TAKEN_AT
-from qlop.model.ids import VmId
+from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.plan.questions import Questions
@@ -125,15 +125,22 @@ def _capacity_hold(
             message=f"The backup is on {content.node}, and copies run on {runner.node}.",
             remedy="Write backups to a shared storage.",
         )
-    storage = storage_on(builder.source.observed, network.storage, runner.node)
+    disks = [disk for disk in content.config.disks.values() if not disk.is_cdrom]
+    needed = sum(disk.size_bytes or 0 for disk in disks if disk.storage is not None)
+    return room_hold(builder, runner.node, network, needed, _memory(content))
+
+
+def room_hold(
+    builder: PlanBuilder, node: NodeName, network: TestNetwork, needed: int, memory: int
+) -> Held | None:
+    """Reserve ``needed`` bytes for disks of a copy, or return why they or its memory do not fit."""
+    storage = storage_on(builder.source.observed, network.storage, node)
     if storage is None:
         return Held(
             reason=Hold.NO_STORAGE,
-            message=f"Storage {network.storage} is not active on {runner.node}.",
+            message=f"Storage {network.storage} is not active on {node}.",
             remedy="Bring the storage back, or choose another one in testNetwork.",
         )
-    disks = [disk for disk in content.config.disks.values() if not disk.is_cdrom]
-    needed = sum(disk.size_bytes or 0 for disk in disks if disk.storage is not None)
     free = max(0, builder.capacity.storage_free(storage))
     if needed > free:
         return Held(
@@ -142,11 +149,11 @@ def _capacity_hold(
             f" the copy needs {needed / GIB:.1f}GiB.",
             remedy="Free space, or choose another storage in testNetwork.",
         )
-    memory, free = _memory(content), max(0, builder.capacity.memory_free(runner.node))
+    free = max(0, builder.capacity.memory_free(node))
     if memory > free:
         return Held(
             reason=Hold.NO_CAPACITY,
-            message=f"{runner.node} has {free / GIB:.1f}GiB of memory left for guests, and the copy"
+            message=f"{node} has {free / GIB:.1f}GiB of memory left for guests, and the copy"
             f" needs {memory / GIB:.1f}GiB.",
             remedy="Move guests to other nodes, or move the VM testNetwork.runner.",
         )

@@ -3,6 +3,7 @@
 from datetime import datetime, timedelta
 
 from qlop.model.guest.guest_copy import Purpose
+from qlop.model.guest.health import Condition, Health
 from qlop.model.history.restore_tests import CopyRun, RestoreTested, TestResult
 from qlop.model.ids import VmId
 from qlop.model.units import format_span
@@ -24,6 +25,15 @@ def is_overdue(builder: PlanBuilder, wanted: WantedCopy) -> bool:
     since = max([wanted.asked_at, *(at for at in ended if at <= builder.source.now)])
     builder.replan_at(since + WAIT_MAX)
     return builder.source.now - since >= WAIT_MAX
+
+
+def without_success(health: Health | None) -> TestResult:
+    """Return the result of checks that did not succeed in time.
+
+    Checks that could not run say nothing about the backup.
+    """
+    has_failed = health is not None and health.condition is Condition.UNHEALTHY
+    return TestResult.FAILED if has_failed else TestResult.NOT_VERIFIED
 
 
 def note_unable(builder: PlanBuilder, wanted: WantedCopy, found: TestResult, message: str) -> None:

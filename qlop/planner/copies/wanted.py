@@ -6,7 +6,8 @@ from datetime import datetime, timedelta
 
 from qlop.model.desired.restore_test import DesiredRestoreTest
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest_copy import Purpose, service_of_copy
+from qlop.model.desired.tried_commit import TriedCommit
+from qlop.model.guest.guest_copy import Purpose, Recovery, service_of_copy
 from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import ReplicaId
 from qlop.model.observed.reading import Known, Unknown
@@ -44,6 +45,8 @@ class WantedCopy:
     taken_at: datetime
     test: DesiredRestoreTest | None = None
     problem: tuple[TestResult, str] | None = None
+    recoveries: tuple[Recovery, ...] = ()
+    commit: TriedCommit | None = None
 
     @property
     def replica(self) -> ReplicaId:
@@ -91,6 +94,8 @@ def _ordered(want: DesiredGuest, order: MakeCopy) -> WantedCopy:
         reason=f"{order.by} ordered a {order.purpose.value.replace('-', ' ')}",
         backup=order.volume,
         taken_at=order.taken_at,
+        recoveries=order.recoveries or (),
+        commit=order.commit,
     )
 
 
@@ -107,6 +112,7 @@ def _scheduled(builder: PlanBuilder, due: _DueTest, test: DesiredRestoreTest) ->
         taken_at=backup.taken_at if backup is not None else due.asked_at,
         test=test,
         problem=problem,
+        recoveries=test.recoveries,
     )
 
 

@@ -1,4 +1,4 @@
-"""Show how long recoveries take: measured in restore tests, reboots and undone changes."""
+"""Show how long recoveries take: measured in restore tests and undone changes."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
@@ -7,11 +7,12 @@ from datetime import datetime, timedelta
 from html import escape
 from statistics import median
 
-from qlop.model.action.action import Verb
-from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
-from qlop.model.history.restore_tests import RestoreTested, TestResult
+from qlop.model.dump_status import DumpStatus
+from qlop.model.guest.guest_copy import Recovery
+from qlop.model.history.records import JournalRecord
+from qlop.model.history.restore_tests import CopyChecked, RestoreTested, TestResult
 from qlop.model.history.trial import TrialJudged, TrialResult
-from qlop.model.ids import ActionId, GuestName
+from qlop.model.ids import GuestName
 from qlop.render.formats.duration import duration_text
 from qlop.render.formats.json_value import Document, Plain, json_value
 from qlop.render.formats.line import Line, Span, Tone, line, table
@@ -38,39 +39,79 @@ class Scenario:
 REBOOT = Scenario(name="server reboot", by_hand="3.63", automated="1.8")
 BAD_CHANGE = Scenario(name="misconfiguration", by_hand="0.12", automated="0.08")
 DATA_RECOVERY = Scenario(name="data recovery", by_hand="> 30", automated="16")
+_SCENARIOS = {Recovery.REBOOT: REBOOT, Recovery.BAD_CHANGE: BAD_CHANGE}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DumpTested:
+    """The test of a dump, with the fields that the test of a backup has."""
+
+    at: datetime
+    backup: str
+    result: TestResult
+    message: str
+    took: timedelta | None
+    age: timedelta
+    time_max: timedelta | None
+    data_loss_max: timedelta | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecoveryReport:
-    """The restore tests of each guest, oldest first, and the times of each scenario."""
+    """The restore tests of each guest and dump, oldest first, and the times of each scenario."""
 
-    tests: Mapping[GuestName, Sequence[RestoreTested]]
+    tests: Mapping[str, Sequence[DumpTested | RestoreTested]]
     measured: Mapping[Scenario, Sequence[timedelta]]
+    problems: Sequence[str]
+    """The recoveries that could not be measured the last time, with the reason."""
 
 
-def report(records: Iterable[JournalRecord]) -> RecoveryReport:
-    """Return the recovery times in the journal."""
-    tests: dict[GuestName, list[RestoreTested]] = defaultdict(list)
-    reboots: dict[ActionId, datetime] = {}
+def report(records: Iterable[JournalRecord], dumps: Iterable[DumpStatus] = ()) -> RecoveryReport:
+    """Return the recovery times in the journal, and those of the dumps that are kept."""
+    tests: dict[str, list[DumpTested | RestoreTested]] = defaultdict(list)
+    last: dict[str, CopyChecked] = {}
     bad_since: dict[GuestName, datetime] = {}
     measured: dict[Scenario, list[timedelta]] = {REBOOT: [], BAD_CHANGE: [], DATA_RECOVERY: []}
     for record in records:
         match record:
-            case RestoreTested():
+            case RestoreTested(took=took):
                 tests[record.name].append(record)
-                if record.took is not None:
-                    measured[DATA_RECOVERY].append(record.took)
-            case Intended(verb=Verb.REBOOT):
-                reboots[record.action] = record.at
-            case Finished(action=action, ending=Outcome.SUCCEEDED) if action in reboots:
-                measured[REBOOT].append(record.at - reboots.pop(action))
+                measured[DATA_RECOVERY] += [took] if took is not None else []
+            case CopyChecked(recovery=Recovery() as recovery, took=took):
+                last[f"{recovery.value} of {record.name}"] = record
+                measured[_SCENARIOS[recovery]] += [took] if took is not None else []
             case TrialJudged(subject=name, result=TrialResult.BAD):
                 bad_since[name] = record.at
             case TrialJudged(subject=name, result=TrialResult.RESTORED) if name in bad_since:
                 measured[BAD_CHANGE].append(record.at - bad_since.pop(name))
             case _:
                 pass
-    return RecoveryReport(tests=dict(sorted(tests.items())), measured=measured)
+    for status in dumps:
+        for test in _dump_tests(status):
+            tests[f"{status.name} (dump)"].append(test)
+    problems = [
+        f"{what}: {one.result.value}: {one.message}"
+        for what, one in last.items()
+        if one.took is None
+    ]
+    return RecoveryReport(tests=dict(sorted(tests.items())), measured=measured, problems=problems)
+
+
+def _dump_tests(status: DumpStatus) -> list[DumpTested]:
+    return [
+        DumpTested(
+            at=dump.test.at,
+            backup=dump.began_at.isoformat(),
+            result=TestResult.PASSED if dump.is_verified else TestResult.NOT_VERIFIED,
+            message=dump.test.problem,
+            took=dump.test.took,
+            age=dump.test.at - dump.began_at,
+            time_max=None,
+            data_loss_max=status.max_data_loss,
+        )
+        for dump in status.dumps
+        if dump.test is not None
+    ]
 
 
 def report_lines(found: RecoveryReport) -> list[Line]:
@@ -86,10 +127,15 @@ def report_lines(found: RecoveryReport) -> list[Line]:
         )
         for one, times in found.measured.items()
     ]
-    return [*lines, line(), *table(rows)]
+    notes = [line(Span(problem, Tone.WARN)) for problem in found.problems]
+    if not notes and not all(found.measured.values()):
+        notes = [
+            line("To measure all: qlop restore-test NAME --measure reboot --measure bad-change")
+        ]
+    return [*lines, line(), *table(rows), *notes]
 
 
-def _tests_lines(tests: Mapping[GuestName, Sequence[RestoreTested]]) -> list[Line]:
+def _tests_lines(tests: Mapping[str, Sequence[DumpTested | RestoreTested]]) -> list[Line]:
     if not tests:
         return [line("No restore test has ended yet. To run one: qlop restore-test NAME")]
     rows = [_head("guest", "last test", "result", "recovery time", "lost time", "trend")]
@@ -106,7 +152,7 @@ def _head(*titles: str) -> tuple[Span, ...]:
     return tuple(Span(title, Tone.DIM) for title in titles)
 
 
-def _row(name: GuestName, results: Sequence[RestoreTested]) -> tuple[Span, ...]:
+def _row(name: str, results: Sequence[DumpTested | RestoreTested]) -> tuple[Span, ...]:
     last = results[-1]
     times = [duration_text(one.took) if one.took else one.result.value for one in results[-TREND:]]
     return (
@@ -135,7 +181,7 @@ def report_document(found: RecoveryReport) -> Document:
     """Return the report for JSON."""
     tests: list[Plain] = [
         {
-            "guest": one.name,
+            "guest": name,
             "at": json_value(one.at),
             "result": one.result.value,
             "message": one.message,
@@ -145,7 +191,7 @@ def report_document(found: RecoveryReport) -> Document:
             "lost_s": one.age.total_seconds(),
             "lost_objective_s": one.data_loss_max.total_seconds() if one.data_loss_max else None,
         }
-        for results in found.tests.values()
+        for name, results in found.tests.items()
         for one in results
     ]
     scenarios: list[Plain] = [
@@ -157,7 +203,7 @@ def report_document(found: RecoveryReport) -> Document:
         }
         for one, times in found.measured.items()
     ]
-    return {"tests": tests, "scenarios": scenarios}
+    return {"tests": tests, "scenarios": scenarios, "problems": [*found.problems]}
 
 
 _SVG = "http://www.w3.org/2000/svg"

@@ -18,6 +18,7 @@ from qlop.sources import transfer, tree_process
 
 if TYPE_CHECKING:
     from qlop.model.desired.manifest_files import SourceTree
+    from qlop.settings import Settings
 
 Out = Annotated[
     Path | None,
@@ -108,6 +109,17 @@ def _plan_of_daemon(
     return None
 
 
+def manifests_at(settings: "Settings", revision: str) -> "SourceTree":
+    """Return the manifests of a branch, tag or commit, from the repository or directory in use."""
+    import asyncio
+
+    from qlop import wiring
+
+    if settings.git is None:
+        return _commit_in(settings.desired_state, revision)
+    return asyncio.run(wiring.fetched_manifests(settings.git, revision))
+
+
 def _commit_in(clone: Path, revision: str) -> "SourceTree":
     """Return the manifests of a commit. ``clone`` is a directory in a clone of the repository."""
     from qlop.sources import git_tree
@@ -135,20 +147,13 @@ def _new_plan(
     overrides: list[str] | None,
 ) -> DaemonReply:
     """Read the cluster, and return a plan. Also write it to the file ``out``."""
-    import asyncio
-
-    from qlop import wiring
     from qlop.cli.support import plan_file, read_cluster
     from qlop.controller.lookahead import Lookahead, look_ahead
     from qlop.controller.preview import preview_of, problem_of
     from qlop.render.preview import preview_document, preview_lines
 
     settings = options.settings_of(config, overrides).with_directory(directory)
-    tree = None
-    if revision and settings.git is not None:
-        tree = asyncio.run(wiring.fetched_manifests(settings.git, revision))
-    elif revision:
-        tree = _commit_in(settings.desired_state, revision)
+    tree = manifests_at(settings, revision) if revision else None
     result, records = read_cluster.read_with_journal(settings, tree)
     later = Lookahead()
     if result.plan is not None and result.source is not None and not problem_of(result):

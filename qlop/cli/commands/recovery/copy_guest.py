@@ -1,19 +1,44 @@
 """``qlop test-copy NAME``: make a temporary copy of a guest from its backup."""
 
+from collections.abc import Sequence
+from dataclasses import replace
 from datetime import timedelta
 from typing import Annotated
 
 import typer
 
-from qlop.cli.support import chosen_backup, options, order_options, read_cluster, restore_orders
+from qlop.cli.commands.manifests import plan
+from qlop.cli.support import (
+    chosen_backup,
+    options,
+    order_options,
+    restore_orders,
+    terminal,
+)
 from qlop.cli.support.order_options import EndOptions, OrderOptions
+from qlop.cli.support.terminal import CommandError
+from qlop.manifest.load import load
+from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.desired.state import Desired, DesiredGuest
+from qlop.model.desired.tried_commit import TriedCommit
 from qlop.model.guest.guest_copy import Purpose
 from qlop.model.ids import GuestName
 from qlop.model.orders import DeleteCopy
+from qlop.planner.copies import try_commit
+from qlop.render.finding import findings_lines
 
 DELETED_WITHIN = timedelta(days=1)
 
-Name = Annotated[str, typer.Argument(help="The guest to copy.")]
+Name = Annotated[str, typer.Argument(help="The guest to copy, or a service for all its guests.")]
+Revision = Annotated[
+    str,
+    typer.Option(
+        "--revision",
+        "-r",
+        help="Give the copy the options and disks from the manifests of this branch, tag or commit.",
+        show_default=False,
+    ),
+]
 Delete = Annotated[bool, typer.Option("--delete", help="Delete the copy now.")]
 
 
@@ -21,6 +46,7 @@ def copy_guest(
     name: Name,
     *,
     at: chosen_backup.At = None,
+    revision: Revision = "",
     delete: Delete = False,
     end: EndOptions,
     given: OrderOptions,
@@ -30,16 +56,57 @@ def copy_guest(
 
     qlop deletes the copy after the time in `--for`, with everything that was changed in it.
     """
-    settings, guest = options.settings_of(given.config, given.overrides), GuestName(name)
+    settings = options.settings_of(given.config, given.overrides)
+    seen, guests = chosen_backup.guests_called(settings, name)
     if delete:
-        seen, _ = read_cluster.read(settings)
-        chosen_backup.check(seen, guest)
-        want = restore_orders.wanted_guest(seen, guest)
-        head = order_options.head(given, default=DELETED_WITHIN)
-        order = DeleteCopy(**head, service=want.service, index=want.index)
-        return order_options.give([order], given, as_json=as_json)
-    head = order_options.head(given, end)
-    seen, backup = chosen_backup.read(settings, guest, at)
-    want = restore_orders.wanted_guest(seen, guest)
-    copy = restore_orders.make_copy(head, seen, want, backup, Purpose.TEST_COPY)
-    return order_options.give([copy], given, as_json=as_json)
+        deletions = [
+            DeleteCopy(
+                **order_options.head(given, default=DELETED_WITHIN),
+                service=want.service,
+                index=want.index,
+            )
+            for want in guests
+        ]
+        return order_options.give(deletions, given, as_json=as_json)
+    assert seen.source is not None, "the cluster was read"
+    commits = (
+        _settings_in(plan.manifests_at(settings, revision), seen.source.desired, guests)
+        if revision
+        else {}
+    )
+    copies = []
+    for want in guests:
+        head = order_options.head(given, end)
+        seen, backup = chosen_backup.read(settings, want.name, at)
+        copy = restore_orders.make_copy(head, seen, want, backup, Purpose.TEST_COPY)
+        copies.append(replace(copy, commit=commits.get(want.name)))
+    return order_options.give(copies, given, as_json=as_json)
+
+
+def _settings_in(
+    tree: SourceTree, current: Desired, guests: Sequence[DesiredGuest]
+) -> dict[GuestName, TriedCommit]:
+    """Return what the copies get from a commit, and show the changes that they do not get.
+
+    Raises:
+        CommandError: if its manifests have errors, or lack one of the guests.
+    """
+    loaded = load(tree)
+    if loaded.desired is None or tree.commit is None:
+        terminal.show_on_stderr(findings_lines(loaded.findings))
+        raise CommandError("The manifests of this revision can't be used. No copy is made.")
+    commit, found = tree.commit.short_id, {}
+    for old in guests:
+        new = loaded.desired.guests.get(old.name)
+        if new is None or new.kind is not old.kind:
+            raise CommandError(
+                f"Commit {commit} removes {old.name} or changes its type. A copy can't try this."
+            )
+        left_out = [*try_commit.left_out(old, new)]
+        before, after = current.services[old.service], loaded.desired.services[new.service]
+        left_out += ["health"] if before.checks != after.checks else []
+        left_out += ["files"] if before.files != after.files else []
+        if left_out:
+            terminal.show_note(f"Not tried on the copy of {old.name}: {', '.join(left_out)}.")
+        found[old.name] = try_commit.settings_in(commit, new)
+    return found

@@ -1,5 +1,6 @@
 """``qlop restore-test NAME``: test whether a guest can be restored. ``report`` shows the results."""
 
+from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 from typing import Annotated
@@ -7,11 +8,18 @@ from typing import Annotated
 import typer
 
 from qlop.cli.commands.state.status import show_reply
-from qlop.cli.support import chosen_backup, daemon_client, options, order_options, restore_orders
+from qlop.cli.support import (
+    chosen_backup,
+    daemon_client,
+    dump_tasks,
+    options,
+    order_options,
+    restore_orders,
+)
 from qlop.cli.support.daemon_client import DaemonReply
 from qlop.cli.support.order_options import OrderOptions
-from qlop.model.guest.guest_copy import Purpose
-from qlop.model.ids import GuestName
+from qlop.model.dump_status import VerifyRequest
+from qlop.model.guest.guest_copy import Purpose, Recovery
 from qlop.render.recovery import restore_report
 
 ORDERED_FOR = timedelta(days=1)
@@ -20,7 +28,20 @@ ORDERED_FOR = timedelta(days=1)
 REPORT = "report"
 
 Name = Annotated[
-    str, typer.Argument(help=f"The guest to test, or `{REPORT}` for the results of all tests.")
+    str,
+    typer.Argument(
+        help=f"The guest or service to test, or `{REPORT}` for the results of all tests."
+    ),
+]
+Measure = Annotated[
+    list[Recovery] | None,
+    typer.Option("--measure", help="Also measure this recovery on the copy. Can be repeated."),
+]
+Dump = Annotated[
+    bool,
+    typer.Option(
+        "--dump", help="NAME is a DatabaseDump: restore its newest dump in its test guest."
+    ),
 ]
 Svg = Annotated[
     Path | None,
@@ -32,6 +53,8 @@ def restore_test(
     name: Name,
     *,
     at: chosen_backup.At = None,
+    measure: Measure = None,
+    dump: Dump = False,
     svg: Svg = None,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -43,12 +66,23 @@ def restore_test(
     """
     if name == REPORT:
         return _report(given, svg, as_json=as_json)
-    settings, guest = options.settings_of(given.config, given.overrides), GuestName(name)
-    seen, backup = chosen_backup.read(settings, guest, at)
-    want = restore_orders.wanted_guest(seen, guest)
-    head = order_options.head(given, default=ORDERED_FOR)
-    order = restore_orders.make_copy(head, seen, want, backup, Purpose.RESTORE_TEST)
-    return order_options.give([order], given, as_json=as_json)
+    if dump:
+        if at or measure:
+            raise typer.BadParameter("--at and --measure are for guests, not for --dump")
+        return _test_dump(name, given, as_json=as_json)
+    settings, orders = options.settings_of(given.config, given.overrides), []
+    _, guests = chosen_backup.guests_called(settings, name)
+    for want in guests:
+        seen, backup = chosen_backup.read(settings, want.name, at)
+        head = order_options.head(given, default=ORDERED_FOR)
+        order = restore_orders.make_copy(head, seen, want, backup, Purpose.RESTORE_TEST)
+        orders.append(replace(order, recoveries=tuple(measure) if measure else None))
+    return order_options.give(orders, given, as_json=as_json)
+
+
+def _test_dump(name: str, given: OrderOptions, *, as_json: bool) -> int:
+    dump_tasks.do(VerifyRequest(dump=name), options.socket_of(given.config, given.overrides))
+    return _report(given, None, as_json=as_json)
 
 
 def _report(given: OrderOptions, svg: Path | None, *, as_json: bool) -> int:
