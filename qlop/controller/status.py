@@ -126,8 +126,8 @@ def _is_used(order: Order, source: PlanInput) -> bool:
             return is_used(order, history)
         case Restore(replaces=vmid) | UndoRestore(vmid=vmid) if vmid is not None:
             old = source.observed.guests.get(vmid)
-            is_running = old is not None and old.power is Power.RUNNING
-            return not is_running and _is_replaced(order, source.observed)
+            may_run = old is not None and old.power is not Power.STOPPED
+            return not may_run and _is_replaced(order, source.observed)
         case MakeCopy(purpose=Purpose.RESTORE_TEST):
             results = history.restore_tests.get((order.service, order.index), ())
             return any(result.run == order.id for result in results)
