@@ -15,6 +15,7 @@ from qlop.model.orders import Orders
 from qlop.model.plan.plan import PlanInput
 from qlop.planner.builder.plan_builder import CONSOLES, PlanBuilder
 from qlop.planner.ownership.ownership import Ownership
+from qlop.planner.preconditions.locked import backup_job
 
 _READING_TASKS = CONSOLES | {"vzdump"}
 """Tasks that do not change a guest's configuration."""
@@ -221,7 +222,12 @@ def _writing_tasks(observed: Observed) -> dict[VmId, ObservedTask]:
     running: Iterable[ObservedTask] = (
         task for task in observed.tasks if not task.exit_status and task.verb not in _READING_TASKS
     )
-    return {task.vmid: task for task in running if task.vmid is not None}
+    jobs = {
+        vmid: job
+        for vmid, guest in observed.guests.items()
+        if (job := backup_job(observed, guest))
+    }
+    return jobs | {task.vmid: task for task in running if task.vmid is not None}
 
 
 def _tags(guest: ObservedGuest) -> frozenset[str]:

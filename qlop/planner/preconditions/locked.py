@@ -7,7 +7,7 @@ from qlop.model.action.action_id import subject_and_verb
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName
 from qlop.model.observed.reading import Known
-from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 
@@ -28,7 +28,7 @@ def hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | 
 
     The lock of a hibernated guest does not count, because the guest can be started.
     """
-    task = builder.tasks.get(guest.vmid)
+    task = builder.tasks.get(guest.vmid) or backup_job(builder.source.observed, guest)
     if guest.lock and guest.power is not Power.SUSPENDED:
         message = f"The guest is locked ({guest.lock})"
         if task is not None:
@@ -46,6 +46,17 @@ def hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | 
         message=f"{task.user} started {task.verb} on the guest at"
         f" {task.started_at:%H:%M:%S} UTC. It is still running.",
     )
+
+
+def backup_job(observed: Observed, guest: ObservedGuest) -> ObservedTask | None:
+    """Return the running backup of several guests that may have locked this guest.
+
+    The task of such a backup has no VMID.
+    """
+    if guest.lock != "backup":
+        return None
+    running = (task for task in observed.tasks if not task.exit_status and task.node == guest.node)
+    return next((task for task in running if task.verb == "vzdump" and task.vmid is None), None)
 
 
 def _cause(builder: PlanBuilder, name: GuestName, lock: str) -> str:

@@ -5,12 +5,14 @@ import pytest
 from qlop.model.action.action import Verb
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.history.fold import fold
+from qlop.model.ids import NodeName, Upid
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot, ObservedTask
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.preconditions import locked
 from tests import builders as b
+from tests.planner import look
 from tests.planner.test_existing_guest import task
 
 WANT = b.desired_guest(options={"cores": "4"})
@@ -81,3 +83,17 @@ def test_hold_names_the_cause_of_the_lock(
     held = locked.hold(PlanBuilder(source), WANT.name, guest)
 
     assert held == Held(reason=Hold.LOCKED, message=message, remedy=remedy)
+
+
+@pytest.mark.parametrize(("node", "remedy"), [(b.PVE1, "Wait"), (b.PVE2, "qm unlock")])
+def test_nobody_is_told_to_unlock_a_guest_while_a_job_backs_it_up(
+    node: NodeName, remedy: str
+) -> None:
+    job = ObservedTask(
+        upid=Upid("UPID:1"), node=node, verb="vzdump", vmid=None, user="root@pam", started_at=b.NOW
+    )
+    guest = b.guest(lock="backup", config=b.config(b.mark()))
+
+    plan = look.plan_of(b.desired(b.desired_guest()), b.observed(guest, tasks=[job]))
+
+    assert remedy in look.held(plan, "web").remedy
