@@ -127,7 +127,8 @@ def _is_used(order: Order, source: PlanInput) -> bool:
         case Restore(replaces=vmid) | UndoRestore(vmid=vmid) if vmid is not None:
             old = source.observed.guests.get(vmid)
             may_run = old is not None and old.power is not Power.STOPPED
-            return not may_run and _is_replaced(order, source.observed)
+            is_gone = old is None and source.observed.complete
+            return is_gone or (not may_run and _is_replaced(order, source.observed))
         case MakeCopy(purpose=Purpose.RESTORE_TEST):
             results = history.restore_tests.get((order.service, order.index), ())
             return any(result.run == order.id for result in results)

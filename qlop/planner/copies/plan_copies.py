@@ -93,7 +93,9 @@ def _missing(
         return None
     if is_same and run is not None and run.restored_at is not None:
         result.note_deleted(builder, wanted, run)
-        return _ended(wanted, "The copy was deleted.")
+        # The time in the owner mark has no seconds, so a copy ends shortly before its order.
+        is_over = wanted.kept_until.replace(second=0, microsecond=0) <= builder.source.now
+        return None if is_over else _ended(wanted, "The copy was deleted.")
     if wanted.problem is not None:
         found, message = wanted.problem
         if found is TestResult.FAILED or result.is_overdue(builder, wanted):

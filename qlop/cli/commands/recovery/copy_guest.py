@@ -34,7 +34,6 @@ Revision = Annotated[
     str,
     typer.Option(
         "--revision",
-        "-r",
         help="Give the copy the options and disks from the manifests of this branch, tag or commit.",
         show_default=False,
     ),
