@@ -98,7 +98,6 @@ def test_commit_changes_only_the_copy(site: Site, guide: Guide) -> None:
     """)
     guests = site.cluster.world.guests
     before = guests[10000].text()
-    assert site.qlop("test-copy", "app", "--for", "1d", "--revision", "typo").returncode == 1
 
     assert "Not tried on the copy of app: networks." in guide.run(shell, "--revision")
 

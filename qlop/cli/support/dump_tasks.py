@@ -16,9 +16,7 @@ from qlop.web import dump_requests
 
 POLL_S: Final = 0.5
 NO_DAEMON: Final = "No daemon is running. Dumps need the daemon."
-NO_DAEMON_REMEDY: Final = (
-    "Start it with `systemctl start qlop`. docs/dumps.md shows how to restore a dump without qlop"
-)
+NO_DAEMON_REMEDY: Final = "Start it with `systemctl start qlop`. docs/recovery.md shows how to restore a dump without qlop"
 
 
 def do(request: DumpRequest, socket: Path) -> None:
