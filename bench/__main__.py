@@ -24,6 +24,7 @@ from bench import (
     makespan,
     manifests,
     page,
+    placement,
     plan,
     serve,
 )
@@ -46,6 +47,7 @@ PARTS: Mapping[str, Callable[[], Any]] = {
     "health": health.measure,
     "page": page.measure,
     "git": git.measure,
+    "placement": placement.measure,
 }
 
 
@@ -82,6 +84,7 @@ def _all() -> None:
         "health": _part("health"),
         "page": _part("page"),
         "git": _part("git"),
+        "placement": _part("placement"),
     }
     console = Console(width=WIDTH)
     console.print(_table("the simulated API over HTTPS", results["api"]))
@@ -98,6 +101,9 @@ def _all() -> None:
     console.print(_table(title, results["health"]))
     console.print(_table("the page in Chromium", results["page"]))
     console.print(_table("git push to commit in force, with a webhook", results["git"]))
+    console.print(
+        _table("placement against OR-tools; 3,000 guests on 32 nodes", results["placement"])
+    )
     console.print_json(data=results)
 
 

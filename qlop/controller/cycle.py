@@ -7,6 +7,7 @@ from typing import Protocol
 
 from qlop.controller import backup_status, commit_progress, status, status_events
 from qlop.controller.cluster_clock import ClusterClock
+from qlop.controller.failure_check import FailureCheck
 from qlop.controller.manifests.active import ActiveManifests, ManifestSource
 from qlop.controller.order_times import with_true_ends
 from qlop.controller.order_watch import OrderWatch
@@ -119,6 +120,7 @@ class CycleRunner:
     _wanted: tuple[Desired, WantedReads] | None = None
     """The wanted reads of the last manifests."""
     _backups_judged_at: datetime | None = None
+    failure_check: FailureCheck = field(default_factory=FailureCheck)
     _has_heartbeat: bool = False
     """Whether this process has recorded its start."""
 
@@ -332,6 +334,8 @@ class CycleRunner:
             awaiting_approval=plan.awaiting_approval,
             fuses=plan.fuses,
             drains=plan.drains,
+            node_failures=self.failure_check.current(source),
+            balance=plan.balance,
             windows=status.windows(source.desired, source.now),
             unhealthy=status.reported_unhealthy(
                 source, subjects, last.status.unhealthy if last is not None else frozenset()

@@ -37,6 +37,8 @@ class Lookahead:
 
     actions: tuple[Planned, ...] = ()
     whole: bool = True
+    observed: Observed | None = field(default=None, compare=False)
+    """The cluster after all actions. None if there are none."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -78,14 +80,17 @@ def look_ahead(source: PlanInput, plan: Plan, records: Iterable[JournalRecord]) 
     current = plan
     for _ in range(ROUNDS_MAX):
         if not _advance(future, current, until=source.now + HORIZON):
-            return Lookahead(actions=_later_actions(future, plan))
+            return Lookahead(
+                actions=_later_actions(future, plan),
+                observed=future.observed if future.done else None,
+            )
         source = replace(
             source, observed=future.observed, history=folding.history(), now=future.now
         )
         current = planner.plan(source)
         if audit(source, current):
             break
-    return Lookahead(actions=_later_actions(future, plan), whole=False)
+    return Lookahead(actions=_later_actions(future, plan), whole=False, observed=future.observed)
 
 
 def _later_actions(future: _Prediction, plan: Plan) -> tuple[Planned, ...]:

@@ -12,6 +12,7 @@ from qlop.model.orders import (
     Freeze,
     Order,
     Orders,
+    Rebalance,
     Restart,
     Suspend,
     Undelete,
@@ -37,7 +38,7 @@ def _corrected(order: Order, runs: Sequence[Run], ahead: timedelta) -> Order:
     match order:
         case Freeze() | Suspend() | Undelete():
             until = protection_end(runs, order.at, order.until)
-        case Approve() | Acknowledge() | BreakGlass() | Restart():
+        case Approve() | Acknowledge() | BreakGlass() | Restart() | Rebalance():
             until = min(permission_end(runs, order.at, order.until), order.until - ahead)
         case _:
             pass

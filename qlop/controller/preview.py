@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from qlop.controller.cycle import CycleResult, CycleRunner, wanted_reads
+from qlop.controller.failure_check import FailureCheck
 from qlop.controller.lookahead import Lookahead, look_ahead
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
@@ -22,6 +23,7 @@ from qlop.model.orders import Orders
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.preview import Preview
 from qlop.observer.observer import WantedReads
+from qlop.planner.balance.node_failures import node_failures
 from qlop.ports import ErrorKind, Ids, PortError
 
 
@@ -59,6 +61,7 @@ async def planned(
         machine=source.machine,
         has_node_ssh=source.has_node_ssh,
         placements=source.placements,
+        failure_check=FailureCheck(source, seen.status.node_failures),
         last=replace(seen, source=source),
     )
     result = await engine.cycle(read_manifests=True, act=False)
@@ -70,7 +73,11 @@ async def planned(
 def preview_of(result: CycleResult, later: Lookahead, records: Sequence[JournalRecord]) -> Preview:
     """Return the plan of a cycle that has changed nothing, with the actions after it."""
     observed = result.source.observed if result.source is not None else None
+    failures = result.status.node_failures
+    if result.source is not None and later.observed is not None:
+        failures = node_failures(replace(result.source, observed=later.observed))
     return Preview(
+        node_failures=failures,
         plan=result.plan,
         is_seen_whole=observed is not None and observed.complete,
         later=later.actions,

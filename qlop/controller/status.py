@@ -220,6 +220,8 @@ def blind(
         findings=findings,
         gaps=(stalled,),
         windows=(),
+        node_failures=(),
+        balance="",
         drains=tuple(NodeDrain(node=one.node, state=DrainState.UNKNOWN) for one in before.drains),
         cluster_ahead=timedelta(),
         skipped=0,

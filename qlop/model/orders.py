@@ -46,6 +46,7 @@ class OrderKind(Enum):
     CONFIRM_MISSING = "confirm-missing"
     DRAIN = "drain"
     CANCEL_RETURN = "cancel-return"
+    REBALANCE = "rebalance"
     REVOKE = "revoke"
 
 
@@ -315,6 +316,11 @@ class CancelReturn(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Rebalance(_Order):
+    """Move VMs from full nodes to emptier ones, as long as that gains enough."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Revoke(_Order):
     """End another order early. This is permanent, whatever ``until`` says."""
 
@@ -343,6 +349,7 @@ Order = (
     | ConfirmMissing
     | Drain
     | CancelReturn
+    | Rebalance
     | Revoke
 )
 
@@ -368,6 +375,7 @@ KINDS: Mapping[type[Order], OrderKind] = {
     ConfirmMissing: OrderKind.CONFIRM_MISSING,
     Drain: OrderKind.DRAIN,
     CancelReturn: OrderKind.CANCEL_RETURN,
+    Rebalance: OrderKind.REBALANCE,
     Revoke: OrderKind.REVOKE,
 }
 
@@ -405,6 +413,7 @@ class Orders:
     renames: tuple[Rename | RenameCluster, ...] = ()
     """Oldest first. If two are about the same guest, the later one counts."""
     confirmed: ConfirmMissing | None = None
+    rebalances: tuple[Rebalance, ...] = ()
     drains: tuple[Drain, ...] = ()
     cancelled_returns: tuple[CancelReturn, ...] = ()
 
@@ -428,6 +437,7 @@ class Orders:
             self.not_ours.values(),
             self.renames,
             self.drains,
+            self.rebalances,
             self.cancelled_returns,
         )
         yield from chain.from_iterable(kinds)
@@ -512,6 +522,7 @@ def orders_of(orders: Iterable[Order]) -> Orders:
         releases={vmid: order for vmid, order in owners.items() if isinstance(order, Release)},
         claims={vmid: order for vmid, order in owners.items() if isinstance(order, Claim)},
         not_ours=not_ours,
+        rebalances=tuple(order for order in given if isinstance(order, Rebalance)),
         drains=tuple(order for order in given if isinstance(order, Drain)),
         cancelled_returns=tuple(order for order in given if isinstance(order, CancelReturn)),
         renames=tuple(order for order in given if isinstance(order, Rename | RenameCluster)),

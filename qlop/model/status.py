@@ -17,6 +17,7 @@ from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.usage import Usage
 from qlop.model.orders import Order
 from qlop.model.plan.drain import NodeDrain
+from qlop.model.plan.node_failure import NodeFailure
 from qlop.model.plan.plan import Planned, TrippedFuse
 from qlop.model.plan.verdict import Converged, Verdict
 
@@ -141,6 +142,9 @@ class Status:
     unhealthy: frozenset[GuestName] = frozenset()
     """Guests that were reported as unhealthy, and have not been healthy since."""
     drains: tuple[NodeDrain, ...] = ()
+    node_failures: tuple[NodeFailure, ...] = ()
+    """What would happen if each node failed. Empty if this is unknown."""
+    balance: str = ""
     dumps: tuple[DumpStatus, ...] = ()
     backups: tuple[BackupStatus, ...] = ()
     """The backups of each guest. Empty if no manifest declares any."""

@@ -16,7 +16,7 @@
 9. *Gates*: suspensions and freezes, then address conflicts, dependencies and the order of
    rollouts, then budgets. The fuse comes last, because it counts the remaining actions.
 10. *Drains* are planned just before the budgets. So a guest whose changes have to wait can still
-    leave its node.
+    leave its node. *Rebalancing* comes last, and only if nothing else is being changed.
 """
 
 from dataclasses import replace
@@ -26,6 +26,7 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner import existing_guest, removed_guest, unmanaged_guests
 from qlop.planner.adoption import adopt_guest, claim, cluster_rename, hint, release, renaming
+from qlop.planner.balance import rebalance
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.copies import plan_copies
@@ -115,10 +116,10 @@ def plan(source: PlanInput) -> Plan:
     budgets.hold_over_budget(builder)
     fuse.trip(builder, disruptions)
     move_order.hold_later_moves(builder, moves)
-    drains = progress.drains(builder, moves)
+    drains, balance = progress.drains(builder, moves), rebalance.plan_move(builder)
     guest_files.set_verdicts(builder, differing_files)
     builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
-    return replace(_built(builder), drains=drains)
+    return replace(_built(builder), drains=drains, balance=balance)
 
 
 def _built(builder: PlanBuilder) -> Plan:

@@ -23,6 +23,7 @@ def is_unchanged(before: PlanInput, plan: Plan, now: PlanInput) -> bool:
         or plan.trial_results
         or plan.needs_room
         or plan.drains
+        or plan.balance
         or now.desired is not before.desired
         or now.history is not before.history
         or now.unusable_secrets != before.unusable_secrets

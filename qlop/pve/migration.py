@@ -19,6 +19,17 @@ def ha_rules() -> PveCall:
     return PveCall(method=Method.GET, route="/cluster/ha/rules")
 
 
+def cluster_options() -> PveCall:
+    """Read the options of the datacenter."""
+    return PveCall(method=Method.GET, route="/cluster/options")
+
+
+@reading_of("the options of the cluster")
+def parse_balancer(payload: Json) -> bool:
+    """Return whether PVE HA moves guests to balance the nodes (PVE 9.2)."""
+    return flag(row_of(row_of(payload).get("crs") or {}), "ha-auto-rebalance")
+
+
 @reading_of("the preconditions of a migration")
 def parse_preconditions(payload: Json) -> MigrationCheck:
     """Return the preconditions. PVE also lists allowed nodes as not allowed, without a reason."""

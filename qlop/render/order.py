@@ -20,6 +20,7 @@ from qlop.model.orders import (
     MakeCopy,
     NotOurs,
     Order,
+    Rebalance,
     Recreate,
     Release,
     Rename,
@@ -54,7 +55,15 @@ def subject_of(order: Order) -> str:
             return order.node
         case Rename():
             return order.new
-        case NotOurs() | RenameCluster() | ConfirmMissing() | Freeze() | Acknowledge() | Revoke():
+        case (
+            NotOurs()
+            | RenameCluster()
+            | ConfirmMissing()
+            | Freeze()
+            | Acknowledge()
+            | Revoke()
+            | Rebalance()
+        ):
             return "cluster"
         case _ as never:
             assert_never(never)
@@ -112,6 +121,8 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
         case Drain(node=node, unmanaged=unmanaged):
             more = f", with {counted(len(unmanaged), 'unmanaged guest')}" if unmanaged else ""
             return f"drain node {node}{more}"
+        case Rebalance():
+            return "rebalance the nodes"
         case CancelReturn(node=node):
             return f"do not return guests to node {node}"
         case Revoke(order=revoked):

@@ -5,6 +5,7 @@ from qlop.render.finding import finding_document, findings_lines
 from qlop.render.formats.json_value import Document, json_value
 from qlop.render.formats.line import Line, line
 from qlop.render.lookahead import lookahead_lines
+from qlop.render.node_failure import failure_warnings
 from qlop.render.plan import action_document, plan_document, plan_lines
 from qlop.render.preview_markdown import preview_markdown
 
@@ -16,6 +17,7 @@ def preview_lines(preview: Preview) -> list[Line]:
         return findings_lines(preview.findings)
     findings = [finding for finding in preview.findings if finding not in plan.findings]
     *body, summary = plan_lines(plan)
+    body += failure_warnings(preview.node_failures)
     later = lookahead_lines(plan, preview.later, whole=preview.later_is_whole)
     return [*findings_lines(findings), *body, *([*later, line()] if later else []), summary]
 
@@ -33,6 +35,7 @@ def preview_document(preview: Preview) -> Document:
     if preview.plan is not None:
         document = plan_document(preview.plan)
         document["later"] = [action_document(planned) for planned in preview.later]
+        document["node_failures"] = json_value(preview.node_failures)
         document["later_is_whole"] = preview.later_is_whole
     return {
         **document,

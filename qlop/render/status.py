@@ -19,6 +19,7 @@ from qlop.render.finding import finding_document, findings_lines
 from qlop.render.formats.duration import age_text
 from qlop.render.formats.json_value import Document, Plain, json_value
 from qlop.render.formats.line import Line, Span, Tone, line, table
+from qlop.render.node_failure import failure_lines
 from qlop.render.order import order_document, order_lines, with_end
 from qlop.render.plan import (
     approval_document,
@@ -70,6 +71,8 @@ def status_lines(status: Status, *, now: datetime, stale_after: timedelta) -> li
         "Nodes": nodes_lines(status),
         "Maintenance": drain_lines(status.drains),
         "Guests": subjects_lines(status.subjects),
+        "If a node fails": failure_lines(status.node_failures),
+        "Rebalancing": [line("  ", status.balance)] if status.balance else [],
         "Cluster": table(objects, indent="  "),
         "Database dumps": table(summary_rows(status.dumps, now), indent="  "),
         "Backups": _named_lines(problem_rows(status)),
@@ -342,6 +345,8 @@ def status_document(status: Status) -> Document:
         "gaps": [*status.gaps],
         "orders": [order_document(order) for order in status.orders],
         "asks": [approval_document(planned) for planned in status.awaiting_approval],
+        "node_failures": json_value(status.node_failures),
+        "balance": status.balance,
         "drains": json_value(status.drains),
         "fuses": json_value(status.fuses),
         "windows": json_value(status.windows),

@@ -29,6 +29,7 @@ from qlop.model.orders import (
     Drain,
     Order,
     OrderKind,
+    Rebalance,
     Restart,
     kind_of,
 )
@@ -129,6 +130,7 @@ DRAINS: tuple[Order, ...] = (
         unmanaged={VmId(500): "uuid:5"},
     ),
     CancelReturn(id=FREEZE.id, at=at(16), by="ani", reason="", until=at(17), node=PVE2),
+    Rebalance(id=FREEZE.id, at=at(16), by="ani", reason="", until=at(17)),
 )
 MISSING = frozenset({(WEB, 1), (WEB, 2)})
 CONFIRM_MISSING = ConfirmMissing(

@@ -29,6 +29,7 @@ from qlop.model.desired.site_policy import (
     ProofMode,
     Prune,
     Pruning,
+    Rebalancing,
     RestoreProof,
 )
 from qlop.model.desired.state import DesiredCluster
@@ -117,6 +118,10 @@ def _check_windows(entry: Entry, part: PolicyPart) -> Iterator[Finding]:
             message = f"a window {window.name} already exists"
             yield error(entry.document, (*path, "name"), "duplicate", message, "rename it")
         names.add(window.name or "")
+    if part.rebalance is not None and part.rebalance.window not in {None, *names}:
+        message = f"the cluster has no maintenance window {part.rebalance.window}"
+        path = ("spec", "policy", "rebalance", "window")
+        yield error(entry.document, path, "window", message, "add it to policy.windows")
     for position, blackout in enumerate(part.blackouts or ()):
         if blackout.end < blackout.start:  # ISO dates can be compared as text.
             message = f"end ({blackout.end}) is before start ({blackout.start})"
@@ -168,6 +173,9 @@ def _policy(part: PolicyPart) -> Policy:
         windows=windows.lower_windows(part.windows or (), zone),
         blackouts=tuple(windows.lower_blackouts(part.blackouts or (), zone)),
         timezone=zone,
+        rebalance=Rebalancing(
+            **(part.rebalance.model_dump(exclude_none=True) if part.rebalance else {})
+        ),
         restore_proof=_restore_proof(part.restore_test),
     )
 

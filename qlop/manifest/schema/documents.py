@@ -19,6 +19,7 @@ from qlop.manifest.schema import (
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.exporters import Exporter
 from qlop.manifest.schema.inventory import NodeHardware
+from qlop.manifest.schema.rebalance import RebalancePart
 from qlop.manifest.schema.windows import Blackout, Window, WindowOrName
 
 API_VERSION = "qlop/v1"
@@ -345,6 +346,7 @@ class PolicyPart(ManifestModel):
         description="Whether a change that could lose data needs a recent restore test."
         " `restoreTest: require` is short for `restoreTest: {mode: require}`.",
     )
+    rebalance: RebalancePart | None = Field(None, description="See [placement](placement.md).")
     backoff: BackoffPart | None = Field(None, description="Pauses after failed actions.")
     timezone: field_types.Zone | None = Field(
         None,

@@ -128,6 +128,17 @@ class RestoreProof:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Rebalancing:
+    """When VMs move to emptier nodes. Gain and cost are shares of a node's memory."""
+
+    window: str = ""
+    """The name of a window of the cluster. Empty: only after an order."""
+    min_gain: float = 0.1
+    move_cost: float = 0.1
+    """The additional gain that a move needs for each 100 GiB that it copies."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Policy:
     """The policies of a cluster, from its ``Cluster`` document."""
 
@@ -146,4 +157,5 @@ class Policy:
     blackouts: tuple[Blackout, ...] = ()
     timezone: str = "UTC"
     """The time zone of the site, also for times in messages."""
+    rebalance: Rebalancing = field(default_factory=Rebalancing)
     restore_proof: RestoreProof = field(default_factory=RestoreProof)

@@ -196,6 +196,8 @@ class Observed:
     """The files in guests that were read."""
     migrations: Mapping[VmId, Reading[MigrationCheck]] = field(default_factory=dict)
     """The preconditions of migrations, for the guests that were asked for."""
+    has_balancer: Reading[bool] | None = None
+    """Whether the balancer of PVE HA is enabled. None if not read."""
     archives: Archives | None = None
     """The backups of all guests. None if not read."""
     pruned: Mapping[PruneRequest, Reading[tuple[str, ...]]] = field(default_factory=dict)

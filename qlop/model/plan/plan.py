@@ -246,6 +246,8 @@ class Plan:
     such changes, so every cycle reads their configurations."""
     questions: Questions = questions.NONE
     drains: tuple[NodeDrain, ...] = ()
+    balance: str = ""
+    """What the rebalancing does, or why it does nothing. Empty if nobody asks for it."""
 
     @property
     def all_verdicts(self) -> tuple[SubjectVerdict, ...]:

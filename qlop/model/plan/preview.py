@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from qlop.model.desired.commit import Commit
 from qlop.model.finding import Finding
 from qlop.model.ids import GuestName
+from qlop.model.plan.node_failure import NodeFailure
 from qlop.model.plan.plan import Plan, Planned
 
 
@@ -29,3 +30,5 @@ class Preview:
     """The commit with the manifests, None if they come from a directory."""
     usual_downtimes: Mapping[GuestName, timedelta] = field(default_factory=dict)
     """How long each guest was usually down when qlop interrupted it."""
+    node_failures: tuple[NodeFailure, ...] = ()
+    """What would happen if each node failed, after the planned actions."""

@@ -38,6 +38,8 @@ class Questions:
     """Read these files in guests."""
     migrations: frozenset[MigrationQuestion] = frozenset()
     """Read whether PVE can migrate these guests."""
+    balancer: bool = False
+    """Read whether the balancer of PVE HA is enabled."""
     archives: bool = False
     """Read the backups of all guests, because manifests declare backups."""
     previews: frozenset[PruneRequest] = frozenset()
@@ -58,6 +60,7 @@ class Questions:
             objects=self.objects | other.objects,
             guest_files=self.guest_files | other.guest_files,
             migrations=self.migrations | other.migrations,
+            balancer=self.balancer or other.balancer,
             archives=self.archives or other.archives,
             previews=self.previews | other.previews,
         )
@@ -77,6 +80,7 @@ class Questions:
             and self.objects <= other.objects
             and self.guest_files <= other.guest_files
             and self.migrations <= other.migrations
+            and self.balancer <= other.balancer
             and self.archives <= other.archives
             and self.previews <= other.previews
         )

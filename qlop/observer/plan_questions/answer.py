@@ -82,6 +82,7 @@ class AnswerReader:
         await self._backup_contents.read_due(now, asked.backup_contents, overview)
         await self._guest_files.read_due(now, asked.guest_files)
         await self._migrations.read_due(now, asked.migrations)
+        await self._migrations.read_balancer(wanted=asked.balancer)
         if asked.past_of:
             await self._past.read_tasks(asked.past_of, online)
         if asked.archived:
@@ -96,6 +97,7 @@ class AnswerReader:
             past_tasks=self._past.tasks,
             archived=self._past.archived,
             migrations=self._migrations.found,
+            has_balancer=self._migrations.has_balancer,
             site=self._site.found,
             objects=self._objects.found,
             archives=self._archives.found,

@@ -9,6 +9,7 @@ from http import HTTPStatus
 from qlop.model.ids import VmId
 from qlop.model.observed.migration import MigrationCheck, MigrationQuestion, StrictRule
 from qlop.model.observed.reading import Known, Unknown
+from qlop.observer.cluster import api_reads
 from qlop.ports import Json, PortError, PveApi, PveCall
 from qlop.pve import migration
 
@@ -29,6 +30,15 @@ class MigrationReader:
         self._api = api
         self._known: dict[MigrationQuestion, tuple[datetime, Known[MigrationCheck]]] = {}
         self.found: Mapping[VmId, Known[MigrationCheck] | Unknown] = {}
+        self.has_balancer: Known[bool] | Unknown | None = None
+
+    async def read_balancer(self, *, wanted: bool) -> None:
+        """Read whether the balancer of PVE HA is enabled, or forget it."""
+        self.has_balancer = None
+        if wanted:
+            self.has_balancer = await api_reads.ask(
+                self._api, migration.cluster_options(), migration.parse_balancer
+            )
 
     async def read_due(self, now: datetime, asked: frozenset[MigrationQuestion]) -> None:
         """Read the answers that are missing or old, and forget those that are not needed."""

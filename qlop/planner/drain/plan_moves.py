@@ -65,15 +65,15 @@ def _choose_targets(builder: PlanBuilder, moves: Sequence[Move]) -> None:
         demand = targets.demand_of(builder, move, nodes)
         kept = {node: -1 for node in demand.nodes if _is_decided(builder, move, node)}
         demands.append(replace(demand, nodes={**demand.nodes, **kept}))
-    placed = search.place(demands, room).nodes
+    placed = search.place(demands, room)
     for move in moves:
-        move.target = placed.get(move.guest.vmid)
+        move.target = placed.nodes.get(move.guest.vmid)
         if move.target is not None:
             targets.reserve(builder, move, move.target)
     for move in moves:
         if move.target is None:
             tried = (move.drain,) if move.is_return else builder.source.desired.cluster.nodes
-            move.held = targets.no_place(builder, move, tried)
+            move.held = targets.no_place(builder, move, tried, placed.left)
 
 
 def _is_decided(builder: PlanBuilder, move: Move, node: NodeName) -> bool:

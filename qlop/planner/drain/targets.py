@@ -60,21 +60,23 @@ def reserve(builder: PlanBuilder, move: Move, node: NodeName) -> None:
                 builder.capacity.reserve_space(storage, size)
 
 
-def no_place(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]) -> Held:
-    """Return why none of ``nodes`` can run a guest, after the other guests have moved."""
+def no_place(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName], left: Room) -> Held:
+    """Return why none of ``nodes`` can run a guest, in the room that the other guests have left."""
     observed, capacity = builder.source.observed, builder.capacity
     refusals, lacking = {}, []
     for node in sorted({*nodes} - {move.guest.node}):
         why = (
             choose_node.unavailable(node, observed, capacity)
+            or ("" if node in left.memory else "is not in spec.nodes")
             or _rule_refusal(builder, move, node)
             or _node_refusal(builder, _needs(move), node)
         )
         if not why:
-            size, what = _lack(builder, move, node)
-            why = f"lacks {rounded_size(size)} of {what}"
-            lacking.append((size, node, what))
-        refusals[node] = why
+            size, what = _lack(builder, move, node, left)
+            if size > 0:
+                why = f"lacks {rounded_size(size)} of {what}"
+                lacking.append((size, node, what))
+        refusals[node] = why or "is needed for other guests"
     remedy = "Remove one of these reasons."
     if move.check.rule is not None:
         remedy = f"Add a node to the HA rule {move.check.rule.name}, or remove another reason."
@@ -92,13 +94,12 @@ def no_place(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]) -> Hel
     return blocked(f"{head}: {detail}.", remedy)
 
 
-def _lack(builder: PlanBuilder, move: Move, node: NodeName) -> tuple[int, str]:
+def _lack(builder: PlanBuilder, move: Move, node: NodeName, left: Room) -> tuple[int, str]:
     guest, observed = move.guest, builder.source.observed
     for name, size in sorted(migration.bytes_copied(guest, config_of(guest), observed).items()):
-        free = builder.capacity.storage_free(observed.storages[name, node])
-        if size > max(0, free):
-            return size - free, f"space in {name}"
-    return max(0, promised_bytes(guest, move.want) - builder.capacity.memory_free(node)), "memory"
+        if size > max(0, left.space[name, node]):
+            return size - left.space[name, node], f"space in {name}"
+    return promised_bytes(guest, move.want) - left.memory[node], "memory"
 
 
 def _rule_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:

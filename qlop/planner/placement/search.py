@@ -48,6 +48,7 @@ class Placed:
 
     nodes: Mapping[VmId, NodeName]
     is_proven: bool
+    left: Room
 
 
 def place(demands: Iterable[Demand], room: Room, *, effort: float = 1.0) -> Placed:
@@ -70,7 +71,11 @@ def place(demands: Iterable[Demand], room: Room, *, effort: float = 1.0) -> Plac
             most = len(best)
     if len(best) < most:
         best = max(best, _repacked(guests, room, most, int(REPACK_STEPS * effort)), key=len)
-    return Placed(nodes=best, is_proven=len(best) == most)
+    packing = _Packing(room)
+    for guest in guests:
+        if guest.vmid in best:
+            packing.add(guest, best[guest.vmid])
+    return Placed(nodes=best, is_proven=len(best) == most, left=packing.left(room))
 
 
 def _sums(guests: Sequence[Demand]) -> list[int]:
@@ -109,6 +114,13 @@ class _Packing:
             if self.fits(guest, node)
         )
         return [choice[-1] for choice in found]
+
+    def left(self, room: Room) -> Room:
+        """Return the rest of ``room``. It stays negative where it was."""
+        return Room(
+            memory={node: min(free, self.memory[node]) for node, free in room.memory.items()},
+            space={key: min(free, self._space[key]) for key, free in room.space.items()},
+        )
 
     def add(self, guest: Demand, node: NodeName) -> None:
         self.nodes[guest.vmid] = node

@@ -1,4 +1,4 @@
-"""The gauges of nodes in maintenance."""
+"""The gauges of nodes in maintenance, and of the room for a failure."""
 
 from collections.abc import Callable
 
@@ -26,6 +26,18 @@ def _of_drains(name: str, text: str, value: Callable[[NodeDrain], float]) -> Sta
 
 
 GAUGES = (
+    StatusGauge(
+        "node_failure_unplaced_guests",
+        "Guests that would have no place if the node failed.",
+        ("node",),
+        lambda status: (((one.node,), len(one.unplaced)) for one in status.node_failures),
+    ),
+    StatusGauge(
+        "node_failure_local_disk_guests",
+        "Guests that would need a replica or a restore if the node failed.",
+        ("node",),
+        lambda status: (((one.node,), len(one.with_local_disks)) for one in status.node_failures),
+    ),
     StatusGauge(
         "drain_state",
         "1 for the state of a node in maintenance; no series for other nodes.",

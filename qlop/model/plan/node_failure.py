@@ -1,0 +1,27 @@
+"""Describe what would happen to the guests of a node if it failed."""
+
+from dataclasses import dataclass
+
+from qlop.model.ids import NodeName, VmId
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class UnplacedGuest:
+    """A guest that no other node could run."""
+
+    name: str
+    vmid: VmId
+    message: str
+    remedy: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeFailure:
+    """The running guests of a node that would have no place, or no disks, on the other nodes."""
+
+    node: NodeName
+    unplaced: tuple[UnplacedGuest, ...] = ()
+    with_local_disks: tuple[str, ...] = ()
+    """Guests that would need a replica or a backup."""
+    is_proven: bool = True
+    """False if the search has reached its limit, so fewer guests may be without a place."""

@@ -1,0 +1,1 @@
+"""Judge and improve how the guests are distributed over the nodes."""

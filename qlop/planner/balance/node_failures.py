@@ -1,0 +1,112 @@
+"""Find the guests that would have no place if a node failed. The other guests stay where they are.
+
+This is not part of a plan, because it takes longer and changes less often.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from qlop.model.guest.device import is_local_path
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.reading import Known
+from qlop.model.plan.node_failure import NodeFailure, UnplacedGuest
+from qlop.model.plan.plan import (
+    PlanInput,
+)
+from qlop.planner.builder.capacity import promised_bytes
+from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.drain import targets
+from qlop.planner.drain.move import Move, moves_of
+from qlop.planner.facets import migration
+from qlop.planner.ownership.ownership import config_of
+from qlop.planner.placement import search
+from qlop.planner.placement.search import Room
+
+FULL_EFFORT_NODES = 4
+"""A larger cluster divides the same number of search steps among its nodes."""
+
+
+def node_failures(source: PlanInput) -> tuple[NodeFailure, ...]:
+    """Return the result for each online node. It is empty for one node, or with incomplete data."""
+    observed = replace(source.observed, site=None)  # Bridges are only read from time to time.
+    online = sorted(name for name, node in observed.nodes.items() if node.online)
+    guests = [guest for guest in observed.guests.values() if observed.is_online(guest.node)]
+    is_known = observed.complete and all(observed.nodes[name].memory_bytes for name in online)
+    if (
+        len(observed.nodes) < 2
+        or not is_known
+        or not all(isinstance(one.config, Known) for one in guests)
+    ):
+        return ()
+    builder = PlanBuilder(replace(source, observed=observed))
+    copies = {guest.vmid for guest in builder.ownership.copies.values()}
+    running: dict[NodeName, list[Move]] = {name: [] for name in online}
+    for move in moves_of(builder, guests):
+        if promised_bytes(move.guest, move.want) and move.guest.vmid not in copies:
+            running[move.guest.node].append(move)
+    room, effort = (
+        targets.room_of(builder),
+        FULL_EFFORT_NODES / max(FULL_EFFORT_NODES, len(online)),
+    )
+    return tuple(_failure(builder, node, moves, room, effort) for node, moves in running.items())
+
+
+def after_moves(source: PlanInput, nodes: Mapping[VmId, NodeName]) -> PlanInput:
+    """Return the cluster after some guests have moved to ``nodes``, with their local disks."""
+    guests, storages = dict(source.observed.guests), dict(source.observed.storages)
+    for vmid, node in nodes.items():
+        guest = guests[vmid]
+        guests[vmid] = replace(guest, node=node)
+        for name, size in migration.bytes_copied(guest, config_of(guest), source.observed).items():
+            storage = storages[name, node]
+            storages[name, node] = replace(storage, used_bytes=storage.used_bytes + size)
+    return replace(source, observed=replace(source.observed, guests=guests, storages=storages))
+
+
+def _failure(
+    builder: PlanBuilder, node: NodeName, moves: Sequence[Move], room: Room, effort: float
+) -> NodeFailure:
+    room = replace(room, memory={name: free for name, free in room.memory.items() if name != node})
+    tied = {move: device for move in moves if (device := _device_of_node(move))}
+    demands = {
+        move: targets.demand_of(builder, move, room.memory) for move in moves if move not in tied
+    }
+    placed, unplaced = search.place(demands.values(), room, effort=effort), []
+    for move in moves:
+        if move.guest.vmid in placed.nodes:
+            continue
+        if move in tied:
+            message, remedy = (
+                f"{tied[move]} exists only on {node}.",
+                "Use a shared storage or a resource mapping.",
+            )
+        else:
+            held = targets.no_place(
+                builder, move, builder.source.desired.cluster.nodes, placed.left
+            )
+            message, remedy = held.message, held.remedy
+        unplaced.append(
+            UnplacedGuest(name=move.title, vmid=move.guest.vmid, message=message, remedy=remedy)
+        )
+    return NodeFailure(
+        node=node,
+        unplaced=tuple(unplaced),
+        with_local_disks=tuple(move.title for move, demand in demands.items() if demand.space),
+        is_proven=placed.is_proven,
+    )
+
+
+def _device_of_node(move: Move) -> str:
+    """Return a directory, disk or PCI device of its node that a guest needs, empty if none."""
+    have = config_of(move.guest)
+    paths = (
+        disk.slot
+        for disk in have.disks.values()
+        if is_local_path(disk) and disk.properties.get("shared") != "1"
+    )
+    cards = (
+        key
+        for key, value in have.options.items()
+        if key.startswith("hostpci") and "mapping" not in value
+    )
+    return min((*paths, *cards), default="")

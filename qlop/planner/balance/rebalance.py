@@ -1,0 +1,153 @@
+"""Move one VM at a time from a full node to an emptier one, after an order or in a window.
+
+The load of a node is its share of assigned memory, which does not change by itself. Each move
+lowers the higher load of its two nodes. So the moves end, and no VM goes back and forth.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from qlop.model.desired.change_policy import PLACEMENT, ChangeMode
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.health import Condition
+from qlop.model.guest.impact import Impact
+from qlop.model.ids import NodeName
+from qlop.model.observed.reading import Known
+from qlop.model.plan.plan import (
+    PlanInput,
+)
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Converged
+from qlop.model.units import GIB
+from qlop.planner.balance.node_failures import after_moves, node_failures
+from qlop.planner.builder.capacity import promised_bytes
+from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.builder.proposal import Proposal
+from qlop.planner.drain import obstacles, plan_moves, targets
+from qlop.planner.drain.move import Move, moves_of
+from qlop.planner.facets import power
+from qlop.planner.placement import search
+from qlop.planner.preconditions.readiness import condition_of
+
+COST_UNIT = 100 * GIB
+CANDIDATES_MAX = 10
+"""Each candidate costs a call to PVE, and a check of all nodes."""
+
+
+def plan_move(builder: PlanBuilder) -> str:
+    """Add the best move to the plan. Return what happens, empty if nobody asks for rebalancing."""
+    source, policy = builder.source, builder.source.desired.cluster.policy
+    windows = tuple(
+        one for one in policy.windows if one.name and one.name == policy.rebalance.window
+    )
+    if not (builder.orders.rebalances or (windows and builder.window(windows)[0])):
+        return ""
+    builder.ask(Questions(balancer=True))
+    if why := _reason_to_wait(builder):
+        return why
+    candidates = sorted(_candidates(builder), key=lambda one: (-one[0], one[1].name))
+    moves = [move for _, move in candidates[:CANDIDATES_MAX]]
+    obstacles.examine(builder, moves)
+    before = _unplaced(source) if moves else 0
+    for move in moves:
+        node, target = move.guest.node, move.target
+        if target is None or move.held or move.not_live or target in move.check.refused:
+            continue
+        if _unplaced(after_moves(source, {move.guest.vmid: target})) > before:
+            continue
+        reason = f"{node} has {_load(builder, node):.0%} of its memory assigned, {target} has {_load(builder, target):.0%}"
+        step = plan_moves.migration_to(builder, move, target, reason)
+        builder.add_actions(move.name, move.guest.vmid, move.replica, Proposal(steps=(step,)))
+        return f"Next move: {move.name} to {target}, because {reason}."
+    return "Nothing to move: no allowed live migration gains enough (policy.rebalance)."
+
+
+def _reason_to_wait(builder: PlanBuilder) -> str:
+    observed, history = builder.source.observed, builder.source.history
+    if observed.has_balancer == Known(True):
+        return "qlop moves nothing, because the balancer of PVE is enabled (ha-auto-rebalance)."
+    if observed.has_balancer != Known(False):
+        return "Waiting, because it is unknown whether the balancer of PVE is enabled."
+    if builder.orders.freezes or builder.fuses:
+        return "Waiting, because a freeze or a fuse holds all changes."
+    are_nodes_ready = all(
+        one.online and one.memory_bytes and not one.maintenance for one in observed.nodes.values()
+    )
+    if (
+        builder.capacity.drained
+        or history.drains.homes
+        or builder.ownership.unread
+        or not are_nodes_ready
+    ):
+        return "Waiting, because a node is offline, in maintenance, or can't be read."
+    if builder.actions or history.inflight or builder.tasks:
+        return "Waiting for running tasks and changes."
+    return ""
+
+
+def _candidates(builder: PlanBuilder) -> Iterator[tuple[float, Move]]:
+    """Yield each VM whose move gains enough, with its best target and the gain minus the cost."""
+    policy, room = builder.source.desired.cluster.policy.rebalance, targets.room_of(builder)
+    for move in moves_of(builder, builder.ownership.owned.values()):
+        node, size = move.guest.node, promised_bytes(move.guest, move.want)
+        cost = policy.move_cost * move.copy_bytes(builder.source.observed) / COST_UNIT
+        high, rest = _load(builder, node), _load(builder, node, -size)
+        if high - rest - cost < policy.min_gain or not _may_move(builder, move):
+            continue
+        gains = {name: high - max(rest, _load(builder, name, size)) - cost for name in room.memory}
+        enough = [name for name, gain in gains.items() if gain > 0 and gain >= policy.min_gain]
+        demand = targets.demand_of(
+            builder, move, [name for name in enough if _is_as_good(builder, move, name)]
+        )
+        for name in sorted(
+            demand.nodes, key=lambda name: (-gains[name], _load(builder, name), name)
+        ):
+            if search.place([replace(demand, nodes={name: 0})], room).nodes:
+                move.target = name
+                yield gains[name], move
+                break
+
+
+def _may_move(builder: PlanBuilder, move: Move) -> bool:
+    want, guest = move.want, move.guest
+    return (
+        want is not None
+        and guest.kind is GuestKind.VM
+        and isinstance(builder.verdicts[want.name].verdict, Converged)
+        and condition_of(builder, want)[0] is Condition.HEALTHY
+        and want.change_policy.of(PLACEMENT, Impact.HOT) is ChangeMode.DO
+        and not (move.runs_qlop or power.is_ha_managed(guest))
+        and not any(
+            order.scope.covers(want.name, want.service, {guest.node})
+            for order in builder.orders.suspensions
+        )
+    )
+
+
+def _is_as_good(builder: PlanBuilder, move: Move, target: NodeName) -> bool:
+    """Return whether a move keeps what the manifests prefer: a node, spread replicas, neighbours."""
+    assert move.want is not None
+    placement, service, node = move.want.placement, move.want.service, move.guest.node
+    here, there = builder.capacity.services(node), builder.capacity.services(target)
+    desired = builder.source.desired
+    followers = (
+        name
+        for name in here.keys() & desired.services.keys()
+        for guest in desired.services[name].guests[:1]
+        if service in desired.guests[guest].placement.together_with
+    )
+    return not (
+        (node in placement.preferred and target not in placement.preferred)
+        or (placement.spread and there.get(service, 0) >= here[service])
+        or any(map(here.get, (*placement.together_with, *followers)))
+    )
+
+
+def _load(builder: PlanBuilder, node: NodeName, more: int = 0) -> float:
+    return (builder.capacity.memory_reserved(node) + more) / max(
+        1, builder.capacity.node(node).memory_bytes
+    )
+
+
+def _unplaced(source: PlanInput) -> int:
+    return sum(len(failure.unplaced) for failure in node_failures(source))

@@ -1,0 +1,109 @@
+"""The room for a failure is reported, and rebalancing moves only what gains enough."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from qlop.controller.failure_check import FailureCheck
+from qlop.model.desired.state import Placement
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import NodeName, OrderId, VmId
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders import Freeze, Order, Rebalance
+from qlop.model.plan.plan import PlanInput
+from qlop.planner.balance.node_failures import after_moves, node_failures
+from tests import builders as b
+from tests.planner.drain.clusters import DRAIN, HEAD, audited, cluster, ours, targets, theirs
+
+ORDER = Rebalance(id=OrderId("r"), **HEAD)
+BIG = theirs(gib=12)
+
+
+def asked(
+    *guests: ObservedGuest,
+    orders: Iterable[Order] = (ORDER,),
+    balancer: Any = False,
+    **wanted: Any,
+) -> PlanInput:
+    source = cluster(*guests, orders=orders, **wanted)
+    answer = Known(balancer) if isinstance(balancer, bool) else balancer
+    return replace(source, observed=replace(source.observed, has_balancer=answer))
+
+
+def test_guests_without_a_place_are_named_with_what_is_missing() -> None:
+    source = asked(
+        ours(gib=20),
+        ours("db", 10001, volume="local-lvm:d"),
+        theirs(500, gib=10, node=b.PVE2),
+        theirs(501, gib=12, node=b.PVE3),
+    )
+
+    first, *others = node_failures(source)
+
+    assert ([one.name for one in first.unplaced], first.with_local_disks) == (["web"], ("db",))
+    assert "Free 3.20 GiB of memory" in first.unplaced[0].remedy
+    assert [one.unplaced for one in others] == [(), ()]
+
+
+def test_nothing_is_claimed_while_a_guest_is_unreadable() -> None:
+    source = replace(asked(), observed=b.observed(b.guest(config=Unknown("timeout"))))
+
+    assert node_failures(source) == ()
+
+
+def test_check_is_repeated_only_after_a_change() -> None:
+    check, source, later = FailureCheck(), asked(ours()), b.NOW + timedelta(minutes=1)
+
+    assert check.current(source) is check.current(replace(source, now=later))
+    assert check.current(replace(asked(ours(gib=30)), now=later))[0].unplaced
+
+
+def test_vm_moves_to_an_empty_node() -> None:
+    assert targets(audited(asked(ours(gib=8), BIG))) == {10000: "pve2"}
+
+
+STAYS = {
+    "nobody-asks": asked(ours(gib=8), BIG, orders=[]),
+    "small-gain": asked(ours(gib=2), BIG),
+    "high-cost": asked(
+        replace(
+            ours(gib=8),
+            config=Known(b.config(b.mark(), disks=[b.disk(volume="local-lvm:d", size_gib=200)])),
+        ),
+        BIG,
+    ),
+    "balancer-of-pve": asked(ours(gib=8), BIG, balancer=True),
+    "balancer-unknown": asked(ours(gib=8), BIG, balancer=Unknown("403")),
+    "in-ha": asked(ours(gib=8, ha_state="started"), BIG),
+    "container": asked(ours(gib=8, kind=GuestKind.CONTAINER), BIG),
+    "preferred": asked(ours(gib=8), BIG, placement=Placement(preferred=(b.PVE1,))),
+    "frozen": asked(ours(gib=8), BIG, orders=[ORDER, Freeze(id=OrderId("f"), **HEAD)]),
+    "drain": asked(ours(gib=8), BIG, orders=[ORDER, replace(DRAIN, node=b.PVE3)]),
+    "room-for-a-failure": asked(ours(gib=8), BIG, theirs(501, gib=24, node=b.PVE3)),
+}
+
+
+@pytest.mark.parametrize("case", STAYS)
+def test_vm_stays(case: str) -> None:
+    assert audited(STAYS[case]).actions == ()
+
+
+@pytest.mark.slow  # makes hundreds of plans
+@given(st.lists(st.tuples(st.integers(1, 12), st.sampled_from([b.PVE1, *b.NODES])), max_size=7))
+def test_rebalancing_ends_and_repeats_no_move(sizes: list[tuple[int, NodeName]]) -> None:
+    source = asked(
+        *(ours(f"s{n}", 10000 + n, gib=gib, node=node) for n, (gib, node) in enumerate(sizes))
+    )
+    done: list[dict[int, str]] = []
+
+    while move := targets(audited(source)):
+        assert len(move) == 1
+        assert move not in done
+        done.append(move)
+        source = after_moves(source, {VmId(vmid): NodeName(node) for vmid, node in move.items()})
