@@ -51,6 +51,7 @@ COMMANDS: Final[Mapping[str, str]] = {
     "restart": "orders.restart.restart",
     "drain": "nodes.drain.drain",
     "undrain": "nodes.drain.undrain",
+    "maintain": "nodes.maintain.maintain",
     "rebalance": "nodes.rebalance.rebalance",
     "backups": "recovery.backups.backups",
     "restore": "recovery.restore.restore",

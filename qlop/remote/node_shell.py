@@ -23,7 +23,19 @@ class NodeShell(RemoteShell):
 
     def __init__(self, settings: NodeSshSettings, hosts: Sequence[str]) -> None:
         self._settings = settings
-        self.hosts = hosts
+        self._hosts = hosts
+
+    async def by_node(self) -> dict[str, "NodeShell"]:
+        """Return a shell for each host, by the name of its node.
+
+        Raises:
+            PortError: if a host does not answer.
+        """
+        shells = [NodeShell(self._settings, [host]) for host in self._hosts]
+        return {
+            (await one.run("name", timeout_s=login.CONNECT_TIMEOUT_S)).strip(): one
+            for one in shells
+        }
 
     @override
     async def run(self, command: str, *, timeout_s: float) -> str:
@@ -48,7 +60,7 @@ class NodeShell(RemoteShell):
 
     async def _connect(self) -> tuple[str, asyncssh.SSHClientConnection]:
         settings, errors = self._settings, []
-        for host in self.hosts:
+        for host in self._hosts:
             node = Login(
                 host=host,
                 port=settings.port,

@@ -1,10 +1,10 @@
 """Show the progress of drains, and why guests can't move."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import timedelta
 
 from qlop.model.action.action import MigrationMode
-from qlop.model.plan.drain import DrainState, GuestMove, MoveState, NodeDrain
+from qlop.model.plan.drain import DrainState, GuestMove, MaintenanceStep, MoveState, NodeDrain
 from qlop.model.units import counted, rounded_size
 from qlop.render.formats.duration import age_text
 from qlop.render.formats.line import Line, Span, Tone, line
@@ -31,6 +31,28 @@ def drain_lines(drains: Iterable[NodeDrain]) -> list[Line]:
         cause = Span(f" ({drain.cause})" if drain.cause else "", Tone.DIM)
         lines.append(line("  ", Span(summary_text(drain), Tone.STRONG), cause))
         lines += [shown for guest in drain.guests for shown in guest_lines(guest)]
+    return lines
+
+
+def step_lines(steps: Sequence[MaintenanceStep]) -> list[Line]:
+    """Return the steps of a maintenance, with the guests whose users will notice it."""
+    lines: list[Line] = []
+    for number, step in enumerate(steps, start=1):
+        size = rounded_size(sum(guest.copy_bytes for guest in step.guests))
+        expected = age_text(timedelta(seconds=step.expected_s))
+        text = f"{counted(len(step.guests), 'guest')}, {size}, about {expected} away and back"
+        lines.append(
+            line(
+                Span(f"{number}. {step.node}: ", Tone.STRONG), text if step.guests else "no guests"
+            )
+        )
+        if names := [guest.name for guest in step.guests if guest.vmid in step.restarted]:
+            lines.append(line(Span(f"   restarted twice: {', '.join(names)}", Tone.WARN)))
+        if names := [guest.name for guest in step.guests if not guest.is_managed]:
+            lines.append(line(Span(f"   unmanaged: {', '.join(names)}", Tone.WARN)))
+        lines += [
+            line(Span(f"   {why}", Tone.BAD)) for why in (*step.obstacles, *step.without_spare)
+        ]
     return lines
 
 

@@ -15,6 +15,10 @@ from tests.guides.shell import Shell
 from tests.remote import sshd
 
 PROGRAMS = {
+    "hostname": "echo pve3",
+    "systemd-run": 'while [ "$1" != sh ]; do shift; done; exec "$@"',
+    "apt-get": 'echo "$1" >> ~/apt.log',
+    "systemctl": r"""[ "$1" = reboot ] && printf 'node pve3 down\nnode pve3 up\n' > ~/simulator""",
     "ha-manager": """[ "$1 $2" = "crm-command node-maintenance" ] || exit 255
 [ "$3" = enable ] && mode=on || mode=off
 echo "node $4 maintenance $mode" > ~/simulator""",

@@ -10,7 +10,7 @@ from pvesim.ha import requests
 from tests.e2e import served
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell
-from tests.guides.simulated_node import simulated_node
+from tests.guides.simulated_node import SimulatedNode, simulated_node
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(400)]  # starts processes
 
@@ -51,3 +51,22 @@ def test_node_is_drained_and_filled_again(guide: Guide, tmp_path: Path) -> None:
             guide.run(shell, "pve3 --include-unmanaged", typed="yes\n")
             shell.run("qlop undrain pve3 --stay")
             assert (guests[500].node, guests[500].is_running) == ("pve2", True)
+            _maintain(guide, shell, node)
+
+
+def _maintain(guide: Guide, shell: Shell, node: SimulatedNode) -> None:
+    assert "old can't leave" in guide.run(shell, "--all --dry-run", code=3)
+    config = shell.path("/etc/pve/nodes/pve3/lxc/100.conf")
+    config.parent.mkdir(parents=True)
+    config.write_text("memory: 64\n")
+    assert "still has a guest" in node.ssh("reboot pve3")
+    config.write_text("template: 1\n")
+
+    assert "All nodes are done" in guide.run(shell, "--patch", typed="yes\n")
+    assert shell.path("/node/apt.log").read_text() == "update\ndist-upgrade\n"
+    assert node.commands[2:] == ["node pve3 down", "node pve3 up"]
+
+    script = guide.take("maintain --all").strip() + " --include-unmanaged"
+    output = shell.run(script, typed="yes\npve3\n", code=1)  # Ctrl-D at the second node.
+    assert "Node pve3 is done" in output
+    assert "`qlop maintain pve2 pve1`" in output

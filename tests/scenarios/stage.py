@@ -28,6 +28,7 @@ from tests.scenarios import converged_start, orders
 from tests.scenarios.converged_start import BEGIN, Start, converged_cluster
 from tests.scenarios.daemon_run import DaemonRun, Disk, Environment, Lease, call_text
 from tests.scenarios.invariants import Invariants
+from tests.scenarios.maintained_site import SimSite
 from tests.scenarios.node_shell import SimNodeShell
 from tests.scenarios.story import Step, Story
 from tests.scenarios.transcript import Transcript
@@ -91,6 +92,7 @@ class StoryRun:
         self._start = start
         self._daemons: dict[str, DaemonRun] = {}
         self._last: CycleResult | None = None
+        self._commands: list[asyncio.Task[None]] = []
         self._cycled = asyncio.Event()
         self._stopped: list[DaemonRun] = []
         self._verbs: Mapping[str, Callable[[Any], Awaitable[None]]] = {
@@ -108,6 +110,7 @@ class StoryRun:
             "journal": self._journal,
             "note": self._note,
             "order": self._order,
+            "maintain": self._maintain,
             "clock": self._set_clock,
         }
 
@@ -143,6 +146,7 @@ class StoryRun:
         for step in self._story.script:
             await self._wait_until(step.at)
             await self._do(step)
+        await asyncio.gather(*self._commands)
         await self._wait_for_end()
         converged = self._is_converged()
         self._write_end()
@@ -384,6 +388,10 @@ class StoryRun:
             elif isinstance(order, Rename | RenameCluster):
                 found |= order.guests.keys()
         return frozenset(found)
+
+    async def _maintain(self, _: str) -> None:
+        site = SimSite(self._environment, lambda: self._last, self._sim, self._daemons)
+        self._commands.append(asyncio.create_task(site.maintain_all()))
 
     async def _order(self, text: str) -> None:
         self._script.line("> order", text)

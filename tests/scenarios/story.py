@@ -32,6 +32,7 @@ STEPS = frozenset(
         "try",
         "note",
         "order",
+        "maintain",
     }
 )
 _KEYS = frozenset(

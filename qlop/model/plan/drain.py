@@ -66,3 +66,27 @@ class NodeDrain:
     def copy_bytes(self) -> int:
         """Return the memory and the local disks of the guests that have not arrived."""
         return sum(guest.copy_bytes for guest in self.guests)
+
+    @property
+    def is_blocked(self) -> bool:
+        """Return whether guests have not arrived, and none of them can move now."""
+        return {guest.state for guest in self.guests} == {MoveState.BLOCKED}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MaintenanceStep:
+    """The expected drain of a node, before anything moves. ``expected_s`` is for both ways."""
+
+    node: NodeName
+    guests: tuple[GuestMove, ...]
+    expected_s: int
+    runs_qlop: bool
+    obstacles: tuple[str, ...]
+    """Why the node can't be emptied and rebooted, each with the way around it."""
+    without_spare: tuple[str, ...]
+    """Guests that would have no place if another node failed meanwhile."""
+
+    @property
+    def restarted(self) -> frozenset[VmId]:
+        """Return the guests that are restarted on each way."""
+        return frozenset(one.vmid for one in self.guests if one.mode is MigrationMode.RESTART)

@@ -17,6 +17,7 @@ from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Freeze, Order, Rebalance
 from qlop.model.plan.plan import PlanInput
+from qlop.planner.balance.maintenance_step import step_of
 from qlop.planner.balance.node_failures import after_moves, node_failures
 from tests import builders as b
 from tests.planner.drain.clusters import DRAIN, HEAD, audited, cluster, ours, targets, theirs
@@ -107,3 +108,25 @@ def test_rebalancing_ends_and_repeats_no_move(sizes: list[tuple[int, NodeName]])
         assert move not in done
         done.append(move)
         source = after_moves(source, {VmId(vmid): NodeName(node) for vmid, node in move.items()})
+
+
+NO_RESTART = b.desired(b.desired_guest(kind=GuestKind.CONTAINER), max_unavailable=0)
+OBSTACLES = {
+    "web can't leave. No node can run": cluster(ours(gib=30)),
+    "If pve2 fails meanwhile, web has no place": cluster(
+        ours(gib=20), theirs(gib=10, node=b.PVE3)
+    ),
+    "Node pve2 is in maintenance": cluster(
+        orders=[DRAIN, replace(DRAIN, id=OrderId("2"), node=b.PVE2)]
+    ),
+    "A freeze": cluster(orders=[DRAIN, Freeze(id=OrderId("f"), **HEAD)]),
+    "its budget is 0": replace(cluster(ours(kind=GuestKind.CONTAINER)), desired=NO_RESTART),
+    "end the quorum": replace(cluster(), observed=b.observed(nodes=map(b.node, b.NODES[:2]))),
+}
+
+
+@pytest.mark.parametrize("text", OBSTACLES)
+def test_obstacle_of_a_maintenance_is_found_before_anything_moves(text: str) -> None:
+    step = step_of(OBSTACLES[text], audited(OBSTACLES[text]), b.PVE1)
+
+    assert text in (step.obstacles or step.without_spare)[0]

@@ -60,14 +60,16 @@ def drain(
     The node gets no guests until `qlop undrain`. Ctrl-C does not stop the drain.
     Exit codes: 0 the node is empty, 3 guests are left, 1 error.
     """
-    order = new_drain(_checked(node, given), given)
+    order = _new_drain(checked_node(node, given), given)
     if include_unmanaged:
-        source, plan = preview([], given)
+        source, plan = asyncio.run(read_with([], given))
         order = replace(order, unmanaged=unmanaged_on(order.node, source, plan))
         if order.unmanaged and not dry_run and not is_confirmed(source, order.unmanaged, yes=yes):
             return options.ERROR
     if dry_run:
-        (found,) = (one for one in preview([order], given)[1].drains if one.node == node)
+        (found,) = (
+            one for one in asyncio.run(read_with([order], given))[1].drains if one.node == node
+        )
         if as_json:
             terminal.show_json(json_value(found))
         else:
@@ -107,8 +109,8 @@ def undrain(
 
     Exit codes: 0 all guests are back, 3 some can't return, 1 error.
     """
-    name = _checked(node, given)
-    orders: list[Order] = [*revocations(name, given)]
+    name = checked_node(node, given)
+    orders: list[Order] = [*_revocations(name, given)]
     if stay:
         orders.insert(0, CancelReturn(**order_options.head(given, default=STAY_FOR), node=name))
     if no_wait and orders:
@@ -129,14 +131,14 @@ def undrain(
     return options.HELD
 
 
-def new_drain(node: NodeName, given: OrderOptions) -> Drain:
+def _new_drain(node: NodeName, given: OrderOptions) -> Drain:
     """Return the order to drain a node. It has no end: guests must not return during a repair."""
     return replace(
         Drain(**order_options.head(given, default=timedelta()), node=node), until=NO_END
     )
 
 
-def revocations(node: NodeName, given: OrderOptions) -> list[Revoke]:
+def _revocations(node: NodeName, given: OrderOptions) -> list[Revoke]:
     """Return the orders that end all drains of a node."""
     return [
         Revoke(**order_options.head(given, default=REVOKED_FOR), order=order.id)
@@ -145,7 +147,7 @@ def revocations(node: NodeName, given: OrderOptions) -> list[Revoke]:
     ]
 
 
-def preview(orders: Sequence[Order], given: OrderOptions) -> tuple[PlanInput, Plan]:
+async def read_with(orders: Sequence[Order], given: OrderOptions) -> tuple[PlanInput, Plan]:
     """Read the cluster, and return the plan that more ``orders`` would give.
 
     Raises:
@@ -153,18 +155,14 @@ def preview(orders: Sequence[Order], given: OrderOptions) -> tuple[PlanInput, Pl
     """
     from qlop import wiring
     from qlop.cli.support import read_cluster
-    from qlop.controller.cycle import CycleResult
     from qlop.controller.order_watch import OrderWatch
     from qlop.controller.preview import problem_of
 
     assumed = orders_of([*order_options.active_orders(given), *orders])
 
-    async def read() -> CycleResult:
-        async with wiring.read_only(options.settings_of(given.config, given.overrides)) as parts:
-            parts.engine.ordering = OrderWatch(lambda: assumed)
-            return await read_cluster.observe(parts)
-
-    result = asyncio.run(read())
+    async with wiring.read_only(options.settings_of(given.config, given.overrides)) as parts:
+        parts.engine.ordering = OrderWatch(lambda: assumed)
+        result = await read_cluster.observe(parts)
     if (problem := problem_of(result)) or result.source is None or result.plan is None:
         raise CommandError(problem)
     return result.source, result.plan
@@ -194,7 +192,7 @@ def is_confirmed(source: PlanInput, unmanaged: Mapping[VmId, str], *, yes: bool)
     return yes or terminal.is_confirmed("yes", "Type yes to move them", flag="--yes")
 
 
-def _checked(node: str, given: OrderOptions) -> NodeName:
+def checked_node(node: str, given: OrderOptions) -> NodeName:
     """Return the name of a node. A drained node may have been removed from the cluster."""
     known = order_options.read_state(given).nodes | {
         one.node for one in order_options.active_orders(given).drains

@@ -8,8 +8,8 @@ from qlop.cli.support import daemon_client, options, terminal
 from qlop.cli.support.daemon_client import DaemonReply
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
-from qlop.model.ids import NodeName
-from qlop.model.plan.drain import DrainState, GuestMove, MoveState, NodeDrain
+from qlop.model.ids import ActionId, NodeName, ServiceName
+from qlop.model.plan.drain import DrainState, GuestMove, NodeDrain
 from qlop.render.drain import guest_lines, summary_text
 from qlop.render.formats.line import Span, Tone, line
 
@@ -26,13 +26,27 @@ class _Order(BaseModel):
     node: str = ""
 
 
-class _Status(BaseModel):
+class _Ask(BaseModel):
+    action: ActionId
+
+
+class _Guest(BaseModel):
+    name: str
+    power: str | None
+    orphan: bool
+    service: ServiceName
+    health: dict[str, object] | None
+
+
+class DaemonStatus(BaseModel):
     """The part of the daemon's status that is about drains."""
 
     cycle: str
     stalled: str
     orders: list[_Order]
     drains: list[NodeDrain]
+    asks: list[_Ask]
+    guests: list[_Guest]
 
 
 def follow(
@@ -48,9 +62,9 @@ def follow(
     """
     shown: tuple[GuestMove, ...] = ()
     state, shown_at, active_at, has_begun = None, 0.0, time.monotonic(), False
-    first_cycle = _status(given).cycle
+    first_cycle = daemon_status(given).cycle
     while True:
-        status, now = _status(given), time.monotonic()
+        status, now = daemon_status(given), time.monotonic()
         ids = [one.id for one in status.orders if (one.kind, one.node) == ("drain", node)]
         has_begun = has_begun or (order in ids if order is not None else not ids)
         drain = next((one for one in status.drains if one.node == node), None)
@@ -71,26 +85,27 @@ def follow(
                 )
                 shown_at = now
             state, shown = drain.state, drain.guests
-            if is_new or not _is_blocked(drain) or (order is None and status.cycle == first_cycle):
+            if is_new or not drain.is_blocked or (order is None and status.cycle == first_cycle):
                 active_at = now
             if state is DrainState.DRAINED or now - active_at > BLOCKED_S:
                 return drain
         time.sleep(POLL_S)
 
 
-def _is_blocked(drain: NodeDrain) -> bool:
-    return {guest.state for guest in drain.guests} == {MoveState.BLOCKED}
+def daemon_status(given: OrderOptions) -> DaemonStatus:
+    """Return the status of the daemon.
 
-
-def _status(given: OrderOptions) -> _Status:
+    Raises:
+        CommandError: if the daemon does not answer.
+    """
     answer = daemon_client.ask(options.socket_of(given.config, given.overrides), "status")
     if not isinstance(answer, DaemonReply):
         raise CommandError(
             answer.message if answer is not None else "no daemon is running, so no guest moves",
-            "The order stays in force. Check the daemon: `systemctl status qlop`",
+            "Orders stay in force. Check the daemon: `systemctl status qlop`",
         )
     try:
-        return _Status.model_validate(answer.document)
+        return DaemonStatus.model_validate(answer.document)
     except ValidationError:
         raise CommandError(
             "the daemon has another version", "Restart it: `systemctl restart qlop`"

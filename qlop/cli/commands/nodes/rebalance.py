@@ -1,8 +1,9 @@
 """``qlop rebalance``: move VMs from full nodes to emptier ones."""
 
+import asyncio
 from datetime import timedelta
 
-from qlop.cli.commands.nodes.drain import DryRun, preview
+from qlop.cli.commands.nodes.drain import DryRun, read_with
 from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import EndOptions, OrderOptions
 from qlop.model.orders import Rebalance
@@ -21,7 +22,7 @@ def rebalance(
     order = Rebalance(**order_options.head(given, end, default=ORDERED_FOR))
     if not dry_run:
         return order_options.give([order], given, as_json=as_json)
-    text = preview([order], given)[1].balance
+    text = asyncio.run(read_with([order], given))[1].balance
     if as_json:
         terminal.show_json({"balance": text})
     else:

@@ -1,0 +1,184 @@
+"""``qlop maintain``: drain, patch, reboot and refill nodes, one after the other."""
+
+import asyncio
+import socket
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Annotated
+
+import typer
+
+from qlop import wiring
+from qlop.cli.commands.nodes import drain, follow
+from qlop.cli.support import options, order_options, terminal
+from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.support.terminal import CommandError
+from qlop.controller.maintain import DaemonView, DeviationError, Maintenance
+from qlop.model.guest.guest_copy import purpose_of
+from qlop.model.guest.health import Condition
+from qlop.model.ids import NodeName
+from qlop.model.orders import Order
+from qlop.model.plan.drain import MaintenanceStep
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.ports import ErrorKind, PortError
+from qlop.remote.node_shell import NodeShell
+from qlop.render.drain import step_lines
+from qlop.render.formats.line import line
+from qlop.telemetry.clock import SystemClock, SystemIds
+
+COMMAND_TIMEOUT_S = {"upgrade": 2 * 3600.0, "reboot": 60.0}
+
+Nodes = Annotated[
+    list[str] | None, typer.Argument(help="Nodes of the cluster.", show_default=False)
+]
+All = Annotated[bool, typer.Option("--all", help="All nodes.")]
+Patch = Annotated[
+    bool,
+    typer.Option(
+        "--patch", help="Upgrade and reboot each node over SSH. Without it, you do that."
+    ),
+]
+NoSpare = Annotated[
+    bool, typer.Option("--no-spare", help="Do not require room for the failure of another node.")
+]
+
+
+def maintain(
+    nodes: Nodes = None,
+    *,
+    everything: All = False,
+    patch: Patch = False,
+    no_spare: NoSpare = False,
+    dry_run: drain.DryRun = False,
+    include_unmanaged: drain.Unmanaged = False,
+    yes: drain.Yes = False,
+    given: OrderOptions,
+) -> int:
+    """Drain, patch, reboot and refill nodes, one after the other.
+
+    All steps are checked before anything moves. Exit codes: 0 done, 3 not possible, 1 stopped.
+    """
+    if everything == bool(nodes):
+        raise typer.BadParameter("give either nodes or --all")
+    source, plan = asyncio.run(drain.read_with([], given))
+    names = sorted(
+        {drain.checked_node(node, given) for node in nodes or ()} or source.observed.nodes
+    )
+    run = Maintenance(
+        site=_Site(given, _shells(names, source, given) if patch else {}),
+        clock=SystemClock(),
+        ids=SystemIds(),
+        say=_say,
+        by=order_options.claimed_author(),
+        reason=given.reason or "qlop maintain",
+        needs_spare=not no_spare,
+        unmanaged={
+            vmid: hardware_id
+            for node in (names if include_unmanaged else ())
+            for vmid, hardware_id in drain.unmanaged_on(node, source, plan).items()
+        },
+        hand_over=None if patch else _hand_over,
+    )
+    steps = asyncio.run(run.steps(names))
+    terminal.show(step_lines(steps))
+    if any(map(run.obstacles, steps)):
+        hint = "" if any(step.obstacles for step in steps) else " To accept this risk: --no-spare"
+        _say(f"The maintenance is not possible, and nothing was changed.{hint}")
+        return options.HELD
+    if 2 * (len(source.observed.nodes) - 2) <= len(source.observed.nodes):
+        _say(
+            "Note: if another node fails during a reboot, the cluster has no quorum until one is back."
+        )
+    if dry_run:
+        return 0
+    if not (
+        yes
+        or terminal.is_confirmed("yes", "Type yes to approve these moves and begin", flag="--yes")
+    ):
+        return options.ERROR
+    _carry_out(run, steps)
+    return 0
+
+
+def _carry_out(run: Maintenance, steps: Sequence[MaintenanceStep]) -> None:
+    for position, step in enumerate(steps):
+        try:
+            asyncio.run(run.carry_out(step))
+        except (DeviationError, PortError, CommandError, KeyboardInterrupt, typer.Abort) as error:
+            rest = " ".join(one.node for one in steps[position:])
+            raise CommandError(
+                f"The maintenance has stopped at {step.node}. {error}",
+                f"The node may still be drained: see `qlop status`. When it works: `qlop undrain {step.node}`.\n"
+                f"Then continue, with the same options: `qlop maintain {rest}`.",
+            ) from None
+    _say("All nodes are done.")
+
+
+def _say(text: str) -> None:
+    terminal.show([line(text)])
+
+
+def _hand_over(node: NodeName) -> None:
+    question = f"Node {node} is drained, over to you. Patch and reboot it. When it is up again, type its name"
+    while typer.prompt(question) != node:
+        pass
+
+
+def _shells(
+    nodes: Sequence[NodeName], source: PlanInput, given: OrderOptions
+) -> dict[str, NodeShell]:
+    """Return the shell of each node.
+
+    Raises:
+        CommandError: if qlop must not patch these nodes, or can't reach one.
+    """
+    shell = wiring.node_shell(options.settings_of(given.config, given.overrides))
+    by_hand = "Leave out --patch, and patch each node yourself."
+    if shell is None:
+        raise CommandError("--patch needs the setting node_ssh", by_hand)
+    if any(storage.plugin in {"rbd", "cephfs"} for storage in source.observed.storages.values()):
+        raise CommandError("the cluster uses Ceph, and qlop does not check its health", by_hand)
+    if (own := socket.gethostname().partition(".")[0]) in nodes:
+        raise CommandError(f"qlop runs on node {own} itself", "Name only the other nodes.")
+    shells = asyncio.run(shell.by_node())
+    if missing := [node for node in nodes if node not in shells]:
+        raise CommandError(
+            f"no SSH host is known for {', '.join(missing)}", "List all nodes in node_ssh.hosts."
+        )
+    return shells
+
+
+@dataclass(frozen=True, slots=True)
+class _Site:
+    """The running daemon and the real nodes."""
+
+    given: OrderOptions
+    shells: dict[str, NodeShell]
+
+    async def read(self, assumed: Sequence[Order]) -> tuple[PlanInput, Plan]:
+        try:
+            return await drain.read_with(assumed, self.given)
+        except CommandError as error:
+            raise PortError(ErrorKind.TRANSIENT, str(error)) from None
+
+    def view(self) -> DaemonView:
+        status = follow.daemon_status(self.given)
+        return DaemonView(
+            orders=frozenset(order.id for order in status.orders),
+            drains=status.drains,
+            asks=[ask.action for ask in status.asks],
+            working=frozenset(
+                guest.name
+                for guest in status.guests
+                if guest.power == "running"
+                and not (guest.orphan or purpose_of(guest.service))
+                and (guest.health is None or guest.health["condition"] == Condition.HEALTHY.value)
+            ),
+        )
+
+    def give(self, orders: Sequence[Order]) -> None:
+        if orders:
+            order_options.deliver(orders, self.given)
+
+    async def run_on(self, node: NodeName, command: str) -> None:
+        await self.shells[node].run(f"{command} {node}", timeout_s=COMMAND_TIMEOUT_S[command])

@@ -1,0 +1,90 @@
+"""Run ``qlop maintain --all --patch`` in a story."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from qlop.controller.cycle import CycleResult, wanted_reads
+from qlop.controller.maintain import DaemonView, DeviationError, Maintenance
+from qlop.model.action.action_id import approval_key
+from qlop.model.guest.guest import Power
+from qlop.model.ids import NodeName
+from qlop.model.orders import Order, orders_of
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.observer.observer import Observer
+from qlop.planner import planner
+from qlop.render.drain import step_lines
+from qlop.telemetry.clock import SystemIds
+from tests.scenarios.daemon_run import DaemonRun, Environment
+
+
+@dataclass(frozen=True, slots=True)
+class SimSite:
+    """The daemon and the nodes of a story."""
+
+    environment: Environment
+    last: Callable[[], CycleResult | None]
+    simulate: Callable[[str], Awaitable[None]]
+    daemons: Mapping[str, DaemonRun]
+
+    async def maintain_all(self) -> None:
+        """Take all steps, until the first deviation."""
+        run = Maintenance(
+            site=self, clock=self.environment.clock, ids=SystemIds(9), say=self._say, by="siti"
+        )
+        steps = await run.steps((await self.read([]))[0].observed.nodes)
+        for shown in step_lines(steps):
+            self._say("".join(span.text for span in shown))
+        try:
+            for step in steps:
+                await run.carry_out(step)
+        except DeviationError as error:
+            self._say(f"stopped: {error}")
+
+    async def read(self, assumed: Sequence[Order]) -> tuple[PlanInput, Plan]:
+        """Read the cluster with an observer of its own."""
+        environment, source = self.environment, self._seen().source
+        assert source is not None
+        observer = Observer(environment.api, environment.clock)
+        observed = await observer.observe(wanted_reads(source.desired))
+        await observer.close()
+        orders = orders_of([*environment.book.orders(), *assumed])
+        source = replace(source, observed=observed, orders=orders, now=observed.taken_at)
+        return source, planner.plan(source)
+
+    def view(self) -> DaemonView:
+        """Return the last status."""
+        status = self._seen().status
+        return DaemonView(
+            orders=frozenset(order.id for order in status.orders),
+            drains=status.drains,
+            asks=[approval_key(ask.action) for ask in status.awaiting_approval],
+            working=frozenset(
+                one.name
+                for one in status.subjects
+                if one.power is Power.RUNNING and not one.is_unhealthy
+            ),
+        )
+
+    def give(self, orders: Sequence[Order]) -> None:
+        """Record orders, and wake the daemon."""
+        for order in orders:
+            self.environment.book.append(order)
+        for daemon in self.daemons.values():
+            daemon.triggers.request_cycle()
+
+    async def run_on(self, node: NodeName, command: str) -> None:
+        """Take a minute, in which a node that reboots is down."""
+        if command == "reboot":
+            await self.simulate(f"node {node} down")
+        await asyncio.sleep(60)
+        if command == "reboot":
+            await self.simulate(f"node {node} up")
+
+    def _seen(self) -> CycleResult:
+        last = self.last()
+        assert last is not None
+        return last
+
+    def _say(self, text: str) -> None:
+        self.environment.transcript.line("> maintain", text)
