@@ -20,7 +20,7 @@ from qlop.render.drain import summary_text
 
 POLL = timedelta(seconds=1)
 READ_POLL = timedelta(seconds=5)
-BLOCKED_MAX = timedelta(minutes=1)
+BLOCKED_MAX = timedelta(minutes=3)
 """Guests that are blocked for so long need a person."""
 PATIENCE = timedelta(minutes=20)
 """How long a node may take to reboot, or a guest to become healthy."""

@@ -17,7 +17,7 @@ from qlop.model.plan.plan import PlannedObject
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.subject import Subject, SubjectKind
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.drain.move import Move, approval_hold, blocked, waiting
+from qlop.planner.drain.move import Move, approval_hold, blocked, is_starting, waiting
 from qlop.planner.gates import budgets, dependency
 
 PATIENCE = timedelta(minutes=5)
@@ -136,6 +136,10 @@ def _guests_hold(
             return blocked(message, f"Let {move.title} move first. {by_hand}")
     restarted = [move.want for move in moves if move.want and move.mode is MigrationMode.RESTART]
     if budgets.hold_together(builder, restarted) is not None:
+        if any(is_starting(builder, want) for want in restarted):
+            return waiting(
+                "PVE HA moves its guests when the other guests of their services are ready."
+            )
         return blocked(
             f"PVE HA would restart {', '.join(want.name for want in restarted)} at once. The budgets do not allow this now.",
             f"Wait for guests that are down, or raise maxUnavailable or policy.budget. {by_hand}",

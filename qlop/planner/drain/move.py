@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from qlop.model.action.action import MigrationMode
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.health import Condition
 from qlop.model.history.drains import NO_SERVICE
 from qlop.model.history.records import Intended
 from qlop.model.ids import GuestName, NodeName, ReplicaId
@@ -19,6 +20,7 @@ from qlop.planner.builder import approvals
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.facets import migration, power
 from qlop.planner.ownership import ownership
+from qlop.planner.preconditions.readiness import readiness_of
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -106,6 +108,16 @@ def moves_of(builder: PlanBuilder, guests: Iterable[ObservedGuest]) -> list[Move
             )
         )
     return moves
+
+
+def is_starting(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    """Return whether a guest of this service, or of one that it needs, is not ready yet."""
+    desired = builder.source.desired
+    services = (want.service, *desired.services[want.service].depends_on)
+    related = (
+        desired.guests[guest] for name in services for guest in desired.services[name].guests
+    )
+    return any(readiness_of(builder, one)[0] is Condition.UNKNOWN for one in related)
 
 
 def blocked(message: str, remedy: str) -> Held:

@@ -10,6 +10,7 @@ from datetime import timedelta
 
 from qlop.model.action.action import MigrationMode
 from qlop.model.action.traits import takes_down
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
@@ -92,7 +93,8 @@ def _is_ha_busy(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> 
     enabled_at = history.drains.ha_modes.get(subject)
     is_starting = enabled_at is not None and builder.source.now < enabled_at + HA_START
     return any(
-        homes.is_migrating(builder, move) or (is_starting and _will_move(move)) for move in moves
+        homes.is_migrating(builder, move) or ((is_starting or move.is_return) and _will_move(move))
+        for move in moves
     )
 
 
@@ -138,8 +140,30 @@ def _hold_dependents(builder: PlanBuilder, moves: Sequence[Move]) -> None:
         }
         if first := sorted((needed & down) | users):
             _hold(builder, [move], f"Service {first[0]} is restarted first (dependsOn).")
+        elif _follows_ha(builder, move.want):
+            _hold(
+                builder,
+                [move],
+                "PVE HA has just restarted a related guest, which may not be ready yet.",
+            )
         elif held := next(
             filter(None, (dependency.start_hold(builder, name) for name in sorted(needed))), None
         ):
             move.held = held
             builder.hold(move.name, held)
+
+
+def _follows_ha(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    """Return whether PVE HA has just restarted a related container. The journal does not have that."""
+    source, services = builder.source, builder.source.desired.services
+    waits = {
+        guest.vmid: services[name].update.ready_after
+        for name in (want.service, *services[want.service].depends_on)
+        for guest in builder.guests_by_service.get(name, ())
+        if guest.ha_state
+    }
+    return any(
+        task.ended_at is None or source.cluster_now < task.ended_at + waits[task.vmid]
+        for task in source.observed.tasks
+        if task.vmid is not None and task.vmid in waits and task.verb in {"vzmigrate", "vzstart"}
+    )

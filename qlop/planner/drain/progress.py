@@ -4,7 +4,6 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition
 from qlop.model.ids import NodeName
 from qlop.model.plan.drain import BY_MANIFEST, DrainState, GuestMove, MoveState, NodeDrain
 from qlop.model.plan.plan import (
@@ -14,8 +13,7 @@ from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import MIB
 from qlop.planner.builder.plan_builder import LOOK_AGAIN, PlanBuilder
 from qlop.planner.drain import homes, move_order
-from qlop.planner.drain.move import Move, waiting
-from qlop.planner.preconditions.readiness import readiness_of
+from qlop.planner.drain.move import Move, is_starting, waiting
 
 SETUP_S = 10
 BYTES_PER_S = 50 * MIB
@@ -149,15 +147,7 @@ def _ends_by_itself(builder: PlanBuilder, move: Move, held: Held) -> bool:
         return held.reason in move_order.ENDS_BY_ITSELF or (
             held.reason is Hold.LOCKED and move.guest.vmid in builder.tasks
         )
-    desired = builder.source.desired
-    service = desired.services[move.want.service]
-    related = [
-        desired.guests[guest]
-        for name in (service.name, *service.depends_on)
-        for guest in desired.services[name].guests
-    ]
-    return service.update.max_unavailable > 0 and bool(
-        builder.actions
-        or builder.in_flight
-        or any(readiness_of(builder, want)[0] is Condition.UNKNOWN for want in related)
+    limit = builder.source.desired.services[move.want.service].update.max_unavailable
+    return limit > 0 and (
+        bool(builder.actions or builder.in_flight) or is_starting(builder, move.want)
     )

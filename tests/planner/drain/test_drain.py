@@ -21,6 +21,8 @@ from qlop.model.plan.drain import DrainState, MoveState
 from qlop.model.plan.plan import PlanInput
 from qlop.model.units import GIB
 from qlop.planner.audit.audit import audit
+from qlop.planner.ownership.ownership import config_of
+from qlop.pve.calls import call_for
 from tests import builders as b
 from tests.planner.drain.clusters import DRAIN, HEAD, audited, cluster, ours, targets, theirs
 
@@ -195,3 +197,33 @@ def test_audit_refuses_a_plan_for_another_cluster(
     planned_for: PlanInput, real: PlanInput, code: str
 ) -> None:
     assert [found.code for found in audit(real, audited(planned_for))] == [f"audit-{code}"]
+
+
+def test_container_returns_after_the_guests_of_ha() -> None:
+    of_ha = ours(kind=CT, node=b.PVE2, ha_state="started")
+    other = ours(vmid=10001, index=2, kind=CT, node=b.PVE2)
+    source = cluster(of_ha, other, orders=[], change_policy=b.ALLOW_ALL_CHANGES)
+    homes = {
+        one.vmid: replace(HOME, vmid=one.vmid, hardware_id=config_of(one).hardware_id)
+        for one in (of_ha, other)
+    }
+
+    plan = audited(
+        replace(source, history=replace(source.history, drains=DrainHistory(homes=homes)))
+    )
+
+    assert (plan.actions, plan.drains[0].guests[1].message) == (
+        (),
+        "The guests of PVE HA move first.",
+    )
+
+
+@pytest.mark.parametrize("firewall", ["0", "1"])
+def test_tracked_connections_move_with_a_vm_behind_a_firewall(firewall: str) -> None:
+    source = cluster(b.guest(config=b.config(b.mark(), nics=[b.nic(firewall=firewall)])))
+
+    (planned,) = audited(
+        seen(source, migrations={b.WEB_VMID: Known(MigrationCheck(has_conntrack=True))})
+    ).actions
+
+    assert call_for(planned.action).params.get("with-conntrack-state", 0) == int(firewall)

@@ -5,5 +5,5 @@ spec:
   type: vm
   source: {clone: {template: debian-12-cloud, storage: nas}}
   memory: 2GiB
-  placement: {preferred: [pve3]}
+  placement: {preferred: [pve1]}
   vmid: 500
