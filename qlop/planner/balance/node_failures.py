@@ -68,10 +68,13 @@ def _failure(
 ) -> NodeFailure:
     room = replace(room, memory={name: free for name, free in room.memory.items() if name != node})
     tied = {move: device for move in moves if (device := _device_of_node(move))}
-    demands = {
-        move: targets.demand_of(builder, move, room.memory) for move in moves if move not in tied
-    }
-    placed, unplaced = search.place(demands.values(), room, effort=effort), []
+    free = [move for move in moves if move not in tied]
+    nodes = _emptiest(room, free)
+    demands = {move: targets.demand_of(builder, move, nodes) for move in free}
+    placed, unplaced = search.place(demands.values(), room, effort=0), []
+    if len(placed.nodes) < len(free):
+        demands = {move: targets.demand_of(builder, move, room.memory) for move in free}
+        placed = search.place(demands.values(), room, effort=effort)
     for move in moves:
         if move.guest.vmid in placed.nodes:
             continue
@@ -94,6 +97,16 @@ def _failure(
         with_local_disks=tuple(move.title for move, demand in demands.items() if demand.space),
         is_proven=placed.is_proven,
     )
+
+
+def _emptiest(room: Room, moves: Sequence[Move]) -> list[NodeName]:
+    """Return a few nodes with twice the needed memory. They are usually enough, which saves time."""
+    needed, nodes = 2 * sum(move.guest.memory_bytes for move in moves), []
+    for node in sorted(room.memory, key=lambda name: -room.memory[name]):
+        if needed > 0:
+            nodes.append(node)
+            needed -= room.memory[node]
+    return nodes if needed <= 0 else []
 
 
 def _device_of_node(move: Move) -> str:
