@@ -13,6 +13,7 @@ from qlop.model.ids import VmId
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.plan.drain import DrainState, MoveState
 from qlop.model.plan.plan import Plan
+from qlop.planner.balance.node_failures import node_failures
 from tests import builders as b
 from tests.laws.busy_worlds import busy_worlds
 from tests.laws.world import after, limit_of
@@ -95,3 +96,11 @@ def test_only_included_guests_move_and_each_returns_or_is_listed(
     assert all(vmid >= 10000 or vmid in included for vmid in on_pve1(world) - on_pve1(drained))
     listed = {guest.vmid for drain in plan.drains for guest in drain.guests}
     assert on_pve1(back) | listed == on_pve1(world)
+
+
+@given(st.one_of(mixed_worlds(), worlds()))
+def test_each_guest_without_a_place_is_on_the_failed_node_and_has_a_remedy(world: World) -> None:
+    for failure in node_failures(world.source):
+        for guest in failure.unplaced:
+            assert world.observed.guests[guest.vmid].node == failure.node
+            assert guest.remedy
