@@ -13,7 +13,7 @@ from pathlib import Path
 
 from qlop.controller.manifests.active import ActiveManifests, LastGoodManifests
 from qlop.controller.manifests.delta import Message, ReadResult, ReceivedState, SomeServices
-from qlop.controller.manifests.reader_worker import LENGTH, Source, message, name_of, too_large
+from qlop.controller.manifests.reader_worker import LENGTH, Source, crashed, message, name_of
 from qlop.manifest.yaml.document import digest_of_tree
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.manifest_reads import SINGLE_READ
@@ -237,7 +237,7 @@ class ManifestProcess:
             return
         if worker.is_reading:
             self._digest = b""
-            self._kept.take(None, (too_large(name_of(self._source)),), busy="", is_changed=True)
+            self._kept.take(None, (crashed(name_of(self._source)),), busy="", is_changed=True)
         self._end(worker)
         loop = asyncio.get_running_loop()
         self._restart = loop.call_later(RESTART_PAUSE_S, self.on_end)

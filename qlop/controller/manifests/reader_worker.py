@@ -191,6 +191,17 @@ def too_large(root: str) -> Finding:
     )
 
 
+def crashed(root: str) -> Finding:
+    """Return the finding for a read that ended without a result."""
+    return Finding(
+        severity=Severity.ERROR,
+        code="manifests-reader-crashed",
+        message=f"The process that reads the manifests in {root} has ended unexpectedly.",
+        hint=f"They may need more than {MEMORY_BYTES_MAX // 1024**2} MiB of memory: remove large"
+        " files. If the log shows a traceback, please report this bug.",
+    )
+
+
 def _tree_of(source: Source) -> SourceTree:
     if isinstance(source, SourceTree):
         return source
