@@ -1,7 +1,7 @@
 """Kill the daemon at any step of any action. After a restart, the result must be the same.
 
-Each run kills qlop before and after each journal record, and around each call that changes
-something. It also kills qlop after some of the reads, and at night after all of them.
+Each run kills qlop after each change that PVE has carried out, before the answer arrives. The seed
+selects other moments around records, changes and reads. The night run tries all of them.
 """
 
 import asyncio
@@ -23,7 +23,8 @@ from tests.faults.trial import PreparedCase, prepared_case, state_of_guests, ste
 from tests.faults.watched_cluster import WatchedApi
 from tests.sampling import Sample
 
-READS_ONE_IN = 8
+SELECTED = 3
+"""About so many reads, and so many other moments, are selected for each action."""
 
 
 class Moment(Enum):
@@ -187,13 +188,16 @@ def kill_points(kill_switch: KillSwitch) -> Iterator[KillPoint]:
 
 def _selected(sample: Sample, kill_switch: KillSwitch, turn: int) -> Iterator[KillPoint]:
     """Return the kill points for this run of the tests."""
-    reads = []
+    reads, others = [], []
     for kill_point in kill_points(kill_switch):
-        if kill_point.what == "call" and kill_point.number not in kill_switch.mutations:
+        if kill_point.moment is Moment.COMMITTED:
+            yield kill_point
+        elif kill_point.what == "call" and kill_point.number not in kill_switch.mutations:
             reads.append(kill_point)
         else:
-            yield kill_point
-    yield from sample.part(reads, one_in=READS_ONE_IN, turn=turn)
+            others.append(kill_point)
+    for points in (reads, others):
+        yield from sample.part(points, one_in=max(1, len(points) // SELECTED), turn=turn)
 
 
 CASES = {(one.kind, one.before, one.after, one.remaining): one for one in all_cases()}
@@ -210,7 +214,7 @@ def _without_repeated_cloudinit(done: list[str]) -> list[str]:
     return done[:-1] if again else done
 
 
-@pytest.mark.slow  # about forty runs each; a replacement has more than a hundred
+@pytest.mark.slow  # about ten runs each, and at night hundreds
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize(
     ("turn", "case"),

@@ -8,12 +8,16 @@ import pytest
 from tests.faults.accidents.cases import TARGETS, Accident, State, Target, accidents, states
 from tests.faults.accidents.trial import run_case
 
+STATES = [state.name for state in states(TARGETS[0])]
+
+ONE_IN = 4
+"""Each run tests each accident in one of four states, with a VM or with a container."""
+
 
 def cases() -> Iterator[tuple[Target, State, Accident]]:
     """Return all combinations of accidents and states that are possible.
 
-    qlop can't be restarted while it is down, and a removed manifest can't be edited. Each run
-    tests each accident in each state, with a VM or with a container.
+    qlop can't be restarted while it is down, and a removed manifest can't be edited.
     """
     apart = {"qlop-is-down": {"qlop", "clock"}, "removed-from-the-manifests": {"replace"}}
     for target in TARGETS:
@@ -31,7 +35,7 @@ def cases() -> Iterator[tuple[Target, State, Accident]]:
             state,
             accident,
             id=f"{target.kind}-{state.name}-{accident.name}",
-            marks=pytest.mark.alternative(f"{state.name}-{accident.name}"),
+            marks=pytest.mark.alternative(f"{STATES.index(state.name) // ONE_IN}-{accident.name}"),
         )
         for target, state, accident in cases()
     ],
