@@ -53,5 +53,6 @@ def _visit(browser: Browser, url: str) -> tuple[float, dict[str, int]]:
     """Return the seconds until guests are on the screen, and the bytes of each request."""
     with browser.new_page() as page:
         page.add_init_script(_NOTE_WHEN_DRAWN)
+        page.wait_for_timeout(1000)  # Chromium is still busy with its new window.
         page.goto(url)
         return page.evaluate("drawn"), dict(page.evaluate(_SIZES))
