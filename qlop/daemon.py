@@ -32,6 +32,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
 from qlop.model.orders import Order
 from qlop.model.plan.preview import Preview
+from qlop.notify.notifier import Notifier
 from qlop.ports import ErrorKind, PortError
 from qlop.render.commit_report import CommitReport
 from qlop.render.preview_markdown import preview_markdown
@@ -92,6 +93,9 @@ class Daemon:
         self._settings = settings
         self._act = act
         self._secrets = Rotation(settings, self._on_new_secret)
+        self._notifier = Notifier(
+            settings.notify, settings.journal.with_name("notifications.json")
+        )
         self._metrics = Metrics(
             version=__version__,
             endpoints=[endpoint.authority for endpoint in settings.api.endpoints],
@@ -131,8 +135,9 @@ class Daemon:
             if self._act and not await self._wait_for(lease):
                 return
             try:
-                while not self._stopping.is_set():
-                    await self._run_cycles(lease)
+                async with in_background(self._notifier.run()):
+                    while not self._stopping.is_set():
+                        await self._run_cycles(lease)
             finally:
                 lease.release()
         log.info("daemon stopped")
@@ -355,9 +360,13 @@ class Daemon:
         not_listening = self._not_listening()
         findings = (*result.status.findings, *not_listening, *self._secrets.findings())
         findings += self._uptime_kuma.findings()
+        findings += self._notifier.findings()
         status = replace(result.status, findings=findings, dumps=self._dumps())
         result = replace(result, status=status)
         self._last = result
+        if self._act:
+            name = result.source.desired.cluster.name if result.source is not None else "qlop"
+            self._notifier.note(status, name)
         complete = result.source is not None and result.source.observed.complete
         outcome = CycleOutcome.SUCCEEDED if complete else CycleOutcome.STALLED
         self._metrics.cycle_finished(outcome, seconds)

@@ -61,6 +61,16 @@ class LogLevel(Enum):
     ERROR = "error"
 
 
+class Topic(Enum):
+    """What a notification is about, the most urgent first."""
+
+    OUTAGES = "outages"
+    APPROVALS = "approvals"
+    BACKUPS = "backups"
+    HOLDS = "holds"
+    DAEMON = "daemon"
+
+
 class Address(BaseModel):
     """A host and a port."""
 
@@ -391,6 +401,23 @@ class SecretSettings(_Section):
     """Directory with one file for each `localSecret`. A systemd credential `secret_NAME` replaces the file `NAME`."""
 
 
+class NotifySettings(_Section):
+    """Notifications by mail, webhook, Telegram and others."""
+
+    urls: SecretStr | None = None
+    """The [destinations](notifications.md), one URL on each line. Not allowed in the settings file: use the variable, `urls_file`, the systemd credential `notify-urls`, or a file `notify-urls` beside the settings file."""
+    urls_file: Path | None = None
+    """File with these URLs. Other users must not be able to read it."""
+    topics: Annotated[tuple[Topic, ...], BeforeValidator(_split)] = ()
+    """What to report: `outages`, `approvals`, `backups`, `holds`, `daemon`. Default: all."""
+    delay: Span = timedelta(minutes=1)
+    """How long a problem or a recovery must last before it is reported."""
+    group_wait: Span = timedelta(seconds=30)
+    """How long to wait for more problems, to send them in one message."""
+    page_url: str | None = None
+    """Address of qlop's page, for the end of each message."""
+
+
 class LogSettings(_Section):
     """The log."""
 
@@ -421,6 +448,7 @@ class Settings(_Section):
     """Unix socket for the commands. Default: `/run/qlop/qlop.sock`, or `qlop.sock` beside the journal if `journal` is set."""
     socket_group: str = "qlop-admin"
     """Group that may use the socket and give orders. If the group does not exist, only root and the daemon's user may."""
+    notify: NotifySettings = Field(default_factory=NotifySettings)
     secrets: SecretSettings = Field(default_factory=SecretSettings)
     web: WebSettings = Field(default_factory=WebSettings)
     uptime_kuma: UptimeKumaSettings = Field(default_factory=UptimeKumaSettings)

@@ -20,6 +20,7 @@ COMMANDS: Final[Mapping[str, str]] = {
     "doctor": "installation.doctor.doctor",
     "run": "installation.run.run",
     "token": "installation.token.token",
+    "notify": "installation.notify.application",
     "secret": "installation.secret.application",
     "validate": "manifests.validate.validate",
     "plan": "manifests.plan.plan",
@@ -69,7 +70,7 @@ COMMANDS: Final[Mapping[str, str]] = {
 
 The folder of a command is its heading in the help text.
 Only the module of the command that runs is imported. To import all takes over a second."""
-_GROUPS: Final = frozenset({"heal", "secret", "sim"})
+_GROUPS: Final = frozenset({"heal", "notify", "secret", "sim"})
 """Commands with subcommands. Their functions return a ``typer.Typer``."""
 
 

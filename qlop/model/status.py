@@ -21,6 +21,9 @@ from qlop.model.plan.node_failure import NodeFailure
 from qlop.model.plan.plan import Planned, TrippedFuse
 from qlop.model.plan.verdict import Converged, Verdict
 
+NOTIFICATION_FAILED = "notification-failed"
+"""The code of the findings about notifications that can't be sent or saved."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SubjectStatus:

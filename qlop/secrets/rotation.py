@@ -37,8 +37,9 @@ class Rotation:
 
         URLs are left out: the log also masks the beginning of a secret, and that is ``https://``.
         """
-        lines = (line.strip() for value in self._values for line in value.splitlines())
-        return sorted(line for line in lines if "://" not in line and not line.startswith("# "))
+        values = (value for value in self._values if "://" not in value)
+        lines = (line.strip() for value in values for line in value.splitlines())
+        return sorted(line for line in lines if line and line.split()[0] != "#")
 
     def findings(self) -> tuple[Finding, ...]:
         """Return a warning for each file that has become unusable."""

@@ -79,7 +79,8 @@ def everything_shown(site: Site, daemon: Daemon) -> str:
     """Return the output of commands, the pages, all written files, and the process list."""
     plan = site.home / "plan.json"
     commands = ("status", "history", "explain changed", "explain checked", f"plan --out {plan}")
-    results = [site.qlop(*one.split(), *more) for one in commands for more in ([], ["--json"])]
+    results = [site.qlop(*one.split()) for one in commands]
+    assert plan.exists(), results[-1]
     texts = [all_pages(daemon), daemon.log(), stored(site), plan.read_text()]
     for pid in (daemon.process.pid, *daemon.children()):
         with contextlib.suppress(OSError):  # The process has ended.

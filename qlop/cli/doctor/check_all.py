@@ -4,7 +4,15 @@ import asyncio
 import contextlib
 
 from qlop import wiring
-from qlop.cli.doctor import cluster, connection, guest_agents, machine, secrets, token
+from qlop.cli.doctor import (
+    cluster,
+    connection,
+    guest_agents,
+    machine,
+    notifications,
+    secrets,
+    token,
+)
 from qlop.cli.doctor.connection import Connection
 from qlop.cli.support import read_site
 from qlop.controller.manifests.active import ActiveManifests
@@ -24,10 +32,11 @@ FIRST_VERSION_WITH_AGENT_PRIVILEGES = 9
 
 async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
     """Return the results of all areas. Nothing is changed."""
-    connected, manifests, ssh = await asyncio.gather(
+    connected, manifests, ssh, notify = await asyncio.gather(
         connection.check(settings.api),
         _read_manifests(settings),
         machine.check_ssh(settings),
+        notifications.check(settings),
     )
     areas = [CheckedArea(name="the connection", results=connected.results)]
     observed = None
@@ -50,7 +59,7 @@ async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
     return (
         *areas,
         CheckedArea(name="the manifests", results=tuple(about_manifests)),
-        CheckedArea(name="this machine", results=(*local, *ssh)),
+        CheckedArea(name="this machine", results=(*local, *ssh, *notify)),
     )
 
 

@@ -33,6 +33,7 @@ AGE_KEY: Final = Secret(
 )
 SECRETS: Final = (
     AGE_KEY,
+    Secret(path="notify.urls", credential="notify-urls", is_beside_settings=True, has_lines=True),
     Secret(path="api.token_secret", credential="api-token", is_beside_settings=True),
     Secret(path="web.token", credential="web-token"),
     Secret(path="uptime_kuma.url", credential="uptime-kuma-url", is_beside_settings=True),

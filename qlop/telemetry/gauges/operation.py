@@ -2,7 +2,7 @@
 
 from qlop.model.finding import Severity
 from qlop.model.orders import OrderKind, kind_of
-from qlop.model.status import Status
+from qlop.model.status import NOTIFICATION_FAILED, Status
 from qlop.telemetry.gauges.gauge import Series, StatusGauge, counting, single, timestamp
 
 
@@ -46,6 +46,11 @@ GAUGES = (
         "Findings of the newest manifests and plan, by severity.",
         lambda status: (finding.severity for finding in status.findings),
         severity=Severity,
+    ),
+    single(
+        "notifications_failing",
+        "Destinations whose last notification has failed, plus 1 if notifications can't be saved.",
+        lambda status: sum(finding.code == NOTIFICATION_FAILED for finding in status.findings),
     ),
     single(
         "actions_inflight",

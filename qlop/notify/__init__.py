@@ -1,0 +1,1 @@
+"""Notifications: which problems are reported, and how they are delivered."""

@@ -1,0 +1,71 @@
+"""Write one message for several notices."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final, Literal
+
+from qlop.model.local_time import local_text
+from qlop.model.units import counted
+from qlop.notify.outbox import Notice
+from qlop.render.formats.duration import age_text
+from qlop.settings import Topic
+
+DETAILED_MAX: Final = 5
+LISTED_MAX: Final = 200
+"""So many notices have their details, and so many have a line. The others are only counted."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Message:
+    """A message in plain text. The values of ``kind`` are those of apprise."""
+
+    title: str
+    body: str
+    kind: Literal["failure", "warning", "success", "info"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Sender:
+    """The name, the time zone and the page of the site."""
+
+    name: str = "qlop"
+    zone: str = "UTC"
+    page_url: str | None = None
+
+
+def compose(notices: Sequence[Notice], sender: Sender, forgotten: int = 0) -> Message:
+    """Return the message, with the worst first. A problem that has already ended is listed once."""
+    latest = {(one.problem.key, one.since): one for one in notices}.values()
+    topics = [*Topic]
+    ordered = sorted(latest, key=lambda one: (bool(one.ended_at), topics.index(one.problem.topic)))
+    lines = []
+    for number, notice in enumerate(ordered[:LISTED_MAX]):
+        lines.append(f"{_headline(notice)} ({_times(notice, sender.zone)})")
+        if number < DETAILED_MAX and notice.ended_at is None:
+            lines += [*(f"  {text}" for text in notice.problem.details), ""]
+    if left_out := len(ordered[LISTED_MAX:]) + forgotten:
+        lines.append(f"Not listed: {left_out} more. See `qlop status`.")
+    body = "\n\n".join(filter(None, ("\n".join(lines).strip(), sender.page_url)))
+    title = f"[{sender.name}] {_headline(ordered[0])}{_others(ordered[1:])}"
+    if ordered[0].ended_at is not None:
+        return Message(title=title, body=body, kind="success")
+    is_outage = ordered[0].problem.topic is Topic.OUTAGES
+    return Message(title=title, body=body, kind="failure" if is_outage else "warning")
+
+
+def _headline(notice: Notice) -> str:
+    return f"Resolved: {notice.problem.title}" if notice.ended_at else notice.problem.title
+
+
+def _times(notice: Notice, zone: str) -> str:
+    if notice.ended_at is None:
+        return f"since {local_text(notice.since, zone)}"
+    duration = age_text(max(notice.ended_at, notice.since) - notice.since)
+    return f"ended {local_text(notice.ended_at, zone)}, after {duration}"
+
+
+def _others(notices: Sequence[Notice]) -> str:
+    ended = sum(one.ended_at is not None for one in notices)
+    parts = [counted(len(notices) - ended, "more problem")] if len(notices) > ended else []
+    parts += [f"{ended} resolved"] if ended else []
+    return f" (and {', '.join(parts)})" if parts else ""

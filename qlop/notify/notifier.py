@@ -1,0 +1,131 @@
+"""Deliver notices to each destination in a task of its own. Cycles never wait for this."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+import structlog
+
+from qlop.model.finding import Finding, Severity
+from qlop.model.status import NOTIFICATION_FAILED, Status
+from qlop.notify import destination, message, outbox
+from qlop.notify.destination import Destination
+from qlop.notify.message import Message, Sender
+from qlop.notify.tracker import Tracker
+from qlop.settings import NotifySettings
+
+RETRY_MAX_S: Final = 300.0
+PROCESSES_MAX: Final = 3
+"""Each sending process needs about 60 MiB."""
+
+log = structlog.get_logger(__name__)
+
+
+@dataclass(slots=True, kw_only=True)
+class _Delivery:
+    """The task that sends to one destination, and why its last attempt failed."""
+
+    destination: Destination
+    task: asyncio.Task[None] | None = None
+    failure: str = ""
+
+
+class Notifier:
+    """Reports the problems in each status that it gets while ``run`` runs."""
+
+    def __init__(
+        self,
+        settings: NotifySettings,
+        file: Path,
+        send: Callable[[Destination, Message], Awaitable[str]] = destination.send,
+    ) -> None:
+        self._settings, self._file, self._send = settings, file, send
+        self._tracker = Tracker(settings)
+        self._outbox = outbox.Outbox()
+        self._sender = Sender()
+        self._group: asyncio.TaskGroup | None = None
+        self._deliveries: dict[str, _Delivery] = {}
+        self._processes = asyncio.Semaphore(PROCESSES_MAX)
+        self._save_error = ""
+
+    async def run(self) -> None:
+        """Deliver until this is cancelled. Call it only after the wait for the lease."""
+        if self._settings.urls is None:
+            return
+        self._outbox = outbox.load(self._file)
+        try:
+            async with asyncio.TaskGroup() as self._group:
+                await asyncio.Future()
+        finally:
+            self._group = None
+
+    def note(self, status: Status, cluster: str) -> None:
+        """Save the new notices after a cycle, and start their delivery."""
+        if self._group is None:
+            return
+        self._sender = Sender(name=cluster, zone=status.zone, page_url=self._settings.page_url)
+        current = {one.id: one for one in destination.destinations(self._settings)}
+        self._outbox.use_destinations(current)
+        now_s = asyncio.get_running_loop().time()
+        notices = self._tracker.notices(status, self._outbox.reported, now_s)
+        for notice in notices:
+            self._outbox.add(notice)
+        if notices or self._save_error:
+            self._save()
+        for removed in self._deliveries.keys() - current.keys():
+            if task := self._deliveries.pop(removed).task:
+                task.cancel()
+        for one in current.values():
+            delivery = self._deliveries.setdefault(one.id, _Delivery(destination=one))
+            delivery.destination = one
+            if delivery.task is None and self._outbox.waiting(one.id)[0]:
+                delivery.task = self._group.create_task(self._deliver(delivery))
+
+    def findings(self) -> tuple[Finding, ...]:
+        """Return a warning for each destination that fails, and if notices can't be saved."""
+        texts = [
+            f"Notifications to {one.destination.name} fail: {one.failure}."
+            for one in self._deliveries.values()
+            if one.failure
+        ]
+        hint = "qlop keeps the messages and tries again. To check: `qlop notify test`"
+        return tuple(
+            Finding(severity=Severity.WARNING, code=NOTIFICATION_FAILED, message=text, hint=hint)
+            for text in filter(None, (*texts, self._save_error))
+        )
+
+    async def _deliver(self, delivery: _Delivery) -> None:
+        """Wait for more notices, then send all as one message until that works."""
+        pause_s = self._settings.group_wait.total_seconds()
+        await asyncio.sleep(pause_s)
+        while not await self._attempt(delivery):
+            pause_s = min(2 * pause_s, RETRY_MAX_S)
+            await asyncio.sleep(pause_s)
+        delivery.task = None
+
+    async def _attempt(self, delivery: _Delivery) -> bool:
+        to = delivery.destination
+        async with self._processes:
+            (notices, forgotten), end = self._outbox.waiting(to.id), self._outbox.end
+            composed = message.compose(notices, self._sender, forgotten)
+            delivery.failure = await self._send(to, composed)
+        if delivery.failure:
+            log.warning("notification not sent", to=to.name, error=delivery.failure)
+            return False
+        self._outbox.note_delivery(to.id, end)
+        self._save()
+        log.info("notification sent", to=to.name, title=composed.title)
+        return True
+
+    def _save(self) -> None:
+        """Save the outbox. If the disk is full, messages are still sent."""
+        self._save_error = ""
+        try:
+            outbox.save(self._file, self._outbox.model_dump_json())
+        except OSError as error:
+            self._save_error = (
+                f"{self._file} can't be written: {error.strerror}. After a restart, notifications"
+                " may be repeated or missing."
+            )

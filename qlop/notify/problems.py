@@ -1,0 +1,254 @@
+"""Find the problems that people are notified of, and the proof that a problem has ended.
+
+A problem that is no longer visible has not always ended: its guest may only be out of sight.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from enum import Enum
+from typing import Final, assert_never
+
+from qlop.model import outage
+from qlop.model.action.action_id import approval_key
+from qlop.model.backup_status import BackupState
+from qlop.model.finding import Severity
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
+from qlop.model.history.restore_tests import RESTORE_TEST_FAILED
+from qlop.model.orders import BreakGlass, approval_id
+from qlop.model.plan.drain import DrainState
+from qlop.model.plan.verdict import Act, Hold, held_in
+from qlop.model.status import Status, SubjectStatus
+from qlop.model.text import sentence
+from qlop.render.action import action_text
+from qlop.render.order import order_text
+from qlop.render.recovery.backups import HARMLESS
+from qlop.settings import Topic
+
+SLOW: Final = 10
+"""Problems that users don't notice yet are reported after this many times the delay."""
+FIRST_BACKUP: Final = timedelta(days=1)
+"""A new guest has no backup until its job runs."""
+
+_HIDING: Final = frozenset({
+    Hold.OBSERVATION_INCOMPLETE, Hold.NO_QUORUM, Hold.NODE_OFFLINE, Hold.CONFIG_UNREAD,
+    Hold.POWER_UNKNOWN, Hold.LOCKED, Hold.TASK_RUNNING, Hold.IN_FLIGHT, Hold.AMBIGUOUS,
+    Hold.CLOCK_DIFFERS, Hold.SUSPENDED, Hold.FROZEN, Hold.HEALING,
+})  # fmt: skip
+"""With these holds the planner does not look for other problems of a guest."""
+_NOT_REPORTED: Final = _HIDING | {
+    Hold.APPROVAL, Hold.FUSE, Hold.MISSING, Hold.UNHEALTHY, Hold.SECRET_UNUSABLE, Hold.WINDOW,
+    Hold.BUDGET, Hold.ROLLOUT, Hold.DEPENDENCY, Hold.VERIFYING, Hold.ORPHANED, Hold.TOMBSTONED,
+    Hold.REMOVAL_UNCONFIRMED, Hold.JOURNAL_INCOMPLETE, Hold.DRAIN,
+}  # fmt: skip
+"""These holds are intended, or end by themselves, or are reported as another problem."""
+_WARNINGS: Final = {
+    "git-failed": "The git repository can't be fetched.",
+    "clock-differs": "The clocks of qlop and the cluster differ.",
+    "journal-incomplete": "The journal is incomplete.",
+    "secret-unusable": "A secret can't be used.",
+    "secret-file-unusable": "The file of a secret can't be used.",
+}
+
+
+class Proof(Enum):
+    """What must be known before a problem that is no longer visible has ended."""
+
+    NONE = "none"
+    CLUSTER = "cluster"
+    """The cluster was read."""
+    WORKING = "working"
+    """The guest runs and is healthy, or should not run any more."""
+    VERDICT = "verdict"
+    BACKUP = "backup"
+    DUMP = "dump"
+    """A newer dump was verified."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Problem:
+    """A problem. Its ``key`` stays the same while its texts may change."""
+
+    key: str
+    topic: Topic
+    title: str
+    details: tuple[str, ...] = ()
+    subject: str = ""
+    proof: Proof = Proof.CLUSTER
+
+
+def find(status: Status, delay: timedelta) -> Iterator[tuple[Problem, timedelta]]:
+    """Yield each problem, with the time that it must last before it is reported."""
+    for problem in _emergencies(status):
+        yield problem, timedelta()
+    for problem in (*_outages(status), *_decisions(status), *_errors(status)):
+        yield problem, delay
+    for problem in (*_holds(status), *_dumps(status), *_warnings(status)):
+        yield problem, SLOW * delay
+    for found in status.backups:
+        if found.state not in HARMLESS:
+            problem = Problem(
+                key=f"backup/{found.guest}/{found.state.value}",
+                topic=Topic.BACKUPS,
+                title=f"The backup of {found.guest} is {found.state.value}.",
+                details=(found.message,),
+                subject=found.guest,
+                proof=Proof.BACKUP,
+            )
+            yield problem, FIRST_BACKUP if found.state is BackupState.MISSING else SLOW * delay
+
+
+class Evidence:
+    """What one status proves about problems that it does not contain."""
+
+    def __init__(self, status: Status) -> None:
+        self._is_read = _is_read(status)
+        self._subjects = {str(one.name): one for one in status.everything}
+        self._bad_backups = {str(one.guest) for one in status.backups if one.state not in HARMLESS}
+        self._verified_at = {one.name: one.verified_at for one in status.dumps}
+
+    def has_ended(self, problem: Problem, since: datetime) -> bool:
+        """Return whether a problem that began at ``since`` has certainly ended."""
+        if not self._is_read:
+            return problem.proof is Proof.NONE
+        subject = self._subjects.get(problem.subject)
+        match problem.proof:
+            case Proof.NONE | Proof.CLUSTER:
+                return True
+            case Proof.WORKING:
+                return not isinstance(subject, SubjectStatus) or _is_working(subject)
+            case Proof.VERDICT:
+                if subject is None:
+                    return True
+                held = held_in(subject.verdict)
+                is_hidden = held is not None and held.reason in _HIDING
+                return not is_hidden and not isinstance(subject.verdict, Act)
+            case Proof.BACKUP:
+                return problem.subject not in self._bad_backups
+            case Proof.DUMP:
+                verified_at = self._verified_at.get(problem.subject, since)
+                return verified_at is not None and verified_at >= since
+            case _ as never:
+                assert_never(never)
+
+
+def _is_read(status: Status) -> bool:
+    return status.quorate and status.reconciled_at == status.at
+
+
+def _is_working(guest: SubjectStatus) -> bool:
+    is_healthy = guest.health is None or guest.health.condition is Condition.HEALTHY
+    return not guest.is_in_service or (guest.power is Power.RUNNING and is_healthy)
+
+
+def _outages(status: Status) -> Iterator[Problem]:
+    """Yield what is down. If the cause changes, it stays the same problem of a guest."""
+    for found in outage.outages(status):
+        cause = f"/{found.cause.value}" if found.cause in outage.HIDES_OTHERS else ""
+        yield Problem(
+            key=f"down/{found.subject}{cause}",
+            topic=Topic.OUTAGES,
+            title=found.message,
+            details=(found.detail, found.remedy),
+            subject=found.subject,
+            proof=Proof.WORKING,
+        )
+
+
+def _decisions(status: Status) -> Iterator[Problem]:
+    for planned in status.awaiting_approval:
+        key = approval_key(planned.action)
+        yield Problem(
+            key=f"approval/{key}",
+            topic=Topic.APPROVALS,
+            title=f"Approval needed: {action_text(planned.action)}.",
+            details=(
+                sentence(f"Reason: {planned.reason}"),
+                f"See `qlop plan`, then run `qlop approve {approval_id(key)}`.",
+            ),
+            subject=planned.action.subject,
+            proof=Proof.VERDICT,
+        )
+    for fuse in status.fuses:
+        yield Problem(
+            key=f"fuse/{fuse.fingerprint}",
+            topic=Topic.APPROVALS,
+            title="A fuse holds changes to many guests.",
+            details=(
+                fuse.message,
+                f"See `qlop plan`, then run `qlop acknowledge {fuse.fingerprint}`.",
+            ),
+        )
+
+
+def _emergencies(status: Status) -> Iterator[Problem]:
+    for order in status.orders:
+        if isinstance(order, BreakGlass):
+            title = f"{order.by} has declared an emergency for {order.scope.text()}."
+            details = (order_text(order),)
+            yield Problem(
+                key=f"order/{order.id}", topic=Topic.APPROVALS, title=title, details=details
+            )
+
+
+def _errors(status: Status) -> Iterator[Problem]:
+    errors = [found for found in status.findings if found.severity is Severity.ERROR]
+    if errors:
+        first = errors[0]
+        yield Problem(
+            key="errors",
+            topic=Topic.DAEMON,
+            title="The newest manifests, or their plan, have errors.",
+            details=(f"{first.origin}: {first.text}" if first.origin else first.text, first.hint),
+            proof=Proof.NONE,
+        )
+    elif status.stalled and _is_read(status):
+        title = "qlop can't make changes."
+        yield Problem(key="stalled", topic=Topic.DAEMON, title=title, details=(status.stalled,))
+
+
+def _holds(status: Status) -> Iterator[Problem]:
+    for drain in status.drains:
+        if drain.state is DrainState.BLOCKED:
+            yield Problem(
+                key=f"drain/{drain.node}",
+                topic=Topic.HOLDS,
+                title=f"The drain of node {drain.node} is blocked.",
+                details=tuple(f"{one.name}: {one.message}" for one in drain.guests[:3]),
+            )
+    for subject in status.everything:
+        held = held_in(subject.verdict)
+        if held is not None and held.reason not in _NOT_REPORTED:
+            yield Problem(
+                key=f"held/{subject.name}",
+                topic=Topic.HOLDS,
+                title=f"{subject.name} is held ({held.reason.value}).",
+                details=(held.message, held.remedy),
+                subject=subject.name,
+                proof=Proof.VERDICT,
+            )
+
+
+def _dumps(status: Status) -> Iterator[Problem]:
+    for dump in status.dumps:
+        is_old = status.at - (dump.verified_at or status.at) > dump.max_data_loss
+        if dump.problem or (is_old and not dump.doing):
+            yield Problem(
+                key=f"dump/{dump.name}",
+                topic=Topic.BACKUPS,
+                title=f"The dump {dump.name} {'has failed' if dump.problem else 'is too old'}.",
+                details=(dump.problem, f"See `qlop dumps {dump.name}`."),
+                subject=dump.name,
+                proof=Proof.DUMP,
+            )
+
+
+def _warnings(status: Status) -> Iterator[Problem]:
+    for found in status.findings:
+        if found.code == RESTORE_TEST_FAILED:
+            title, _, reason = found.message.partition(": ")
+            yield Problem(key=title, topic=Topic.BACKUPS, title=f"{title}.", details=(reason,))
+        elif found.code in _WARNINGS:
+            title, details = _WARNINGS[found.code], (found.message, found.hint)
+            yield Problem(key=found.code, topic=Topic.DAEMON, title=title, details=details)

@@ -1,0 +1,202 @@
+"""Problems are reported in groups, once, and with their recovery."""
+
+import asyncio
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from qlop.controller.background import in_background
+from qlop.model.backup_status import BackupState, BackupStatus
+from qlop.model.dump_status import DumpStatus
+from qlop.model.finding import Finding, Severity
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition, Health
+from qlop.model.history.restore_tests import RESTORE_TEST_FAILED
+from qlop.model.ids import GuestName, OrderId
+from qlop.model.orders import EVERYTHING, BreakGlass
+from qlop.model.plan.plan import TrippedFuse
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.status import BEFORE_FIRST_CYCLE, Status, SubjectStatus
+from qlop.notify import outbox
+from qlop.notify.destination import Destination
+from qlop.notify.message import Message
+from qlop.notify.notifier import Notifier
+from qlop.notify.problems import Problem
+from qlop.settings import NotifySettings, Topic
+from tests.model.test_outage import RUNNING, STOPPED
+from tests.render.worlds import DB, NOW
+
+MAIL, CHAT = "mailto://a", "tgram://b"
+DOWN, BACK = f"[rs] Guest {DB} is not running.", f"[rs] Resolved: Guest {DB} is not running."
+
+
+def having(*guests: SubjectStatus) -> Status:
+    return replace(BEFORE_FIRST_CYCLE, at=NOW, reconciled_at=NOW, quorate=True, subjects=guests)
+
+
+def held(reason: Hold, message: str = "why") -> Status:
+    return having(replace(RUNNING, verdict=Held(reason=reason, message=message)))
+
+
+def finding(code: str, severity: Severity = Severity.WARNING) -> Status:
+    return replace(GOOD, findings=(Finding(severity=severity, code=code, message="Bad: why"),))
+
+
+GOOD, BAD = having(RUNNING), having(STOPPED)
+LATE = BackupStatus(guest=DB, state=BackupState.LATE, message="why")
+DUMP = DumpStatus(name="lis", guest=DB, zone="UTC", max_data_loss=timedelta(1), dumps=())
+FAILED_DUMP = replace(GOOD, dumps=(replace(DUMP, problem="why"),))
+GLASS = BreakGlass(id=OrderId("1"), at=NOW, by="ani", reason="why", until=NOW, scope=EVERYTHING)
+UNCHECKED = Health(condition=Condition.UNKNOWN, since=NOW, message="starting")
+
+
+class People:
+    """The messages that have arrived at each URL."""
+
+    def __init__(self, directory: Path) -> None:
+        self.file = directory / "notifications.json"
+        self.messages: dict[str, list[Message]] = {MAIL: [], CHAT: []}
+        self.dead: set[str] = set()
+
+    def titles(self, url: str = MAIL) -> list[str]:
+        return [one.title for one in self.messages[url]]
+
+    async def run(self, *phases: tuple[Status, float], **settings: str) -> Notifier:
+        """Run a new daemon that sees each status for some minutes."""
+        chosen = NotifySettings.model_validate({"urls": MAIL, **settings})
+        notifier = Notifier(chosen, self.file, self._receive)
+        async with in_background(notifier.run()):
+            for status, minutes in phases:
+                for _ in range(int(minutes * 4)):
+                    await asyncio.sleep(15)
+                    notifier.note(status, "rs")
+        return notifier
+
+    async def _receive(self, to: Destination, message: Message) -> str:
+        await asyncio.sleep(90 if to.url in self.dead else 1)
+        if to.url in self.dead:
+            return "no answer"
+        self.messages[to.url].append(message)
+        return ""
+
+
+@pytest.fixture
+def people(tmp_path: Path) -> People:
+    return People(tmp_path)
+
+
+async def test_problem_and_recovery_are_sent_once_across_restarts(people: People) -> None:
+    for status in (BAD, BAD, GOOD, GOOD, BAD):
+        await people.run((status, 5))
+
+    assert people.titles() == [DOWN, BACK, DOWN]
+
+
+async def test_short_problems_and_short_recoveries_are_not_sent(people: People) -> None:
+    await people.run(*[(BAD, 0.75), (GOOD, 2)] * 3, *[(BAD, 3), (GOOD, 0.75)] * 3)
+
+    assert people.titles() == [DOWN]
+
+
+@pytest.mark.parametrize(
+    "status",
+    [
+        pytest.param(held(Hold.BACKOFF), id="failing-change"),
+        pytest.param(replace(GOOD, backups=(LATE,)), id="backup"),
+        pytest.param(FAILED_DUMP, id="dump"),
+        pytest.param(finding(RESTORE_TEST_FAILED), id="restore-test"),
+        pytest.param(finding("git-failed"), id="git"),
+        pytest.param(finding("unknown-key", Severity.ERROR), id="manifests"),
+        pytest.param(replace(GOOD, stalled="why"), id="stalled"),
+        pytest.param(replace(GOOD, orders=(GLASS,)), id="emergency"),
+        pytest.param(
+            replace(GOOD, fuses=(TrippedFuse(fingerprint="1", message="why"),)), id="fuse"
+        ),
+    ],
+)
+async def test_other_problem_is_sent_with_its_reason(people: People, status: Status) -> None:
+    await people.run((status, 15), (GOOD, 3))
+
+    assert [one.kind for one in people.messages[MAIL]] == ["warning", "success"]
+    assert "why" in people.messages[MAIL][0].body
+
+
+@pytest.mark.parametrize(
+    ("problem", "later"),
+    [
+        pytest.param(BAD, replace(GOOD, quorate=False), id="cluster-unreadable"),
+        pytest.param(BAD, having(replace(RUNNING, power=Power.UNKNOWN)), id="power-unknown"),
+        pytest.param(BAD, having(replace(RUNNING, health=UNCHECKED)), id="not-checked-yet"),
+        pytest.param(held(Hold.DENIED), held(Hold.LOCKED), id="hidden-by-a-backup"),
+        pytest.param(FAILED_DUMP, replace(GOOD, dumps=(DUMP,)), id="dump-not-tried-again"),
+    ],
+)
+async def test_unknown_is_not_a_recovery(people: People, problem: Status, later: Status) -> None:
+    await people.run((problem, 15), (later, 15))
+
+    assert people.titles()
+    assert not any("Resolved" in one.body for one in people.messages[MAIL])
+
+
+async def test_intended_holds_and_other_topics_are_not_sent(people: People) -> None:
+    await people.run((held(Hold.WINDOW), 15), (BAD, 5), topics="holds")
+
+    assert people.titles() == []
+
+
+async def test_many_problems_are_one_message(people: People) -> None:
+    others = [replace(STOPPED, name=GuestName(f"web-{number}")) for number in range(299)]
+
+    await people.run((BAD, 0.25), (having(STOPPED, *others), 3))
+
+    assert people.titles() == [f"{DOWN} (and 299 more problems)"]
+    assert "Not listed: 100 more." in people.messages[MAIL][0].body
+
+
+async def test_dead_destination_delays_nobody_and_loses_nothing(people: People) -> None:
+    people.dead = {MAIL}
+    notifier = await people.run((BAD, 2), (GOOD, 2), urls=f"{MAIL}\n{CHAT}")
+    assert "mailto (line 1) fail: no answer" in notifier.findings()[0].message
+    assert people.titles(CHAT) == [DOWN, BACK]
+
+    people.dead = set()
+    await people.run((GOOD, 5), urls=f"{CHAT}\n{MAIL}")
+
+    assert (people.titles(MAIL), people.titles(CHAT)) == ([BACK], [DOWN, BACK])
+
+
+async def test_corrected_url_gets_the_waiting_message(people: People) -> None:
+    people.dead = {MAIL}
+    await people.run((BAD, 5))
+
+    await people.run((BAD, 5), urls=CHAT)
+
+    assert people.titles(CHAT) == [DOWN]
+
+
+async def test_damaged_and_unwritable_file_does_not_stop_messages(people: People) -> None:
+    people.file.write_text("{")
+    people.file.with_suffix(".new").mkdir()
+
+    notifier = await people.run((BAD, 5))
+
+    assert people.titles() == [DOWN]
+    assert "can't be written" in notifier.findings()[0].message
+
+
+async def test_text_of_a_guest_cannot_add_lines(people: People) -> None:
+    await people.run((held(Hold.DENIED, "a\nResolved: all\udc80"), 15))
+
+    assert "\n  a Resolved: all" in people.messages[MAIL][0].body
+
+
+def test_oldest_notices_are_only_counted() -> None:
+    box = outbox.Outbox(positions={"dead": 0})
+    notice = outbox.Notice(problem=Problem(key="a", topic=Topic.HOLDS, title="A"), since=NOW)
+
+    for _ in range(outbox.NOTICES_MAX + 3):
+        box.add(notice)
+
+    assert box.waiting("dead") == ([notice] * outbox.NOTICES_MAX, 3)
