@@ -27,6 +27,7 @@ from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.dump_status import DumpRequest, DumpStatus, DumpTask
 from qlop.model.event import Event, EventKind
 from qlop.model.finding import Finding, Severity
+from qlop.model.masking import Masker
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
@@ -45,6 +46,7 @@ from qlop.telemetry import log as logs
 from qlop.telemetry import systemd
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.telemetry.metrics import CycleOutcome, Metrics
+from qlop.trail.writer import Trail
 from qlop.web import secret_requests, server
 from qlop.web.listening import Listener, LocalSocket, Port, listening
 from qlop.web.tokens import Tokens
@@ -96,6 +98,7 @@ class Daemon:
         self._notifier = Notifier(
             settings.notify, settings.journal.with_name("notifications.json")
         )
+        self._trail = Trail(settings.log.audit_socket)
         self._metrics = Metrics(
             version=__version__,
             endpoints=[endpoint.authority for endpoint in settings.api.endpoints],
@@ -131,6 +134,7 @@ class Daemon:
         ):
             ports = [listener.port for listener in self._listeners if listener.port]
             log.info("daemon started", version=__version__, ports=ports, acting=self._act)
+            self._trail.write("daemon-started", {"qlop_version": __version__, "acting": self._act})
             lease = FileLease(self._settings.lease_file)
             if self._act and not await self._wait_for(lease):
                 return
@@ -140,6 +144,7 @@ class Daemon:
                         await self._run_cycles(lease)
             finally:
                 lease.release()
+        self._trail.write("daemon-stopped", {})
         log.info("daemon stopped")
 
     async def _run_cycles(self, lease: FileLease) -> None:
@@ -160,6 +165,7 @@ class Daemon:
             act=self._act,
             manifests=self._manifests,
             clock=self._clock,
+            trail=self._trail,
         ) as parts:
             self._parts = parts
             parts.secrets.local = self._secrets.local
@@ -212,10 +218,12 @@ class Daemon:
     def _set_up_log(self) -> None:
         chosen = self._settings.log
         logs.set_up(form=chosen.format, level=chosen.level, secrets=self._secrets.to_mask())
+        self._trail.masker = Masker(self._secrets.to_mask())
 
     def _on_new_secret(self, name: str) -> None:
         self._set_up_log()
         log.info("secret replaced", name=name)
+        self._trail.write("secret-replaced", {"name": name})
         self.trigger()
 
     def _handle_signals(self) -> None:
@@ -268,6 +276,7 @@ class Daemon:
     async def give(self, orders: Sequence[Order]) -> None:
         """Store all ``orders`` and request a cycle."""
         await asyncio.to_thread(self._book.extend, orders)
+        self._trail.write_orders(orders)
         if self._parts is not None:
             self._parts.triggers.request_cycle()
 
@@ -335,7 +344,9 @@ class Daemon:
             raise PortError(
                 ErrorKind.TRANSIENT, "This daemon only observes, so it takes no dumps."
             )
-        return self._parts.dumps.ask(request, by)
+        number = self._parts.dumps.ask(request, by)
+        self._trail.write_dump_request(request, by)
+        return number
 
     def dump_task(self, number: str) -> DumpTask | None:
         """Return the state of a dump or restore, None if the number is unknown."""
@@ -349,6 +360,7 @@ class Daemon:
     def _on_event(self, event: Event) -> None:
         self._metrics.event_seen(event.kind)
         self._events.append(event)
+        self._trail.note_event(event)
         if event.kind in _WARNINGS:
             log.warning(event.kind.value, subject=event.subject, message=event.message)
         elif event.kind not in _LOGGED_BY_EXECUTOR:

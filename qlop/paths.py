@@ -11,6 +11,7 @@ DESIRED_STATE: Final = Path("/etc/qlop/desired-state")
 TOKENS: Final = Path("/etc/qlop/tokens")
 SECRETS: Final = Path("/etc/qlop/secrets")
 JOURNAL: Final = Path("/var/lib/qlop/journal.sqlite3")
+SYSLOG: Final = Path("/dev/log")
 SOCKET: Final = Path("/run/qlop/qlop.sock")
 
 

@@ -425,6 +425,8 @@ class LogSettings(_Section):
     """`json`, `console`, or `auto`: console on a terminal."""
     level: LogLevel = LogLevel.INFO
     """Minimum level: `debug`, `info`, `warning` or `error`."""
+    audit_socket: Path = paths.SYSLOG
+    """Syslog socket for the [audit trail](audit-trail.md). `/dev/null` turns it off."""
 
 
 class Settings(_Section):

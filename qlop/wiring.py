@@ -35,7 +35,7 @@ from qlop.model.history.records import AnyIntended, Finished, JournalRecord
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.health.network import NetworkProber
 from qlop.observer.observer import Observer
-from qlop.ports import ErrorKind, Method, PortError
+from qlop.ports import ErrorKind, Method, PortError, PveApi
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.remote.node_shell import NodeShell
 from qlop.remote.ssh import SshShell
@@ -48,6 +48,9 @@ from qlop.sources.git_tree import GitSource
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.telemetry.machine import own_machine
 from qlop.telemetry.metrics import Metrics
+from qlop.trail.decisions import DecisionTrail
+from qlop.trail.recorded_api import RecordedApi
+from qlop.trail.writer import Trail
 
 SEND_PATIENCE = timedelta(seconds=6)
 """How long a stopping daemon waits for answers to its last calls. The whole stop takes less than
@@ -212,6 +215,7 @@ def read_write_components(
     act: bool = True,
     manifests: ManifestSource,
     clock: SystemClock | None = None,
+    trail: Trail | None = None,
 ) -> Iterator[Components]:
     """Yield components that can change the cluster while ``lease`` is held, but only if ``act``.
 
@@ -235,7 +239,10 @@ def read_write_components(
         with _api(settings, metrics) as api:
             parts = _assemble(settings, api, ledger, on_event, manifests=manifests, clock=clock)
             parts.records, parts.tidy = journal.records, tidy
-            _add_executor(parts, api, ledger, metrics, lease, settings=settings)
+            trail = trail or Trail(settings.log.audit_socket)
+            parts.engine.trail = DecisionTrail(trail, ledger.history)
+            recorded = RecordedApi(api=api, trail=trail, token_id=settings.api.token_id)
+            _add_executor(parts, recorded, ledger, metrics, lease, settings=settings)
             parts.dumps = _dumps(settings, parts, api)
             parts.engine.guest_tasks = parts.dumps.guest_tasks
             yield parts
@@ -311,7 +318,7 @@ def _assemble(
 
 def _add_executor(
     parts: Components,
-    api: ProxmoxerApi,
+    api: PveApi,
     ledger: Ledger,
     metrics: Metrics,
     lease: FileLease,
@@ -323,6 +330,8 @@ def _add_executor(
     def on_end(intended: AnyIntended, finished: Finished) -> None:
         seconds = (finished.at - intended.at).total_seconds()
         metrics.action_finished(intended.verb, finished.ending, seconds)
+        if parts.engine.trail is not None:
+            parts.engine.trail.note_end(intended, finished)
         parts.observer.note_end(intended)
         parts.health_monitor.note_end(intended)
         parts.triggers.request_cycle()
@@ -342,7 +351,7 @@ def _add_executor(
 
 
 def _guest_shells(
-    parts: Components, api: ProxmoxerApi, settings: GuestSshSettings | None
+    parts: Components, api: PveApi, settings: GuestSshSettings | None
 ) -> GuestShells | None:
     if settings is None:
         return None

@@ -39,6 +39,7 @@ from qlop.planner.lost_answers import FollowTask, Settled, settle, settle_object
 from qlop.planner.removal import backup_check
 from qlop.planner.unchanged import is_unchanged
 from qlop.ports import Clock, Ids
+from qlop.trail.decisions import DecisionTrail
 
 QUESTION_ROUNDS = 3
 """How often a cycle observes again because its plan needs more data. Data that is still missing
@@ -95,6 +96,7 @@ class CycleRunner:
     ordering: OrderWatch = field(default_factory=OrderWatch)
     use_secrets: Callable[[Desired], Mapping[SecretRef, str]] = lambda _: {}
     """Provides the secrets of these manifests, and returns those that can't be used."""
+    trail: DecisionTrail | None = None
     caller: str = ""
     """The id of the API token. Messages about missing privileges name it."""
     machine: OwnMachine = field(default_factory=OwnMachine)
@@ -166,6 +168,8 @@ class CycleRunner:
                 limits = active.desired.cluster.policy.limits
                 started = executor.start(allowed, cycle=cycle, seen=finished_before, limits=limits)
                 result = replace(result, started=started, noted=noted)
+            if self.trail is not None:
+                self.trail.note_cycle(source, active.commit, plan, result.started)
             if not result.status.stalled:
                 self.checks_journal = False
         return self._publish(result)

@@ -21,6 +21,7 @@ NEEDED = {
     "pg_createcluster": "postgresql",
     "mariadbd": "mariadb-server-core",
     "mariadb-dump": "mariadb-client",
+    "openssl": "openssl",
     "zstd": "zstd",
     "age": "age",
 }

@@ -12,6 +12,7 @@ from qlop.cli.doctor import (
     notifications,
     secrets,
     token,
+    trail,
 )
 from qlop.cli.doctor.connection import Connection
 from qlop.cli.support import read_site
@@ -74,7 +75,11 @@ async def _read_manifests(settings: Settings) -> ActiveManifests:
 
 
 def _machine_results(settings: Settings) -> list[CheckResult]:
-    return [*machine.check_service(settings), *machine.check_space(settings)]
+    return [
+        *machine.check_service(settings),
+        *machine.check_space(settings),
+        *trail.check(settings.log.audit_socket),
+    ]
 
 
 async def _cluster_areas(

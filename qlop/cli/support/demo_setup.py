@@ -160,7 +160,7 @@ def _daemon(
         "journal": str(directory / JOURNAL),
         "web": {"listen": listen.authority, "tokens": str(directory / "tokens")},
         "interval": DEMO_INTERVAL,
-        "log": {"format": "json"},
+        "log": {"format": "json", "audit_socket": os.devnull},
     }
     config.write_text(yaml.safe_dump(settings, sort_keys=False), encoding="utf-8")
     environment = {

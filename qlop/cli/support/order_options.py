@@ -12,6 +12,7 @@ from typing import Annotated
 
 import typer
 
+from qlop import paths
 from qlop.cli.support import daemon_client, options, terminal
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.journal import order_json
@@ -25,6 +26,7 @@ from qlop.render.formats.json_value import Plain
 from qlop.render.formats.line import Span, Tone, line
 from qlop.render.order import order_document, order_text
 from qlop.telemetry.clock import SystemIds
+from qlop.trail.writer import Trail
 from qlop.web import local_socket
 
 
@@ -169,6 +171,8 @@ def deliver(orders: Iterable[Order], given: OrderOptions) -> tuple[Order, ...]:
     user = f"{local_socket.user_name(os.getuid())}@{socket.gethostname()}"
     signed = tuple(with_proven_user(order, user) for order in orders)
     SqliteOrderBook(file).extend(signed)
+    syslog = options.path_of("log.audit_socket", given.config, given.overrides)
+    Trail(syslog or paths.SYSLOG).write_orders(signed)
     return signed
 
 

@@ -1,5 +1,6 @@
 """Connect qlop to a simulated cluster. This needs the package pvesim, which may be missing."""
 
+import os
 from importlib.util import find_spec
 from typing import TYPE_CHECKING
 
@@ -39,7 +40,8 @@ def settings(connection: "Connection") -> dict[str, object]:
             "token_id": connection.token_id,
             "token_secret_file": connection.token_file,
             "ca_file": connection.ca_file,
-        }
+        },
+        "log": {"audit_socket": os.devnull},  # Simulated changes must not reach a SIEM.
     }
 
 
@@ -50,4 +52,5 @@ def environment(connection: "Connection") -> dict[str, str]:
         "QLOP_API_TOKEN_ID": connection.token_id,
         "QLOP_API_TOKEN_SECRET_FILE": connection.token_file,
         "QLOP_API_CA_FILE": connection.ca_file,
+        "QLOP_LOG_AUDIT_SOCKET": os.devnull,
     }

@@ -1,0 +1,113 @@
+"""Record why each action is taken: its reason, its commit, and the orders of people."""
+
+from collections.abc import Callable, Collection
+
+from qlop.model import orders
+from qlop.model.action.action import nodes_of
+from qlop.model.action.action_id import approval_key
+from qlop.model.desired.commit import Commit
+from qlop.model.guest.guest_copy import original_service
+from qlop.model.history.records import AnyIntended, Finished, History
+from qlop.model.ids import ActionId, Revision
+from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
+from qlop.render.formats.json_value import Document, Plain, json_value
+from qlop.render.order import what_text
+from qlop.render.plan import action_document
+from qlop.trail.writer import Trail
+
+_SHOWN = ("verb", "subject", "vmid", "node", "summary", "reason", "impact", "changes")
+
+
+class DecisionTrail:
+    """Writes the records about manifests and actions."""
+
+    def __init__(self, trail: Trail, history: Callable[[], History]) -> None:
+        self._trail = trail
+        self._history = history
+        self._in_force: tuple[Revision, Commit | None] | None = None
+
+    def note_cycle(
+        self, source: PlanInput, commit: Commit | None, plan: Plan, started: Collection[ActionId]
+    ) -> None:
+        """Record new manifests, and the actions that a cycle has started."""
+        desired = source.desired
+        manifests: Document = {"cluster": desired.cluster.name, "revision": desired.revision}
+        if self._in_force != (desired.revision, commit):
+            self._in_force = desired.revision, commit
+            self._trail.write("manifests-in-force", {**manifests, "commit": json_value(commit)})
+        for planned in plan.actions:
+            if planned.id in started:
+                self._trail.write("action-started", manifests | self._decision(source, planned))
+
+    def note_end(self, intended: AnyIntended, finished: Finished) -> None:
+        """Record the result of an action."""
+        facts: Document = {
+            "action": intended.action,
+            "attempt": intended.attempt,
+            "subject": intended.subject,
+            "result": finished.ending.value,
+            "message": finished.message,
+        }
+        self._trail.write("action-finished", facts)
+
+    def _decision(self, source: PlanInput, planned: Planned) -> Document:
+        history, document = self._history(), action_document(planned)
+        name = planned.service if isinstance(planned, PlannedAction) else None
+        commits = (
+            one.commit for one in history.incomplete_commits.values() if name in one.services
+        )
+        service = source.desired.services.get(name) if name is not None else None
+        given: list[Plain] = [
+            {"id": one.id, "by": one.by, "text": what_text(one), "reason": one.reason}
+            for one in orders.in_force(source.orders, source.now)
+            if applies(one, planned)
+        ]
+        return {
+            "action": planned.id,
+            "attempt": history.attempts.get(planned.id),
+            **{key: document[key] for key in _SHOWN},
+            "manifest": str(service.origin) if service is not None else None,
+            "commit": json_value(next(commits, None)),
+            "orders": given,
+        }
+
+
+def applies(order: orders.Order, planned: Planned) -> bool:
+    """Return whether an order in force is about an action, its guest or its node."""
+    if isinstance(order, orders.Approve):
+        return order.action in {planned.id, approval_key(planned.action)}
+    if not isinstance(planned, PlannedAction):
+        return isinstance(order, orders.Acknowledge) and planned.id in order.actions
+    action = planned.action
+    mark = planned.precondition.mark if planned.precondition is not None else None
+    match order:
+        case orders.Acknowledge():
+            is_named = not order.actions.isdisjoint({planned.id, approval_key(action)})
+            return is_named or planned.service in order.services
+        case orders.BreakGlass():
+            return order.scope.covers(action.subject, planned.service, nodes_of(action))
+        case orders.Drain():
+            return order.node == action.node
+        case orders.Rename() | orders.RenameCluster():
+            has_old_name = mark is not None and order.old in {mark.service, mark.cluster}
+            return has_old_name and action.vmid in order.guests
+        case orders.ConfirmMissing():
+            return (planned.service, planned.index) in order.replicas
+        case orders.MakeCopy() | orders.DeleteCopy():
+            return (order.service, order.index) == (
+                original_service(planned.service),
+                planned.index,
+            )
+        case (
+            orders.Adopt()
+            | orders.Release()
+            | orders.Claim()
+            | orders.Undelete()
+            | orders.Recreate()
+            | orders.Restore()
+            | orders.UndoRestore()
+            | orders.Restart()
+        ):
+            return (order.service, order.index) == (planned.service, planned.index)
+        case _:
+            return False
