@@ -94,6 +94,6 @@ def test_nobody_is_told_to_unlock_a_guest_while_a_job_backs_it_up(
     )
     guest = b.guest(lock="backup", config=b.config(b.mark()))
 
-    plan = look.plan_of(b.desired(b.desired_guest()), b.observed(guest, tasks=[job]))
+    plan = look.plan_of(b.desired(b.desired_guest()), b.observed(guest, tasks=(job,)))
 
     assert remedy in look.held(plan, "web").remedy
