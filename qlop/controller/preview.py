@@ -77,6 +77,7 @@ def preview_of(result: CycleResult, later: Lookahead, records: Sequence[JournalR
     if result.source is not None and later.observed is not None:
         failures = node_failures(replace(result.source, observed=later.observed))
     return Preview(
+        zone=result.status.zone,
         node_failures=failures,
         plan=result.plan,
         is_seen_whole=observed is not None and observed.complete,

@@ -122,7 +122,7 @@ def history_lines(entries: Sequence[Entry], *, now: datetime) -> list[Line]:
 
 def entry_lines(entry: Entry, *, now: datetime) -> list[Line]:
     """Return an entry: a line with its result, and below it the reason and the error message."""
-    when = Span(f"{time_of(entry):%Y-%m-%d %H:%M:%S}Z  ", Tone.DIM)
+    when = Span(f"{time_of(entry):%Y-%m-%d %H:%M:%S} UTC  ", Tone.DIM)
     if isinstance(entry, Order):
         return [line(when, Span("order: ", Tone.STRONG), order_text(entry))]
     if isinstance(entry, CommitRecord):

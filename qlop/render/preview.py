@@ -4,6 +4,7 @@ from qlop.model.plan.preview import Preview
 from qlop.render.finding import finding_document, findings_lines
 from qlop.render.formats.json_value import Document, json_value
 from qlop.render.formats.line import Line, line
+from qlop.render.formats.time_zone import in_zone
 from qlop.render.lookahead import lookahead_lines
 from qlop.render.node_failure import failure_warnings
 from qlop.render.plan import action_document, plan_document, plan_lines
@@ -19,7 +20,8 @@ def preview_lines(preview: Preview) -> list[Line]:
     *body, summary = plan_lines(plan)
     body += failure_warnings(preview.node_failures)
     later = lookahead_lines(plan, preview.later, whole=preview.later_is_whole)
-    return [*findings_lines(findings), *body, *([*later, line()] if later else []), summary]
+    lines = [*findings_lines(findings), *body, *([*later, line()] if later else []), summary]
+    return in_zone(lines, preview.zone, preview.seen_at) if preview.seen_at else lines
 
 
 def preview_errors(preview: Preview) -> tuple[str, ...]:

@@ -7,7 +7,7 @@ from typing import assert_never
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Condition
 from qlop.model.ids import NodeName, VmId
-from qlop.model.local_time import local_text, with_local_times
+from qlop.model.local_time import local_text
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.outage import CLUSTER, Outage, outages, with_guests
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict, held_in
@@ -19,6 +19,7 @@ from qlop.render.finding import finding_document, findings_lines
 from qlop.render.formats.duration import age_text
 from qlop.render.formats.json_value import Document, Plain, json_value
 from qlop.render.formats.line import Line, Span, Tone, line, table
+from qlop.render.formats.time_zone import in_zone
 from qlop.render.node_failure import failure_lines
 from qlop.render.order import order_document, order_lines, with_end
 from qlop.render.plan import (
@@ -86,12 +87,7 @@ def status_lines(status: Status, *, now: datetime, stale_after: timedelta) -> li
             lines += [line(), line(Span(title, Tone.STRONG)), *section]
     if status.findings:
         lines += [line(), *findings_lines(status.findings)]
-    return [tuple(_in_zone(span, status.zone, now) for span in spans) for spans in lines]
-
-
-def _in_zone(span: Span, zone: str, now: datetime) -> Span:
-    text = with_local_times(span.text, zone, now)
-    return span if text == span.text else Span(text, span.tone)
+    return in_zone(lines, status.zone, now)
 
 
 def _outage_lines(down: Sequence[Outage], zone: str) -> list[Line]:

@@ -28,6 +28,7 @@ from qlop.render import (
 from qlop.render.formats import line
 from qlop.render.formats.json_value import Plain
 from qlop.render.formats.line import Line
+from qlop.render.formats.time_zone import in_zone
 from qlop.render.recovery import backups, dumps, healing, restore_report
 from qlop.settings import Address
 from qlop.sources import transfer
@@ -181,6 +182,10 @@ class _Pages:
     planning: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Held during a preview, so that only the manifests of one request are in memory."""
 
+    def _local(self, lines: Sequence[Line]) -> Sequence[Line]:
+        view = self.control.view()
+        return in_zone(lines, view.status.zone, view.now) if view.status is not None else lines
+
     async def healthz(self, _: web.Request) -> web.Response:
         return _verdict(health.why_not_alive(self.control.view()))
 
@@ -211,7 +216,7 @@ class _Pages:
         found = self.control.view().plan
         if found is None:
             return _text("no plan yet", 503)
-        return _answer(request, plan.plan_document(found), plan.plan_lines(found))
+        return _answer(request, plan.plan_document(found), self._local(plan.plan_lines(found)))
 
     async def explain(self, request: web.Request) -> web.Response:
         view = self.control.view()
@@ -226,7 +231,7 @@ class _Pages:
         for explanation in found:
             lines += [*explain.explanation_lines(explanation, now=view.now), line.line()]
         documents: list[Plain] = list(map(explain.explanation_document, found))
-        return _answer(request, documents, lines[:-1])
+        return _answer(request, documents, self._local(lines[:-1]))
 
     async def dumps(self, request: web.Request) -> web.Response:
         name, view = request.match_info.get("name"), self.control.view()
@@ -278,7 +283,7 @@ class _Pages:
             orders = ()
         entries = history.with_orders(actions, orders, name)
         documents: list[Plain] = [*history.history_document(entries)]
-        lines = history.history_lines(entries, now=view.now)
+        lines = self._local(history.history_lines(entries, now=view.now))
         return _answer(request, documents, lines)
 
     async def commit(self, request: web.Request) -> web.Response:
@@ -288,7 +293,7 @@ class _Pages:
             text = f"Commit {line.printable(wanted)} was never in force.\n"
             return _text(text, 404)
         document = commit_report.report_document(found)
-        return _answer(request, document, commit_report.report_lines(found))
+        return _answer(request, document, self._local(commit_report.report_lines(found)))
 
     async def restore_tests(self, request: web.Request) -> web.Response:
         view = self.control.view()
@@ -298,7 +303,9 @@ class _Pages:
 
     async def healing(self, request: web.Request) -> web.Response:
         found = healing.reports(self.control.view().records())
-        return _answer(request, [*healing.report_document(found)], healing.report_lines(found))
+        return _answer(
+            request, [*healing.report_document(found)], self._local(healing.report_lines(found))
+        )
 
     async def post_trigger(self, _: web.Request) -> web.Response:
         self.control.trigger()

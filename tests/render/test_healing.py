@@ -77,9 +77,9 @@ def test_report_is_readable() -> None:
         line.plain(lines)
         == """\
 simrs, http :8080/: 3 cases, 1 mistake
-  2026-11-24 04:00:00Z  simrs-1  restart-unit tomcat9.service due  MISTAKE: it recovered by itself after 40s
-  2026-11-24 05:10:00Z  simrs-1  restart-unit tomcat9.service due  right: it was healthy only after 10m
-  2026-11-24 07:20:00Z  simrs-1  restart-unit tomcat9.service due  not healthy yet
+  2026-11-24 04:00:00 UTC  simrs-1  restart-unit tomcat9.service due  MISTAKE: it recovered by itself after 40s
+  2026-11-24 05:10:00 UTC  simrs-1  restart-unit tomcat9.service due  right: it was healthy only after 10m
+  2026-11-24 07:20:00 UTC  simrs-1  restart-unit tomcat9.service due  not healthy yet
 """
     )
 

@@ -199,3 +199,14 @@ def test_targets_require_a_token_and_a_known_cluster() -> None:
     assert ask("/targets").text == "[]"
     assert ask("/targets", headers={}).status == 401
     assert ask("/targets", replace(VIEW, status=None)).status == 503
+
+
+@pytest.mark.parametrize("path", ["/history", "/explain/web-1"])
+def test_times_are_in_the_zone_of_the_site(path: str) -> None:
+    assert VIEW.status is not None
+    view = replace(VIEW, status=replace(VIEW.status, zone="Asia/Jakarta"))
+
+    text = ask(f"{path}?as=text", view).text
+
+    assert " WIB" in text
+    assert " UTC" not in text

@@ -32,3 +32,5 @@ class Preview:
     """How long each guest was usually down when qlop interrupted it."""
     node_failures: tuple[NodeFailure, ...] = ()
     """What would happen if each node failed, after the planned actions."""
+    zone: str = "UTC"
+    """The time zone of the site."""

@@ -180,7 +180,7 @@ def _row(case: JudgedCase) -> tuple[Span, ...]:
         Result.OPEN: ("not healthy yet", Tone.WARN),
     }[case.result]
     return (
-        Span(f"{case.at:%Y-%m-%d %H:%M:%S}Z", Tone.DIM),
+        Span(f"{case.at:%Y-%m-%d %H:%M:%S} UTC", Tone.DIM),
         Span(case.subject, Tone.STRONG),
         Span(f"{case.step} {verb}"),
         Span(text, tone),

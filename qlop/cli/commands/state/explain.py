@@ -36,6 +36,7 @@ def _explain_now(
     from qlop.cli.support.terminal import CommandError
     from qlop.render import explain as rendering
     from qlop.render import subject_names
+    from qlop.render.formats.time_zone import in_zone
 
     result, records = read_cluster.read_with_journal(options.settings_of(config, overrides))
     if result.plan is None or result.source is None:
@@ -49,5 +50,6 @@ def _explain_now(
         return 0
     for number, explanation in enumerate(found):
         terminal.show([line()] if number else [])
-        terminal.show(rendering.explanation_lines(explanation, now=result.status.at))
+        lines = rendering.explanation_lines(explanation, now=result.status.at)
+        terminal.show(in_zone(lines, result.status.zone, result.status.at))
     return 0
