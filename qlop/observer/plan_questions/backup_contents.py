@@ -10,7 +10,7 @@ from qlop.model.observed.state import BackupContent
 from qlop.observer.assemble import Overview
 from qlop.observer.cluster import api_reads
 from qlop.ports import PveApi
-from qlop.pve import calls, parse_archive
+from qlop.pve import calls, parse_backup_content
 
 TIMEOUT_S = 30.0
 """PVE opens the backup for this, which takes seconds on a slow storage."""
@@ -44,13 +44,13 @@ class BackupContentReader:
 
     async def _read(self, volume: str, overview: Overview) -> Reading[BackupContent]:
         """Return the content of a backup, from the first node that can read it."""
-        storage, kind = StorageId(volume.partition(":")[0]), parse_archive.kind_of(volume)
+        storage, kind = StorageId(volume.partition(":")[0]), parse_backup_content.kind_of(volume)
         reasons: list[str] = []
         for store in overview.stores(frozenset({"backup"})):
             if store.storage != storage:
                 continue
             call = calls.backup_config(store.node, volume)
-            parse = partial(parse_archive.parse_backup_config, kind)
+            parse = partial(parse_backup_content.parse_backup_config, kind)
             reading = await api_reads.ask(self._api, call, parse, TIMEOUT_S)
             if isinstance(reading, Known):
                 node = None if store.shared else store.node

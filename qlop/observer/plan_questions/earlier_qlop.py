@@ -14,7 +14,7 @@ from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.observer.cluster import api_reads
 from qlop.observer.plan_questions.guest_tasks import tasks_in
 from qlop.ports import PveApi
-from qlop.pve import calls, parse_archive
+from qlop.pve import calls, parse_backup_content
 
 TIMEOUT_S = 30.0
 BACKUPS_MAX = 500
@@ -57,7 +57,7 @@ class PastReader:
                 answer = await api_reads.read(self._api, call, TIMEOUT_S)
             if not isinstance(answer, Known):
                 return None
-            return parse_archive.parse_archived(answer.value, backup)
+            return parse_backup_content.parse_archived(answer.value, backup)
 
         found = await asyncio.gather(*(read(backup) for backup in left[:BACKUPS_MAX]))
         self.archived = tuple(guest for guest in found if guest is not None)
