@@ -127,6 +127,14 @@ groups:
             The last valid commit stays in force, so newer changes have no effect. Run `qlop status`
             for the reason.
 
+      - alert: QlopNotificationsFailing
+        expr: qlop_notifications_failing > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: qlop can't send its notifications.
+          description: qlop keeps the messages and tries again. Run `qlop status` for the reason.
+
       - alert: QlopGuestsNotReady
         # A guest that waits as planned is no problem.
         expr: >-
