@@ -138,7 +138,7 @@ def test_news_survives_a_hanging_mail_server_and_a_restart(
     title = "[hospital] Guest checked is not running. (and 2 more problems)"
     assert mails[0]["Subject"] == bodies[0]["title"] == title
     assert {body["type"] for body in bodies[1:]} == {"success"}
-    assert "FAIL: Notifications to mailtos (line 2) fail" in shown
+    assert "WARN: The daemon reports: Notifications to mailtos (line 2) fail" in shown
     assert [
         form for value in (PASSWORD, TOKEN) for form in spellings(value) if form in shown
     ] == []

@@ -22,6 +22,8 @@ SPACE_LOW = GIB
 """Free space for the journal. Without a journal entry qlop makes no change."""
 SSH_TIMEOUT_S = 6.0
 GIT_TIMEOUT_S = 5.0
+_OF_DAEMON = ("git-", "notification-", "secret-")
+"""The codes of warnings that the daemon may have although the checks of this command pass."""
 
 
 def check_service(settings: Settings) -> list[CheckResult]:
@@ -48,7 +50,7 @@ def _daemon_problems(status: object) -> Iterator[CheckResult]:
     if stalled := status.get("stalled"):
         yield warning(f"The daemon changes nothing: {stalled}", "qlop status")
     for finding in status.get("findings", ()):
-        if finding["severity"] == "error" or finding["code"].startswith("git-"):
+        if finding["severity"] == "error" or finding["code"].startswith(_OF_DAEMON):
             yield warning(f"The daemon reports: {finding['message']}", finding["hint"])
 
 
