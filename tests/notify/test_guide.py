@@ -10,7 +10,7 @@ import apprise
 import pytest
 
 from qlop.model.masking import spellings
-from qlop.notify import worker
+from qlop.notify import outbox, worker
 from tests.e2e import served
 from tests.e2e.served import free_port, managed_vm, run_daemon, serve_site, service, wait_until
 from tests.guides.guide import Guide
@@ -133,10 +133,14 @@ def test_news_survives_a_hanging_mail_server_and_a_restart(
             command = re.search(r"(?s)start checked.*?`qlop (approve \w+)`", bodies[0]["message"])
             assert command is not None, bodies
             assert site.qlop(*command[1].split()).returncode == 0
-            wait_until(lambda: "Resolved: Guest checked" in str(bodies), why=daemon.log)
+            state = site.journal.with_name("notifications.json")
+            # Both destinations get three problems and two recoveries.
+            wait_until(lambda: outbox.load(state).first == 5, why=daemon.log)
+            daemon.terminate()
 
     title = "[hospital] Guest checked is not running. (and 2 more problems)"
     assert mails[0]["Subject"] == bodies[0]["title"] == title
+    assert any("Resolved: Guest checked" in mail.get_content() for mail in mails)
     assert {body["type"] for body in bodies[1:]} == {"success"}
     assert "WARN: The daemon reports: Notifications to mailtos (line 2) fail" in shown
     assert [
