@@ -8,6 +8,7 @@ import pytest
 
 SETUP = Path(__file__).parents[2] / "scripts" / "setup"
 NEEDED = {
+    "chromium": "chromium",
     "curl": "curl",
     "git": "git",
     "sshd": "openssh-server",
@@ -24,6 +25,7 @@ NEEDED = {
     "openssl": "openssl",
     "zstd": "zstd",
     "age": "age",
+    "fakeroot": "fakeroot",
 }
 IN_SBIN = {"ip", "mariadbd", "sshd"}
 """These are also looked for in /usr/sbin, where this machine may have them."""
@@ -77,7 +79,7 @@ def test_all_missing_packages_are_in_one_command(machine: Path) -> None:
     program(machine / "bin" / "sshd")
 
     assert set_up(machine, "--test").stderr.endswith(
-        "apt-get install curl git openssh-client prometheus prometheus-alertmanager"
-        " man-db procps systemd postgresql mariadb-client zstd"
-        " age\n"
+        "apt-get install chromium curl git openssh-client prometheus prometheus-alertmanager"
+        " man-db procps openssl systemd postgresql mariadb-client zstd"
+        " age fakeroot\n"
     )
