@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import signal
 from collections import deque
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
@@ -14,6 +14,7 @@ import structlog
 from qlop import __version__, wiring
 from qlop.controller import preview
 from qlop.controller.background import in_background
+from qlop.controller.cluster_lease import ClusterLease, LeaseState
 from qlop.controller.cycle import CycleResult
 from qlop.controller.git_watch import GitWatch
 from qlop.controller.lease import FileLease
@@ -33,6 +34,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
 from qlop.model.orders import Order
 from qlop.model.plan.preview import Preview
+from qlop.model.status import BEFORE_FIRST_CYCLE
 from qlop.notify.notifier import Notifier
 from qlop.ports import ErrorKind, PortError
 from qlop.render.commit_report import CommitReport
@@ -136,18 +138,32 @@ class Daemon:
             log.info("daemon started", version=__version__, ports=ports, acting=self._act)
             self._trail.write("daemon-started", {"qlop_version": __version__, "acting": self._act})
             lease = FileLease(self._settings.lease_file)
-            if self._act and not await self._wait_for(lease):
+            if self._act and not await self._wait_for(
+                lambda: "" if wiring.acquire(lease, self._settings) else LEASE
+            ):
                 return
             try:
                 async with in_background(self._notifier.run()):
-                    while not self._stopping.is_set():
-                        await self._run_cycles(lease)
+                    await self._run_with_cluster_lease()
             finally:
                 lease.release()
         self._trail.write("daemon-stopped", {})
         log.info("daemon stopped")
 
-    async def _run_cycles(self, lease: FileLease) -> None:
+    async def _run_with_cluster_lease(self) -> None:
+        """Run cycles, except while a qlop on another machine holds the lease."""
+        async with (
+            wiring.cluster_lease(self._settings, self._metrics) as lease,
+            lease.kept() if self._act else contextlib.nullcontext(),
+        ):
+            while await self._wait_for(
+                lambda: (
+                    f"another qlop: {lease.obstacle()}" if lease.state is LeaseState.OTHERS else ""
+                )
+            ):
+                await self._run_cycles(lease)
+
+    async def _run_cycles(self, lease: ClusterLease) -> None:
         """Run cycles until a signal stops the daemon, or until somebody sets the machine's clock.
 
         In the second case all components are created again, because they have stored times.
@@ -168,6 +184,7 @@ class Daemon:
             trail=self._trail,
         ) as parts:
             self._parts = parts
+            lease.on_loss = parts.stop
             parts.secrets.local = self._secrets.local
             self._manifests.on_end = parts.triggers.request_read
             self._manifests.on_result = parts.triggers.request_cycle
@@ -201,11 +218,15 @@ class Daemon:
             async with listening(socket, local) as first, listening(port, remote) as second:
                 yield first, second
 
-    async def _wait_for(self, lease: FileLease) -> bool:
-        """Wait for the lease. Return False if a signal stops the daemon before."""
-        while not wiring.acquire(lease, self._settings):
-            self._started_at, self._waits_for = self._clock.now(), LEASE
-            self._notify_systemd(f"waiting for {LEASE}")
+    async def _wait_for(self, awaited: Callable[[], str]) -> bool:
+        """Wait until ``awaited`` returns nothing. Return False if a signal stops the daemon before."""
+        while text := awaited():
+            if text != self._waits_for:
+                log.warning("standby", waiting_for=text)
+            self._started_at, self._waits_for = self._clock.now(), text
+            self._last = self._parts = None
+            self._metrics.publish(BEFORE_FIRST_CYCLE, queued=0)
+            self._notify_systemd(f"waiting for {text}")
             try:
                 async with asyncio.timeout(STANDBY_POLL.total_seconds()):
                     await self._stopping.wait()
@@ -373,6 +394,7 @@ class Daemon:
         findings = (*result.status.findings, *not_listening, *self._secrets.findings())
         findings += self._uptime_kuma.findings()
         findings += self._notifier.findings()
+        findings += self._parts.lease_findings() if self._parts is not None else ()
         status = replace(result.status, findings=findings, dumps=self._dumps())
         result = replace(result, status=status)
         self._last = result

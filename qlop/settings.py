@@ -23,6 +23,7 @@ from pydantic import (
 from qlop import paths
 from qlop.model import units
 from qlop.model.ids import VmId
+from qlop.model.privileges import LEASE_MAPPING
 
 DEFAULT_API_PORT = 8006
 DEFAULT_LISTEN_PORT = 9650
@@ -445,7 +446,11 @@ class Settings(_Section):
     orders: Path | None = None
     """File with the orders of people (`qlop approve`, `qlop freeze`). Default: `orders.sqlite3` beside the journal. Everybody who can write it can give orders."""
     lease: Path | None = None
-    """Lock file. Of several daemons, only the one with the lock makes changes. Default: `lease` beside the journal."""
+    """Lock file. Of several daemons on this machine, only the one with the lock makes changes. Default: `lease` beside the journal."""
+    lease_mapping: str = Field(default=LEASE_MAPPING, pattern=r"^[A-Za-z][A-Za-z0-9_-]+$")
+    """Directory mapping in PVE with the lease. Installations that manage different guests of one cluster need different ones."""
+    standby_wait: Span = timedelta(minutes=10)
+    """How long a second daemon waits after the active one has stopped, before it takes over. It waits at least 30s."""
     socket: Path | None = None
     """Unix socket for the commands. Default: `/run/qlop/qlop.sock`, or `qlop.sock` beside the journal if `journal` is set."""
     socket_group: str = "qlop-admin"

@@ -10,7 +10,9 @@ from datetime import timedelta
 from pathlib import Path
 
 from qlop import __version__
+from qlop.controller import lease_setup
 from qlop.controller.cluster_clock import ClusterClock
+from qlop.controller.cluster_lease import ClusterLease, LeaseState
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.dumps.runner import DumpAccess, DumpRunner
 from qlop.controller.git_watch import GitWatch
@@ -92,6 +94,7 @@ class Components:
     """None if qlop does not comment on pull requests."""
     tidy: Callable[[], object] = field(default=tuple)
     """Removes old records from the journal."""
+    lease_findings: Callable[[], tuple[Finding, ...]] = field(default=tuple)
     loop: Loop | None = field(default=None)
 
     async def run(
@@ -196,9 +199,13 @@ async def read_write(
         )
     metrics = Metrics(version=__version__)
     try:
-        async with manifests_for_command(settings) as manifests:
+        async with (
+            manifests_for_command(settings) as manifests,
+            cluster_lease(settings, metrics) as shared,
+            lease_setup.for_command(shared),
+        ):
             with read_write_components(
-                settings, metrics, lease, on_event, manifests=manifests
+                settings, metrics, shared, on_event, manifests=manifests
             ) as parts:
                 yield parts
     finally:
@@ -209,7 +216,7 @@ async def read_write(
 def read_write_components(
     settings: Settings,
     metrics: Metrics,
-    lease: FileLease,
+    lease: ClusterLease,
     on_event: Callable[[Event], None],
     *,
     act: bool = True,
@@ -321,7 +328,7 @@ def _add_executor(
     api: PveApi,
     ledger: Ledger,
     metrics: Metrics,
-    lease: FileLease,
+    lease: ClusterLease,
     *,
     settings: Settings,
 ) -> None:
@@ -343,11 +350,15 @@ def _add_executor(
         on_event=parts.engine.on_event,
         on_end=on_end,
         secrets=parts.secrets,
-        may_dispatch=lambda: lease.is_held,
         guest_shells=_guest_shells(parts, api, settings.guest_ssh),
         node_shell=node_shell(settings),
+        may_dispatch=lambda: not lease.obstacle(),
+        confirm_lease=lease.confirm,
     )
-    parts.engine.is_leading = lambda: lease.is_held
+    parts.engine.is_leading = lambda: lease.state is not LeaseState.OTHERS
+    parts.engine.lease_obstacle = lease.obstacle
+    parts.lease_findings = lease.findings
+    lease.on_change = parts.triggers.request_cycle
 
 
 def _guest_shells(
@@ -473,6 +484,13 @@ def add_git(parts: Components, watch: GitWatch, comments: PullRequestComments | 
 
 def _records(settings: Settings) -> Sequence[JournalRecord]:
     return sqlite.read(settings.journal) if settings.journal.exists() else ()
+
+
+@asynccontextmanager
+async def cluster_lease(settings: Settings, metrics: Metrics) -> AsyncIterator[ClusterLease]:
+    """Yield the lease in the cluster. Nothing is read or written yet."""
+    with _api(lease_setup.api_settings(settings), metrics) as api:
+        yield lease_setup.lease_for(settings, api)
 
 
 def acquire(lease: FileLease, settings: Settings) -> bool:

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta
 
+from qlop.controller.cluster_lease import ClusterLease
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.loop import Loop
 from qlop.controller.manifests.active import ManifestSource
@@ -48,6 +49,7 @@ class WholeDaemon:
     copy_prober: Callable[[CheckedGuest], Prober] | None = None
     triggers: Triggers = field(default_factory=Triggers)
     seed: int = 1
+    lease: ClusterLease | None = None
     reads_usage: bool = False
     executor: Executor = field(init=False)
     engine: CycleRunner = field(init=False)
@@ -73,6 +75,7 @@ class WholeDaemon:
             on_end=self._note_end,
             may_dispatch=self.is_leading,
             node_shell=self.node_shell,
+            confirm_lease=self.lease.confirm if self.lease is not None else None,
         )
         self.engine = CycleRunner(
             manifests=self.manifests,

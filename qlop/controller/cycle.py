@@ -97,6 +97,8 @@ class CycleRunner:
     use_secrets: Callable[[Desired], Mapping[SecretRef, str]] = lambda _: {}
     """Provides the secrets of these manifests, and returns those that can't be used."""
     trail: DecisionTrail | None = None
+    lease_obstacle: Callable[[], str] = str
+    """Returns why the lease in the cluster allows no change now, empty if it does."""
     caller: str = ""
     """The id of the API token. Messages about missing privileges name it."""
     machine: OwnMachine = field(default_factory=OwnMachine)
@@ -312,7 +314,9 @@ class CycleRunner:
             observed_at=observed_at,
             reconciled_at=reconciled_at,
             leading=leading,
-            stalled=self._file_error() or _stalled(active, observed, plan, leading=leading),
+            stalled=self._file_error()
+            or _stalled(active, observed, plan, leading=leading)
+            or self.lease_obstacle(),
             quorate=observed.quorate == Known(True),
             has_lost_quorum=observed.quorate == Known(False),
             zone=source.desired.cluster.policy.timezone,

@@ -1,8 +1,7 @@
 """Make sure that only one of several daemons on a machine makes changes.
 
-The lease is a lock on a file, which the kernel releases when the process dies. It does not
-protect against a daemon on another machine. In that case, the checks before each change and
-PVE's digests prevent conflicts.
+The lease is a lock on a file, which the kernel releases when the process dies. It protects the
+journal. ``cluster_lease`` protects against a daemon on another machine.
 """
 
 import fcntl

@@ -90,12 +90,14 @@ class Executor:
         on_event: Callable[[Event], None],
         on_end: Callable[[AnyIntended, Finished], None],
         may_dispatch: Callable[[], bool] = lambda: True,
+        confirm_lease: Callable[[], Awaitable[str]] | None = None,
         guest_shells: GuestShells | None = None,
         secrets: SecretStore | None = None,
         node_shell: RemoteShell | None = None,
     ) -> None:
         """Prepare. Before each request, ``may_dispatch`` returns whether qlop holds the lease.
 
+        ``confirm_lease`` asks the cluster, and returns why nothing may be changed.
         ``guest_shells`` opens an SSH connection to a guest, None if this is not configured.
         """
         self._api = api
@@ -104,6 +106,7 @@ class Executor:
         self._on_event = on_event
         self._on_end = on_end
         self._may_dispatch = may_dispatch
+        self._confirm_lease = confirm_lease
         self._guest_shells = guest_shells
         self._secrets = secrets or SecretStore()
         self._node_shell = node_shell
@@ -270,7 +273,8 @@ class Executor:
         node = intended.node if isinstance(intended, Intended) else None
         self._emit(intended, EventKind.ACTION_STARTED, started_text(intended))
         try:
-            objection = await guard.reason_not_to_send(self._api, planned)
+            objection = await self._confirm_lease() if self._confirm_lease is not None else ""
+            objection = objection or await guard.reason_not_to_send(self._api, planned)
             objection = objection or await self._quorum.objection(node)
         except PortError as error:
             place = node or "the cluster"

@@ -18,6 +18,7 @@ class Feature(Enum):
     AGENT = "ask guest agents"
     FILE_SYSTEMS = "read the free space in VMs"
     AGENT_COMMANDS = "restart units in guests"
+    LEASE = "hold the lease"
     POOLS = "manage pools"
     SYSTEM_OPTIONS = "set startup, or create privileged containers"
     TEST_NETWORK = "check copies on the test network"
@@ -25,7 +26,9 @@ class Feature(Enum):
     RANDOM_NUMBERS = "use the random number generator of a node"
 
 
-STANDARD: Final = frozenset({Feature.READ, Feature.GUESTS, Feature.AGENT, Feature.POOLS})
+STANDARD: Final = frozenset(
+    {Feature.READ, Feature.GUESTS, Feature.AGENT, Feature.POOLS, Feature.LEASE}
+)
 """The features that a new installation gets, before it has manifests."""
 
 
@@ -48,6 +51,11 @@ class Grant:
 RUNNER_PATH: Final = "/vms/VMID"
 STORAGE_PATH: Final = "/storage/STORAGE"
 """Paths of the table that contain a name of the site."""
+
+LEASE_MAPPING: Final = "qlop-lease"
+LEASE_MAP: Final = "node=nobody,path=/qlop"
+LEASE_FREE: Final = "free"
+"""The directory mapping of the lease, as root creates it. It maps no directory of a real node."""
 
 GRANTS: Final = (
     Grant(
@@ -165,6 +173,13 @@ GRANTS: Final = (
         path="/pool",
         role="QlopPools",
         use="put guests into pools, and manage declared [pools](pools.md)",
+    ),
+    Grant(
+        feature=Feature.LEASE,
+        privileges=("Mapping.Modify",),
+        path=f"/mapping/dir/{LEASE_MAPPING}",
+        role="QlopLease",
+        use="hold the [lease](high-availability.md#the-lease), from PVE 8.4",
     ),
     Grant(
         feature=Feature.SYSTEM_OPTIONS,

@@ -6,7 +6,7 @@ They can be run again: existing roles keep their privileges.
 from collections.abc import Iterable, Iterator
 
 from qlop.model import privileges
-from qlop.model.privileges import Grant
+from qlop.model.privileges import Feature, Grant
 
 CALLER = "qlop@pve!daemon"
 
@@ -29,14 +29,25 @@ def role_commands(
     the commands try both.
     """
     by_role: dict[tuple[str, str, bool], list[str]] = {}
+    leases: list[str] = []
     for grant in grants:
+        if grant.feature is Feature.LEASE:
+            leases.append(_new_lease(grant.path.rpartition("/")[2]))
         key = (grant.role, grant.path, grant.propagates)
         by_role.setdefault(key, []).extend(grant.privileges)
-    return [
+    return leases + [
         command
         for (role, path, propagates), names in by_role.items()
         for command in _role(role, path, names, token_id, before_9=before_9, propagates=propagates)
     ]
+
+
+def _new_lease(mapping: str) -> str:
+    """Return the command that creates the lease. It fails if the lease exists, or before PVE 8.4."""
+    return (
+        f"pvesh create /cluster/mapping/dir --id {mapping} --map {privileges.LEASE_MAP}"
+        f" --description {privileges.LEASE_FREE} 2>/dev/null || true"
+    )
 
 
 def _role(

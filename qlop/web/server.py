@@ -199,7 +199,7 @@ class _Pages:
     async def status(self, request: web.Request) -> web.Response:
         view = self.control.view()
         if view.status is None:
-            return _text("no cycle has finished yet", 503)
+            return _text(health.why_not_ready(view), 503)
         lines = status.status_lines(
             view.status, now=view.now, stale_after=health.stale_after(view)
         )

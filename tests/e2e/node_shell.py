@@ -1,11 +1,12 @@
 """Run ``pveum`` commands as root on a node of a simulated cluster, with a real shell.
 
-The program ``pveum`` is this module. It calls the API of the simulated cluster.
+The programs ``pveum`` and ``pvesh`` are this module. It calls the API of the simulated cluster.
 """
 
 import http.client
 import json
 import os
+import shutil
 import ssl
 import subprocess
 import sys
@@ -25,6 +26,7 @@ def run(server: "SimServer", directory: Path, commands: list[str]) -> str:
     program.parent.mkdir(parents=True, exist_ok=True)
     program.write_text(f'#!/bin/sh\nexec {sys.executable} -S {Path(__file__)} "$@"\n')
     program.chmod(0o755)
+    shutil.copy(program, program.with_name("pvesh"))
     own = directory / "pve" / "nodes" / "pve1"
     own.mkdir(parents=True, exist_ok=True)
     (own / "pve-ssl.pem").write_bytes(server.ca_file.read_bytes())
@@ -60,6 +62,8 @@ def main(arguments: list[str]) -> int:
             status, data = _call("PUT", f"/access/roles/{role}", options)
         case ["acl", "modify", path]:
             status, data = _call("PUT", "/access/acl", {"path": path, **options})
+        case ["create", path]:
+            status, data = _call("POST", path, options)
         case _:
             sys.stderr.write(f"ERROR: unknown command {arguments}\n")
             return 255

@@ -35,6 +35,7 @@ from qlop.model.guest.owner_mark import OwnerMark, derived_uuid, signed_descript
 from qlop.model.history.records import ActionRecord, GuestsSeen, JournalRecord
 from qlop.model.ids import ClusterName, ServiceName, VmId
 from qlop.ports import PortError
+from qlop.pve import lease_calls
 
 ROOT = Path(__file__).parents[2]
 CLUSTER = ClusterName("hospital")
@@ -69,7 +70,7 @@ class Change:
 
 
 class RecordingCluster(Cluster):
-    """A simulated cluster that records all changes."""
+    """A simulated cluster that records all changes, except renewals of the lease."""
 
     def __init__(self, spec: ClusterSpec, *, now: float) -> None:
         super().__init__(spec, seed=1, now=now)
@@ -96,7 +97,7 @@ class RecordingCluster(Cluster):
     @override
     def _run(self, call: Call, request: SimRequest) -> SimResponse:
         response = super()._run(call, request)
-        if request.method != "GET":
+        if request.method != "GET" and call.route.template != lease_calls.ROUTE:
             self.changes.append(
                 Change(
                     route=f"{request.method} {call.route.template}",

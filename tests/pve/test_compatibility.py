@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from qlop.ports import PveCall
-from qlop.pve import calls, versions
+from qlop.pve import calls, lease_calls, versions
 from tests.pve import compatibility
 from tests.pve.compatibility import REFERENCE, VERSIONS
 
@@ -33,6 +33,16 @@ def test_version_has_a_warning_only_if_it_refuses_a_call(version: str) -> None:
     refused = compatibility.refused(version)
 
     assert bool(refused) is bool(remark), (refused, remark)
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+def test_lease_is_available_from_its_first_version(version: str) -> None:
+    for call in (lease_calls.read("qlop-lease"), lease_calls.write("qlop-lease", "free", "0a")):
+        errors = compatibility.errors_in(call, compatibility.load(version))
+
+        assert errors == (
+            ["no such method"] if parsed(version) < lease_calls.FIRST_VERSION else []
+        )
 
 
 def test_oldest_and_newest_supported_versions_were_checked() -> None:

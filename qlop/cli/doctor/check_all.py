@@ -8,6 +8,7 @@ from qlop.cli.doctor import (
     cluster,
     connection,
     guest_agents,
+    lease,
     machine,
     notifications,
     secrets,
@@ -132,9 +133,10 @@ async def _privilege_results(
     if isinstance(listed, Unknown):
         return [skipped(f"The privileges of the token could not be read: {listed.reason}")]
     assert connected.version is not None, "an endpoint has answered"
-    return token.check(
+    results = token.check(
         manifests.desired,
         listed.value,
         settings.api.token_id,
         before_9=connected.version[0] < FIRST_VERSION_WITH_AGENT_PRIVILEGES,
     )
+    return results + await lease.check(api, settings, listed.value, connected.version)

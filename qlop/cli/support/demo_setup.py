@@ -19,6 +19,7 @@ from qlop import paths
 from qlop.cli.support import demo_monitoring, simulator, terminal
 from qlop.cli.support.demo_monitoring import Changes, Monitoring
 from qlop.cli.support.terminal import CommandError
+from qlop.model.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
 from qlop.render.formats.line import line
 from qlop.settings import DEFAULT_LISTEN_PORT, Address
 
@@ -140,6 +141,8 @@ def _cluster(directory: Path, speed: float) -> Iterator["Connection"]:
     from pvesim.serve import background, running
 
     server = background.server_for(cluster_spec.hospital(), directory, speed=speed)
+    lease = {"map": LEASE_MAP, "description": LEASE_FREE}
+    server.cluster.world.mappings["dir"] = {LEASE_MAPPING: lease}
     default_directory = running.private(running.default_directory())
     with (
         server.in_background(),

@@ -217,9 +217,11 @@ class World:
         """Refuse a change without quorum.
 
         ``what`` names the configuration file behind a cluster lock, if there is one. Such a call
-        waits 9 s first and fails with a text of its own.
+        waits 9 s first and fails with a text of its own. The lock needs an answer of the other
+        nodes, so an isolated node does not get it, even before it has noticed the isolation.
         """
-        if self.is_quorate():
+        is_alone = bool(self.viewer) and len(self.nodes) > 1 and self.forced_quorum is None
+        if self.is_quorate() and not (what and is_alone):
             return
         if what:
             raise ApiError(f"cfs-lock '{what}' error: no quorum!", delay_s=9.0)

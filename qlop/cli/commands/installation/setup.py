@@ -13,7 +13,7 @@ from pydantic import TypeAdapter, ValidationError
 from qlop import paths
 from qlop.cli.commands.installation import doctor
 from qlop.cli.commands.ownership import import_
-from qlop.cli.setup import connect, files, settings_text, unit
+from qlop.cli.setup import connect, files, high_availability, settings_text, unit
 from qlop.cli.setup.connect import Request
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.setup.join_cluster import Cluster
@@ -71,16 +71,19 @@ class StepOptions:
     starts: Annotated[
         bool, typer.Option("--start/--no-start", help="Offer to install and start the service.")
     ] = True
+    ha: Annotated[
+        bool, typer.Option("--ha", help="Only print the steps to run qlop under PVE HA.")
+    ] = False
 
 
 Hosts = Annotated[
-    list[str],
+    list[str] | None,
     typer.Argument(help="Name or address of a node. The other nodes are found automatically."),
 ]
 
 
 def setup(
-    hosts: Hosts,
+    hosts: Hosts = None,
     *,
     connection: ConnectionOptions,
     steps: StepOptions,
@@ -93,6 +96,11 @@ def setup(
     `qlop doctor`. It can be interrupted and run again. Existing settings are changed
     only after a question, and a copy is kept.
     """
+    if steps.ha:
+        typer.echo("\n".join(high_availability.steps_text(connection.token_id)))
+        return 0
+    if not hosts:
+        raise typer.BadParameter("The name of a node is required, for example: qlop setup pve1")
     config = (config or paths.SETTINGS).absolute()
     dialog = Dialog(says_yes=steps.yes)
     _check_writable(config)
@@ -157,7 +165,7 @@ def _grants(config: Path, *, read_only: bool) -> tuple[Grant, ...]:
     if desired is not None:
         # qlop makes the backups itself if it may not manage backup jobs.
         used = required_privileges.required_features(desired) - {Feature.BACKUP_JOBS}
-        features = used | {Feature.GUESTS}
+        features = used | {Feature.GUESTS, Feature.LEASE}
     return required_privileges.required_grants(features, desired)
 
 

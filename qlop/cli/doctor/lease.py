@@ -1,0 +1,39 @@
+"""Check that the lease is set up, which keeps a second qlop from changing the cluster."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from qlop.model import privileges
+from qlop.model.check_result import CheckResult, failure, passed, warning
+from qlop.model.privileges import Feature
+from qlop.ports import PortError, PveApi
+from qlop.pve import lease_calls
+from qlop.render import pveum
+from qlop.settings import Settings
+
+
+async def check(
+    api: PveApi, settings: Settings, listed: Mapping[str, frozenset[str]], version: tuple[int, ...]
+) -> list[CheckResult]:
+    """Return the result, or none for a token that only reads. ``listed`` are its privileges."""
+    if not any("VM.PowerMgmt" in given for given in listed.values()):
+        return []
+    risk = "A second qlop could change guests at the same time."
+    if version < lease_calls.FIRST_VERSION:
+        return [warning(f"The lease requires PVE 8.4 or newer. {risk}", "Run only one qlop.")]
+    mapping = settings.lease_mapping
+    path = f"/mapping/dir/{mapping}"
+    try:
+        entry = lease_calls.parse_entry(await api.call(lease_calls.read(mapping)))
+    except PortError as error:
+        reason = lease_calls.why_unavailable(error, mapping)
+        if not reason:
+            remedy = f"In PVE, check {mapping} under Datacenter, Directory Mappings."
+            return [failure(f"The lease can't be read, so qlop changes nothing: {error}", remedy)]
+    else:
+        if "Mapping.Modify" in privileges.privileges_at(path, listed):
+            return [passed(f"The lease is set up: {entry.text.partition(' #')[0]!r:.120}.")]
+        reason = f"the API token lacks Mapping.Modify on {path}"
+    grants = [replace(grant, path=path) for grant in privileges.grants_of([Feature.LEASE])]
+    commands = ["As root on any node:", *pveum.role_commands(grants, settings.api.token_id)]
+    return [warning(f"The lease is not set up: {reason}. {risk}", "\n".join(commands))]

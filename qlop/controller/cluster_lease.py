@@ -1,0 +1,236 @@
+"""Make sure that only one qlop changes the cluster, also if they run on different machines.
+
+The lease is a text in the cluster, which PVE replaces only if nobody has changed it since it was
+read. The holder writes a new text every few seconds, and before each change. Another qlop takes
+over if the text stays the same for long, by its own steady clock. No times are compared between
+machines. See decision 27.
+"""
+
+import asyncio
+import secrets
+import time
+from collections import deque
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+from datetime import timedelta
+from enum import Enum
+
+from qlop.controller.background import in_background
+from qlop.model.finding import Finding, Severity
+from qlop.model.privileges import LEASE_FREE
+from qlop.ports import ErrorKind, PortError, PveApi
+from qlop.pve import calls, lease_calls
+
+RENEW_S = 5.0
+VALID_S = 20.0
+"""The holder starts no change later than this after it has sent its last successful renewal."""
+TAKEOVER_S = 30.0
+"""Ten seconds more, for changes that are on their way and for clocks with different speeds."""
+RETRY_S = 2.0
+UNAVAILABLE_RETRY_S = 60.0
+FIRST_ANSWER_S = 3.0
+"""Without an answer the daemon begins to observe after this time, so that it can show the reason."""
+RELEASE_S = 2.0
+"""A daemon that stops does not wait longer. The next one then waits for ``TAKEOVER_S``."""
+
+WRITE_ATTEMPTS = 3
+"""A change of any other directory mapping makes a write fail, too."""
+TEXTS_OF_LIVE_HOLDER = 3
+"""Two texts do not prove that their writer runs: its last write may have arrived late."""
+OWN_TEXTS_KEPT = 16
+
+
+class LeaseState(Enum):
+    """What this qlop knows about the lease."""
+
+    UNKNOWN = "unknown"
+    UNAVAILABLE = "unavailable"
+    """The lease is not set up. qlop works without it."""
+    OURS = "ours"
+    OTHERS = "others"
+
+
+class ClusterLease:
+    """The lease as one process sees it. ``on_change`` is called when ``obstacle`` changes."""
+
+    def __init__(
+        self,
+        api: PveApi,
+        *,
+        mapping: str,
+        holder: str,
+        standby_wait: timedelta,
+        steady: Callable[[], float] = time.monotonic,
+    ) -> None:
+        """Prepare. ``holder`` names this process for people, in one line of ASCII."""
+        self._api = api
+        self._mapping = mapping
+        self._holder = holder
+        self._standby_wait_s = max(standby_wait.total_seconds(), TAKEOVER_S)
+        self._steady = steady
+        self._lock = asyncio.Lock()
+        self._rounds = 0
+        self._has_tried = asyncio.Event()
+        self._own: deque[str] = deque(maxlen=OWN_TEXTS_KEPT)
+        """The last texts that were sent. PVE may have written one whose answer was lost."""
+        self._valid_until: float | None = None
+        """None if this process never had the lease."""
+        self._other: tuple[str, float] | None = None
+        """The last text of another qlop, and when it was first read."""
+        self._other_texts = 0
+        self._error = "PVE has not answered yet"
+        self.state = LeaseState.UNKNOWN
+        self.on_change: Callable[[], None] = lambda: None
+        self.on_loss: Callable[[], None] = lambda: None
+        """Called when the lease turns out to belong to another qlop."""
+
+    @property
+    def is_standby(self) -> bool:
+        """Return whether another qlop was seen renewing the lease."""
+        return self._other_texts >= TEXTS_OF_LIVE_HOLDER
+
+    def obstacle(self) -> str:
+        """Return why this qlop must not change the cluster now, empty if it may."""
+        if self.state is LeaseState.UNAVAILABLE:
+            return ""
+        if self._error:
+            return f"the lease can't be confirmed: {self._error}"
+        if self.state is LeaseState.OTHERS and self._other is not None:
+            text = "".join(filter(str.isprintable, self._other[0].partition(" #")[0][:120]))
+            wait_s = self._standby_wait_s if self.is_standby else TAKEOVER_S
+            return f"the lease says '{text}'; this qlop takes over {wait_s:.0f} s after its last change"
+        is_valid = self._valid_until is not None and self._steady() < self._valid_until
+        return "" if is_valid else "the lease was not renewed in time"
+
+    def findings(self) -> tuple[Finding, ...]:
+        """Return a warning if qlop works without the lease."""
+        finding = Finding(
+            severity=Severity.WARNING,
+            code="no-lease",
+            message=f"qlop works without a lease in the cluster, because {self._error}",
+            hint="A second qlop could change guests at the same time. Run `qlop doctor`.",
+        )
+        return (finding,) if self.state is LeaseState.UNAVAILABLE else ()
+
+    async def confirm(self) -> str:
+        """Renew the lease before a change, and return the obstacle.
+
+        The clock is not enough for this: it stands still while a VM is paused.
+        """
+        if self.state is not LeaseState.UNAVAILABLE:
+            await self.refresh()
+        return self.obstacle()
+
+    async def refresh(self) -> None:
+        """Renew the lease, or take it if this is allowed. Callers that wait share one renewal."""
+        asked_after = self._rounds
+        async with self._lock:
+            if self._rounds > asked_after:
+                return
+            before = self.state, self.obstacle()
+            self._rounds += 1
+            try:
+                await self._take_or_renew()
+                self._error = ""
+            except PortError as error:
+                await self._note_error(error)
+            except asyncio.CancelledError:
+                self._rounds -= 1
+                raise
+        self._has_tried.set()
+        if self.state is LeaseState.OTHERS and before[0] is not LeaseState.OTHERS:
+            self.on_loss()
+        if (self.state, self.obstacle()) != before:
+            self.on_change()
+
+    async def run(self) -> None:
+        """Refresh the lease regularly. Never returns."""
+        while True:
+            await self.refresh()
+            if self.state is LeaseState.UNAVAILABLE:
+                await asyncio.sleep(UNAVAILABLE_RETRY_S)
+            else:
+                await asyncio.sleep(RETRY_S if self.obstacle() else RENEW_S)
+
+    @asynccontextmanager
+    async def kept(self) -> AsyncIterator[None]:
+        """Refresh the lease until the context ends. Then release it."""
+        try:
+            async with in_background(self.run()):
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(FIRST_ANSWER_S):
+                        await self._has_tried.wait()
+                yield
+        finally:
+            await self.release()
+
+    async def release(self) -> None:
+        """Let the next qlop begin at once, if the lease is still that of this process."""
+        was_ours = self.state is LeaseState.OURS
+        self.state, self._error = LeaseState.UNKNOWN, "qlop is stopping"
+        with suppress(PortError, TimeoutError):
+            async with asyncio.timeout(RELEASE_S):
+                for _ in range(WRITE_ATTEMPTS if was_ours else 0):
+                    entry = await self._read()
+                    text = f"{LEASE_FREE} #{secrets.token_hex(8)}"
+                    if entry.text not in self._own or await self._write(text, entry.digest):
+                        return
+
+    async def _take_or_renew(self) -> None:
+        for _ in range(WRITE_ATTEMPTS):
+            entry = await self._read()
+            if entry.text in self._own:
+                self._own.remove(entry.text)  # Failed writes must not push it out.
+                self._own.append(entry.text)
+            elif not self._may_take(entry.text):
+                self.state = LeaseState.OTHERS
+                return
+            # An equal text would keep the digest, and two writers could both succeed.
+            text, sent_at = f"held by {self._holder} #{secrets.token_hex(8)}", self._steady()
+            self._own.append(text)
+            if await self._write(text, entry.digest):
+                self.state, self._valid_until = LeaseState.OURS, sent_at + VALID_S
+                self._other, self._other_texts = None, 0
+                self._own.clear()
+                self._own.append(text)
+                return
+        raise PortError(ErrorKind.CONFLICT, "the directory mappings are being changed by others")
+
+    def _may_take(self, text: str) -> bool:
+        """Note the text of another qlop, and return whether it may be replaced now."""
+        is_new_process = self._other is None and self._valid_until is None
+        if is_new_process and text.partition(" #")[0] == LEASE_FREE:
+            return True
+        if self._other is None or self._other[0] != text:
+            self._other = text, self._steady()
+            self._other_texts += 1
+        wait_s = self._standby_wait_s if self.is_standby else TAKEOVER_S
+        return self._steady() - self._other[1] >= wait_s
+
+    async def _note_error(self, error: PortError) -> None:
+        reason = lease_calls.why_unavailable(error, self._mapping)
+        is_in_use = self._valid_until is not None or self._other is not None
+        if reason and not is_in_use:
+            self.state, self._error = LeaseState.UNAVAILABLE, reason
+        elif self.state is not LeaseState.UNAVAILABLE:
+            self._error = f"{reason}. Run `qlop doctor`" if reason else str(error)
+        if self.is_standby and self._other is not None:
+            # The holder may have the same problem. It gets the time to come back.
+            self._other = self._other[0], self._steady()
+        if self._own and not reason:
+            # With this answer the client leaves an endpoint that has no quorum.
+            with suppress(PortError):
+                await self._api.call(calls.cluster_status())
+
+    async def _read(self) -> lease_calls.LeaseEntry:
+        return lease_calls.parse_entry(await self._api.call(lease_calls.read(self._mapping)))
+
+    async def _write(self, text: str, digest: str) -> bool:
+        """Write a text. Return False if the digest is not the current one."""
+        try:
+            await self._api.call(lease_calls.write(self._mapping, text, digest))
+        except PortError as error:
+            if error.kind is not ErrorKind.CONFLICT:
+                raise
+            return False
+        return True

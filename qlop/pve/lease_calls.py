@@ -1,0 +1,66 @@
+"""Read and write the directory mapping whose comment is the lease. Pure."""
+
+from dataclasses import dataclass
+from http import HTTPStatus
+
+from qlop.model.privileges import LEASE_MAP
+from qlop.ports import ErrorKind, Json, Method, PortError, PveCall
+from qlop.pve.payload import FormatError, name_in, row_of, text
+
+ROUTE = "/cluster/mapping/dir/{id}"
+FIRST_VERSION = (8, 4)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LeaseEntry:
+    """The comment of the mapping, and the digest of all directory mappings."""
+
+    text: str
+    digest: str
+
+
+def read(mapping: str) -> PveCall:
+    """Read the lease. A node without quorum answers with an old one."""
+    return PveCall(method=Method.GET, route=ROUTE, at={"id": mapping})
+
+
+def write(mapping: str, new_text: str, digest: str) -> PveCall:
+    """Write the lease, unless it has changed since ``digest``. PVE requires ``map`` each time."""
+    assert digest, "PVE does not check an empty digest"
+    return PveCall(
+        method=Method.PUT,
+        route=ROUTE,
+        at={"id": mapping},
+        params={"description": new_text, "digest": digest},
+        arrays={"map": (LEASE_MAP,)},
+    )
+
+
+def parse_entry(payload: Json) -> LeaseEntry:
+    """Return the answer to ``read``.
+
+    Raises:
+        PortError: if it is invalid, or if the mapping has another purpose.
+    """
+    try:
+        row = row_of(payload)
+        entry = LeaseEntry(text=text(row, "description"), digest=name_in(row, "digest"))
+    except FormatError as error:
+        raise PortError(ErrorKind.TRANSIENT, f"PVE's answer is invalid: {error}") from None
+    match row.get("map"):
+        case [str() as only] if set(only.split(",")) == set(LEASE_MAP.split(",")):
+            return entry
+        case _:
+            message = f"the mapping is not a lease, because its map is not {LEASE_MAP}"
+            raise PortError(ErrorKind.INVALID, message)
+
+
+def why_unavailable(error: PortError, mapping: str) -> str:
+    """Return why this installation has no lease, empty if the error does not show that."""
+    if error.status == HTTPStatus.NOT_IMPLEMENTED:
+        return "it requires PVE 8.4 or newer"
+    if error.status == HTTPStatus.FORBIDDEN:
+        return f"the API token lacks Mapping.Modify on /mapping/dir/{mapping}"
+    if f"mapping '{mapping}' not found" in error.message:
+        return f"the directory mapping {mapping} does not exist"
+    return ""
