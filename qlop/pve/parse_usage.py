@@ -26,7 +26,7 @@ def parse_load(row: Row, file_systems: tuple[FileSystem, ...] = ()) -> Load | No
             file_systems = _file_system("/", integer(row, "disk"), integer(row, "maxdisk"))
     except FormatError:
         return None
-    if not isinstance(cpu, int | float) or memory <= 0 or used <= 0:
+    if not isinstance(cpu, int | float) or memory <= 0 or row.get("status") == "stopped":
         return None
     return Load(
         cpu=min(1.0, max(0.0, cpu)),
