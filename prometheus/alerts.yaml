@@ -147,6 +147,14 @@ groups:
           summary: Guest {{ $labels.guest }} has differed from its manifest for 30 minutes.
           description: Run `qlop explain {{ $labels.guest }}` for the reason.
 
+      - alert: QlopDrainBlocked
+        expr: qlop_drain_state{state="blocked"} == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: A guest cannot leave node {{ $labels.node }}, which is being drained.
+          description: Do not reboot the node yet. `qlop status` shows the guest and the reason.
+
       - alert: QlopApprovalWaiting
         expr: last_over_time(qlop_approval_waiting[10m])
         for: 1d

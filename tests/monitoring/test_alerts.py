@@ -9,6 +9,7 @@ import pytest
 from pvesim.cluster_spec import Timing
 from qlop.model.backup_status import BackupState
 from qlop.model.ids import NodeName, StorageId
+from qlop.model.plan.drain import DrainState, NodeDrain
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.status import Status
 from qlop.ports import Method, PveCall
@@ -194,6 +195,9 @@ def bad_statuses(good: Status) -> dict[str, Status]:
         **{alert: replace(good, subjects=(guest,)) for alert, guest in guests.items()},
         **{alert: replace(good, usage=found) for alert, found in usages.items()},
         **{f"{alert} guest=db": replace(good, backups=(one,)) for alert, one in backups.items()},
+        "DrainBlocked node=pve3": replace(
+            good, drains=(NodeDrain(node=NodeName("pve3"), state=DrainState.BLOCKED),)
+        ),
         "ApprovalWaiting subject=db": replace(good, awaiting_approval=(worlds.REBOOT,) * 2),
     }
 
@@ -204,6 +208,9 @@ async def test_each_alert_fires_only_for_its_cause(tmp_path: Path) -> None:
     assert {name for cause in CAUSES.values() for name in cause} <= healthy.keys()
     causes = [(alert, healthy | cause) for alert, cause in CAUSES.items()]
     causes += [(alert, exported(status)) for alert, status in bad_statuses(good).items()]
+    offline = replace(good.nodes[0], name=NodeName("pve4"), online=False)
+    drained = NodeDrain(node=offline.name, state=DrainState.DRAINED)
+    causes.append(("", exported(replace(good, nodes=(offline,), drains=(drained,)))))
     cases = [
         case(lasting(found, 1, day), expect(day, filter(None, alerts.split(","))), step=day)
         for alerts, found in [*causes, ("NotRunning", {}), ("", healthy)]
