@@ -106,7 +106,7 @@ def _has_group(group: str, path: Path) -> bool:
     """Change the group of the file, and return whether this was possible."""
     try:
         os.chown(path, -1, grp.getgrnam(group).gr_gid)
-    except (KeyError, PermissionError):
+    except (KeyError, OSError):  # In a user namespace, the error can also be EINVAL.
         return False
     return True
 

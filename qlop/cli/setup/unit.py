@@ -72,8 +72,9 @@ def install(installation: Installation, now: datetime) -> Path | None:
         files.write(target, text, files.PUBLIC_MODE)
         group = shipped_file("systemd/qlop.sysusers").read_text(encoding="utf-8")
         files.write(installation.groups / "qlop.conf", group, files.PUBLIC_MODE)
-    _run("systemd-sysusers")
     _run("systemctl", "daemon-reload")
+    _run("systemctl", "stop", "qlop")  # An older unit has a dynamic user with the same name.
+    _run("systemd-sysusers")
     _run("systemctl", "reenable", "qlop")
     _run("systemctl", "restart", "qlop")
     return copy

@@ -60,9 +60,10 @@ def test_changed_unit_is_kept_and_the_service_restarted(tmp_path: Path, systemct
     assert copy is not None
     assert "# mine" in copy.read_text()
     assert (tmp_path / "units" / "qlop.service").read_text() == SYSTEM_UNIT.read_text()
-    assert systemctl.read_text().splitlines()[-4:] == [
-        "systemd-sysusers ",
+    assert systemctl.read_text().splitlines()[-5:] == [
         "systemctl daemon-reload",
+        "systemctl stop qlop",
+        "systemd-sysusers ",
         "systemctl reenable qlop",
         "systemctl restart qlop",
     ]
