@@ -21,8 +21,8 @@ options=lowerdir=/usr,upperdir=../upper,workdir=../work
 [ "$2" = systemd ] || options=$options,userxattr
 mount -t overlay -o "$options" usr usr
 for name in bin sbin lib lib64; do ln -s "usr/$name" "$name"; done
-for name in alternatives ld.so.cache os-release manpath.config groff; do
-    [ ! -e "/etc/$name" ] || cp -rP "/etc/$name" etc
+for name in alternatives ld.so.cache os-release manpath.config groff ssl/certs/ca-certificates.crt; do
+    [ ! -e "/etc/$name" ] || cp -rP --parents "/etc/$name" .
 done
 
 mount -t proc proc proc

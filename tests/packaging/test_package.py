@@ -46,12 +46,11 @@ def test_wheel_has_all_files_of_the_program(package: Path) -> None:
         assert wanted - set(wheel.namelist()) == set()
 
 
-@pytest.mark.guide("install.md", "1. Install the program", "Who may use the commands")
+@pytest.mark.guide("install.md", "1. Install the program")
 def test_package_is_complete_and_leaves_nothing(guide: Guide, machine: Machine) -> None:
     assert "qlop setup NODE" in machine.run(guide.take(BUILD).removeprefix(BUILD))
 
     machine.run("! systemctl is-active qlop")
-    machine.run(guide.take("usermod"))
     assert "/var/lib/qlop:/usr/sbin/nologin" in machine.run("getent passwd qlop")
     manual = machine.run("man --warnings qlop qlop-setup")
     assert [name for name in main.COMMANDS if f"qlop-{name}(1)" not in manual] == []
@@ -78,6 +77,7 @@ def completed(machine: Machine, words: str) -> list[str]:
 
 
 @pytest.mark.guide("install.md", "Privileges", "Settings", "Check the plan", "Run it")
+@pytest.mark.guide("install.md", "Who may use the commands")
 @pytest.mark.guide("install.md", "The page and the metrics", "Upgrade", "Downgrade", "Uninstall")
 def test_journal_survives_upgrade_and_downgrade_and_dumps_survive_a_purge(
     guide: Guide, machine: Machine, node: Callable[[list[str]], str]
@@ -85,6 +85,9 @@ def test_journal_survives_upgrade_and_downgrade_and_dumps_survive_a_purge(
     machine.run("dpkg --install dist/*.deb")
     connect_by_hand(guide, machine, node)
     machine.run(guide.take("qlop token").replace("systemctl edit qlop", ""))
+    machine.run(guide.take("usermod"))
+    if HAS_SYSTEMD:  # Otherwise the machine has only one user.
+        machine.run("setpriv --reuid ani --regid ani --init-groups qlop status")
 
     machine.run(NEXT_VERSION)
     assert "A copy of the journal" in machine.run(guide.take(BUILD).partition(BUILD)[2])
