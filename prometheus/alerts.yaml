@@ -155,14 +155,6 @@ groups:
           summary: A guest cannot leave node {{ $labels.node }}, which is being drained.
           description: Do not reboot the node yet. `qlop status` shows the guest and the reason.
 
-      - alert: QlopNotificationsFailing
-        expr: qlop_notifications_failing > 0
-        for: 30m
-        labels: {severity: warning}
-        annotations:
-          summary: qlop cannot deliver its own notifications.
-          description: qlop keeps them and tries again. Run `qlop notify test` for the reason.
-
       - alert: QlopApprovalWaiting
         expr: last_over_time(qlop_approval_waiting[10m])
         for: 1d
