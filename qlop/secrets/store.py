@@ -22,6 +22,8 @@ class SecretStore:
         """The secrets of this machine. The daemon keeps them up to date."""
         if settings is not None:
             self.local = local.read_all(settings.directory)
+        self.is_locked = False
+        """The manifests are only proposed. Their author must not get any value."""
         self._desired: Desired | None = None
         self._used: frozenset[SecretRef] = frozenset()
         self._decrypted: dict[tuple[str, str], FoundSecret] = {}
@@ -41,6 +43,9 @@ class SecretStore:
         Raises:
             PortError: if it can't be used.
         """
+        if self.is_locked:
+            message = f"Secret {secret.name} is not sent for manifests that are not in force."
+            raise PortError(ErrorKind.DENIED, message)
         found = self._find(secret)
         if found.refusal:
             raise PortError(ErrorKind.INVALID, _reason(secret, found))

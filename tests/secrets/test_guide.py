@@ -168,3 +168,21 @@ def test_saved_plan_writes_passwords_and_a_lost_key_holds_only_them(tmp_path: Pa
     assert "configure" not in held.stdout
     assert "The password is not written" in held.stdout
     assert "FAIL: Secret admin-password can't be used" in doctor.stdout
+
+
+def test_plan_of_a_pull_request_sends_no_secret(tmp_path: Path) -> None:
+    clone, received = git_server.clone(tmp_path / "people"), list[str]()
+    write_private(tmp_path / "secrets/health-token", HEADER)
+    with serve_site(tmp_path, spec(), speed=100) as site, echoing_guest(received) as port:
+        site.environment["QLOP_SECRETS_DIRECTORY"] = str(tmp_path / "secrets")
+        site.declare(checked_service(port).partition("  health:")[0])
+        plan = str(tmp_path / "plan.json")
+        site.qlop("plan", "--out", plan)
+        assert site.qlop("apply", "--plan", plan).returncode == 0
+        # The dependency makes the plan wait for the health check, at the author's address.
+        hostile = checked_service(port) + service("user", power="running", dependsOn="[checked]")
+        clone.push({"all.yaml": served.PREAMBLE + hostile})
+        planned = site.qlop("plan", str(clone.directory), "--revision", "HEAD")
+
+    assert "user" in planned.stdout, planned
+    assert received == []

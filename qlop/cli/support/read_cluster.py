@@ -38,19 +38,27 @@ def read(settings: Settings) -> tuple[CycleResult, Knowledge]:
 
 
 def read_with_journal(
-    settings: Settings, tree: SourceTree | None = None
+    settings: Settings, tree: SourceTree | None = None, *, is_proposal: bool = False
 ) -> tuple[CycleResult, Sequence[JournalRecord]]:
     """Return the state of the cluster with a plan, and the journal.
 
-    With ``tree``, plan these manifests instead of those in the settings.
+    With ``tree``, plan these manifests instead of those in the settings. The health checks of a
+    proposal get no secrets, because its author chooses their addresses.
     """
-    return asyncio.run(_read(settings, lambda parts: parts.records(), tree))
+    return asyncio.run(
+        _read(settings, lambda parts: parts.records(), tree, is_proposal=is_proposal)
+    )
 
 
 async def _read(
-    settings: Settings, also: Callable[[Components], Extra], tree: SourceTree | None = None
+    settings: Settings,
+    also: Callable[[Components], Extra],
+    tree: SourceTree | None = None,
+    *,
+    is_proposal: bool = False,
 ) -> tuple[CycleResult, Extra]:
     async with wiring.read_only(settings, tree) as parts:
+        parts.secrets.is_locked = is_proposal
         return await observe(parts), also(parts)
 
 

@@ -154,7 +154,8 @@ def _new_plan(
 
     settings = options.settings_of(config, overrides).with_directory(directory)
     tree = manifests_at(settings, revision) if revision else None
-    result, records = read_cluster.read_with_journal(settings, tree)
+    is_proposal = tree is not None or directory is not None
+    result, records = read_cluster.read_with_journal(settings, tree, is_proposal=is_proposal)
     later = Lookahead()
     if result.plan is not None and result.source is not None and not problem_of(result):
         later = look_ahead(result.source, result.plan, records)
