@@ -1,6 +1,9 @@
 """Return the command that replaces a file in a guest. Pure.
 
 All steps are one script. The guest completes it even if qlop ends or loses the connection.
+
+The script runs as root, but the folder may belong to another user, who could replace a file with a
+symbolic link. So the file is prepared in a private folder, and no existing name is written to.
 """
 
 import shlex
@@ -17,29 +20,32 @@ def command_for(action: WriteFile) -> tuple[str, ...]:
     # Hidden names, because programs often read all files of a folder.
     new_path, old_path = f"{folder}/.qlop-new.{name}", f"{folder}/.qlop-old.{name}"
     path, new, old = map(shlex.quote, (want.path, new_path, old_path))
+    draft, clean_up = '"$private/file"', f'rm -f {new} {old}; rm -rf "$private"'
+    copy_to = f"cp -pT --remove-destination {draft}"  # -p keeps the owner.
 
     def step(command: str, error: str, undo: str = "true") -> str:
-        clean_up = f"rm -f {new} {old}"
         return f"if ! {{ {command}; }} >&2; then {undo}; {clean_up}; echo '{error}'; exit 1; fi"
 
     if action.digest:
-        prepare = f"cp -p {path} {old} && cp -p {path} {new}"  # -p keeps the owner.
+        prepare = f"cp -pP {path} {draft} && test ! -L {draft} && {copy_to} {old}"
         unchanged = f'test "$(sha256sum < {path})" = "{action.digest}  -"'
-        restore = f"mv -f {old} {path}"
+        restore = f"mv -fT {old} {path}"
     else:
-        prepare, unchanged, restore = f"touch {new}", f"test ! -e {path}", f"rm -f {path}"
-    write = f'chmod {want.mode} {new} && echo "$1" | base64 -d > {new} && sync {new}'
+        prepare, unchanged, restore = f"touch {draft}", f"test ! -e {path}", f"rm -f {path}"
+    write = f'echo "$1" | base64 -d > {draft} && chmod {want.mode} {draft} && {copy_to} {new}'
     check = shlex.join(word.replace(NEW_FILE, new_path) for word in want.check)
     reload = f"systemctl reload-or-restart {shlex.quote(want.reload)}"
     steps = [
+        "private=$(mktemp -d)",
+        step('test -n "$private"', "no temporary folder could be created"),
         step(f"test ! -L {path}", "the path is a symbolic link"),
-        step(f"rm -f {new} {old} && {prepare} && {write}", "the new file could not be written"),
+        step(f"{prepare} && {write} && sync {new}", "the new file could not be written"),
         step(check or "true", "the check refused the new file"),
         step(unchanged, "somebody changed the file after qlop had read it"),
-        step(f"mv -f {new} {path}", "the file could not be replaced"),
+        step(f"mv -fT {new} {path}", "the file could not be replaced"),
     ]
     if want.reload:
         undo = f"{restore}; {reload} > /dev/null 2>&1"
         steps.append(step(reload, "the reload failed, so the change was undone", undo))
-    script = "\n".join([*steps, f"rm -f {old}"])
+    script = "\n".join([*steps, clean_up])
     return "sh", "-c", script, "qlop", b64encode(with_mark(want)).decode()

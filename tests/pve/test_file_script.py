@@ -117,3 +117,19 @@ def test_shell_does_not_interpret_the_check(path: Path) -> None:
     file = replace(declared(path, "port 81\n"), check=("false", "||", "true", "{file}"))
 
     assert write(file, None) == "the check refused the new file"
+
+
+@pytest.mark.parametrize("program", ["rm", "cp", "chmod"])
+def test_owner_of_the_folder_cannot_redirect_the_write(path: Path, program: str) -> None:
+    """The script runs as root. After ``program``, its temporary files are replaced by links."""
+    path.write_bytes(OLD)
+    victim, wrapper = path.parents[1] / "shadow", path.parents[1] / program
+    victim.write_text("root")
+    victim.chmod(0o600)
+    links = (f"ln -sf {victim} {path.parent}/.qlop-{age}.app.conf\n" for age in ("new", "old"))
+    wrapper.write_text(f'#!/bin/sh\n/bin/{program} "$@"\n{"".join(links)}')
+    wrapper.chmod(0o755)
+
+    write(declared(path, "port 81\n"), OLD)
+
+    assert (victim.read_text(), victim.stat().st_mode & 0o777) == ("root", 0o600)

@@ -172,6 +172,15 @@ def rm(session: Session, words: list[str], streams: Streams) -> int:
     return status
 
 
+def mktemp(session: Session, words: list[str], streams: Streams) -> int:
+    """Create a file with a new name, or a directory with ``-d``, and print its path."""
+    path = "/tmp/tmp.0"  # noqa: S108 - in a simulated guest
+    while not test(session, ["-e", path], streams):
+        path += "0"
+    streams.write(f"{path}\n")
+    return (mkdir if "-d" in words else touch)(session, [path], streams)
+
+
 def mkdir(session: Session, words: list[str], _: Streams) -> int:
     """Create directories."""
     for path in [word for word in words if not word.startswith("-")]:

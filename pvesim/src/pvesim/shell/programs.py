@@ -130,6 +130,7 @@ ALL: Mapping[str, Program] = {
     "killall": _killall,
     "ls": file_programs.ls,
     "mkdir": file_programs.mkdir,
+    "mktemp": file_programs.mktemp,
     "mv": file_programs.mv,
     "poweroff": _power,
     "printf": text_programs.printf,
