@@ -76,6 +76,8 @@ class Maintenance:
     unmanaged: Mapping[VmId, str] = field(default_factory=dict)
     hand_over: Callable[[NodeName], None] | None = None
     """Returns when a person has patched a drained node. None: qlop patches and reboots it."""
+    _known_drains: set[OrderId] = field(default_factory=set, init=False)
+    """The orders of this run, and those from before it. The run ends only these."""
 
     async def steps(self, nodes: Iterable[NodeName]) -> list[MaintenanceStep]:
         """Return the steps in their order, and change nothing.
@@ -83,6 +85,8 @@ class Maintenance:
         All guests return after each step, so every order works if one does. The node with the
         fewest guests tries the update first. The node on which qlop runs is the last.
         """
+        source, _ = await self.site.read([])
+        self._known_drains.update(order.id for order in source.orders.drains)
         found = [await self._step(node) for node in nodes]
         return sorted(found, key=lambda step: (step.runs_qlop, len(step.guests), step.node))
 
@@ -115,6 +119,7 @@ class Maintenance:
             await self._upgrade_and_reboot(node)
         await self._await_node(node, lambda now: _missing(node, before.observed, now))
         source, _ = await self.site.read([])
+        self._check_drains(source, node)
         self.site.give([self._revoke(one.id) for one in source.orders.drains if one.node == node])
         await self._follow(step, order.id, None)
         await self._await_working(working)
@@ -127,11 +132,18 @@ class Maintenance:
         if obstacles := self.obstacles(step):
             raise DeviationError(obstacles[0])
 
+    def _check_drains(self, source: PlanInput, node: NodeName) -> None:
+        """Check that nobody else has begun to work on the node."""
+        for order in source.orders.drains:
+            if order.node == node and order.id not in self._known_drains:
+                raise DeviationError(f"{order.by} has also drained {node}. Ask this person why.")
+
     async def _check_empty(self, node: NodeName) -> PlanInput:
         """Read the cluster again, and check that the node may be rebooted now."""
         source, plan = await self.site.read([])
         if not any((one.node, one.state) == (node, DrainState.DRAINED) for one in plan.drains):
             raise DeviationError(f"Node {node} is no longer drained.")
+        self._check_drains(source, node)
         self._check(step_of(source, plan, node))
         return source
 
@@ -243,6 +255,7 @@ class Maintenance:
 
     def _drain(self, node: NodeName, purpose: str) -> Drain:
         name, reason = OrderId(self.ids.cycle_id()), f"{self.reason}: {purpose}"
+        self._known_drains.add(name)
         return Drain(
             id=name,
             at=self.clock.now(),
