@@ -296,6 +296,9 @@ class Daemon:
 
     async def give(self, orders: Sequence[Order]) -> None:
         """Store all ``orders`` and request a cycle."""
+        if self._waits_for not in {"", LEASE}:  # A daemon on another machine would not see them.
+            message = f"Give them to the active daemon. This one waits for {self._waits_for}"
+            raise PortError(ErrorKind.CONFLICT, message)
         await asyncio.to_thread(self._book.extend, orders)
         self._trail.write_orders(orders)
         if self._parts is not None:
