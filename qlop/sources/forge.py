@@ -10,7 +10,6 @@ Both have the same API. Only these requests are used:
 import asyncio
 import hmac
 import json
-import ssl
 from dataclasses import dataclass
 from hashlib import sha256
 from http import HTTPStatus
@@ -20,6 +19,8 @@ from urllib.parse import urlsplit
 
 import aiohttp
 from pydantic import SecretStr
+
+from qlop.tls import client_context
 
 TIMEOUT_S: Final = 30.0
 ANSWER_BYTES_MAX: Final = 16 * 1024**2
@@ -102,7 +103,7 @@ class Forge:
             "Accept": "application/json",
         }
         try:
-            context = ssl.create_default_context(cafile=self._ca_file)
+            context = client_context(self._ca_file)
             async with (
                 asyncio.timeout(TIMEOUT_S),
                 aiohttp.ClientSession(headers=headers, trust_env=True) as session,

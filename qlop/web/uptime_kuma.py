@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import ssl
 from collections.abc import Callable
 from contextlib import suppress
 from http import HTTPStatus
@@ -12,6 +11,7 @@ import structlog
 
 from qlop.model.finding import Finding, Severity
 from qlop.settings import UptimeKumaSettings
+from qlop.tls import client_context
 from qlop.web import health
 from qlop.web.view import View
 
@@ -63,9 +63,7 @@ class UptimeKuma:
     async def _send(self, url: str, query: dict[str, str]) -> str:
         """Return why the request has failed, empty if it has succeeded."""
         try:
-            context = await asyncio.to_thread(
-                ssl.create_default_context, cafile=self._settings.ca_file
-            )
+            context = await asyncio.to_thread(client_context, self._settings.ca_file)
         except OSError:
             return f"uptime_kuma.ca_file {self._settings.ca_file} is not a readable certificate"
         try:

@@ -7,6 +7,7 @@ from urllib.parse import urlsplit
 from qlop.cli.support.terminal import CommandError
 from qlop.secrets import secret_file
 from qlop.secrets.secret_file import SecretFile
+from qlop.tls import client_context
 
 _LOCAL = frozenset({"localhost", "127.0.0.1", "::1"})
 
@@ -39,7 +40,7 @@ def tls(ca_file: Path | None) -> ssl.SSLContext:
         CommandError: if the file has no certificate.
     """
     try:
-        return ssl.create_default_context(cafile=ca_file)
+        return client_context(ca_file)
     except OSError as error:
         raise CommandError(f"{ca_file} can't be read as a certificate: {error.strerror}") from None
 

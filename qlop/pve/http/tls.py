@@ -19,6 +19,8 @@ from requests.adapters import HTTPAdapter
 from typing_extensions import override
 from urllib3.connection import HTTPSConnection
 
+from qlop.tls import client_context
+
 _EXPIRED = 10
 _NOT_YET_VALID = 9
 _UNKNOWN_ISSUER = frozenset({2, 18, 19, 20, 21})
@@ -41,12 +43,9 @@ def context_for(ca_file: Path | None, pins: tuple[str, ...]) -> ssl.SSLContext:
     Raises:
         OSError: if the CA file can't be read or contains no certificate.
     """
-    context = ssl.create_default_context(cafile=str(ca_file) if ca_file is not None else None)
+    context = client_context(ca_file)
     context.sslsocket_class = _TimedSocket
-    if ca_file is not None:
-        # PVE's CA does not fulfil all the rules that Python 3.13 checks.
-        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    elif pins:
+    if ca_file is None and pins:
         context.check_hostname = False
         context.verify_mode = (
             ssl.CERT_NONE

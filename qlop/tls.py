@@ -1,0 +1,16 @@
+"""Verify the certificates of servers."""
+
+import ssl
+from pathlib import Path
+
+
+def client_context(ca_file: Path | None) -> ssl.SSLContext:
+    """Return a context that trusts the CA in ``ca_file``, or else those of the system.
+
+    Python 3.13 requires extensions that the certificates of PVE and of many private CAs lack. They
+    are not required for a CA that a person has named. Signatures, names and dates are verified.
+    """
+    context = ssl.create_default_context(cafile=ca_file)
+    if ca_file is not None:
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return context
