@@ -48,7 +48,7 @@ def test_plan_is_applied_and_shown_by_all_reading_commands(
     assert (code, out.splitlines()[-1]) == (0, "converged: 10/10 guests"), out + err
 
     code, out, _ = qlop(capsys, "plan")
-    assert (code, out) == (0, "Plan: nothing to do, 10 converged.\n"), out
+    assert (code, out) == (0, "Plan: nothing to do, 12 converged.\n"), out
     code, out, err = qlop(capsys, "apply", "--plan", file)
     assert (code, out.splitlines()[0]) == (
         1,

@@ -136,10 +136,9 @@ def test_plan_file_creates_all_guests_of_the_example_manifests(tmp_path: Path) -
 
         done = site.qlop("apply", "--plan", str(tmp_path / "plan.json"), "--json")
 
-        assert (
-            "Then, if these actions succeed:\n    start simrs-1 (10002) on pve2  [hot]"
-            in shown.stdout
-        )
+        later = shown.stdout.partition("Then, if these actions succeed:")[2]
+        assert "start simrs-1 (10002) on pve2  [hot]" in later
+        assert "add backup-job/simrs" in later
         assert "take snapshot accepted of spk" in shown.stdout
         result = json.loads(done.stdout)
         assert (done.returncode, result["ending"], result["left_out"]) == (0, "converged", [])

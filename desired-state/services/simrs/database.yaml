@@ -13,7 +13,7 @@ metadata:
       1. Tell the wards to use the paper forms.
       2. Call the head of IT before you restart the database.
 spec:
-  profiles: [debian-vm]
+  profiles: [debian-vm, nightly-backup]
   description: SIMRS database. Never reboot it without asking the head of IT.
   cpu: {cores: 4}
   memory: 12GiB

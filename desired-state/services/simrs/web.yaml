@@ -9,7 +9,7 @@ metadata:
     purpose: Hospital information system
     owner: IT department
 spec:
-  profiles: [debian-vm, patient-facing]
+  profiles: [debian-vm, patient-facing, nightly-backup]
   replicas: 3
   # They start after the database, because they need it.
   dependsOn: [simrs-db]

@@ -6,14 +6,15 @@ else must be the same or less: fewer options in a write, a lower impact.
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from qlop.model.action.action import Verb
+from qlop.model.action.action import RemoveObject, Verb
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, NodeName
-from qlop.model.plan.plan import Planned
+from qlop.model.observed import backup_job
+from qlop.model.plan.plan import Planned, PlannedObject
 from qlop.render.formats.json_value import Plain
 from qlop.render.plan import action_document
 
@@ -52,6 +53,31 @@ class AgreedAction:
                 for name, parts in other.details.items()
             )
         )
+
+
+def is_step_of_agreed_job(agreed: Iterable[AgreedAction], planned: PlannedObject) -> bool:
+    """Return whether ``planned`` adds only agreed guests and options to a backup job.
+
+    A job gets each new guest as soon as the guest exists. Their order can't be predicted.
+    """
+    options = [
+        option.partition("=")
+        for action in agreed
+        if action.subject == planned.action.subject
+        for option in action.details.get("options", ())
+    ]
+    vmids = {
+        vmid for key, _, value in options if key == backup_job.VMIDS for vmid in value.split(",")
+    }
+    rest = dict(planned.action.options)
+    before = {str(vmid) for vmid in backup_job.vmids_in(planned.found)}
+    after = {*rest.pop(backup_job.VMIDS, ",".join(before)).split(",")}
+    return (
+        planned.impact is Impact.NONE
+        and not isinstance(planned.action, RemoveObject)
+        and before <= after <= vmids
+        and all((key, "=", _comparable(value)) in options for key, value in rest.items())
+    )
 
 
 def agreed_action(document: Mapping[str, Any]) -> AgreedAction:

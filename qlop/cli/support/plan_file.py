@@ -8,11 +8,16 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from qlop.cli.support.agreed_actions import AgreedAction, agreed_action, placement_in
+from qlop.cli.support.agreed_actions import (
+    AgreedAction,
+    agreed_action,
+    is_step_of_agreed_job,
+    placement_in,
+)
 from qlop.cli.support.terminal import CommandError
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
 from qlop.model.ids import ActionId, GuestName, NodeName
-from qlop.model.plan.plan import Plan, Planned, PlannedAction
+from qlop.model.plan.plan import Plan, Planned, PlannedAction, PlannedObject
 from qlop.render.action import action_text
 from qlop.render.formats.json_value import instant_text
 from qlop.render.plan import action_document, plan_document, plan_fingerprint
@@ -43,6 +48,8 @@ class SavedPlan:
         """
         if isinstance(planned, PlannedAction) and planned.undoes:
             return any(action.subject == planned.action.subject for action in self.agreed)
+        if isinstance(planned, PlannedObject) and is_step_of_agreed_job(self.agreed, planned):
+            return True
         return any(action.covers(planned) for action in self.agreed)
 
 

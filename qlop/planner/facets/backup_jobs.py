@@ -49,7 +49,8 @@ def wanted_jobs(builder: PlanBuilder) -> dict[ObjectId, DesiredObject]:
     services = [found for found in builder.source.desired.services.values() if found.backup]
     if not services:
         return {}
-    builder.ask(Questions(archives=True))
+    # Also before a guest exists, so that `qlop plan` can predict its job.
+    builder.ask(Questions(archives=True, objects=frozenset({SubjectKind.BACKUP_JOB})))
     listing = builder.source.observed.objects.get(SubjectKind.BACKUP_JOB)
     found = {}
     for service in sorted(services, key=lambda service: service.name):
