@@ -27,7 +27,8 @@ class PseudoTerminal:
     ) -> None:
         self._leader, follower = pty.openpty()
         self.process = subprocess.Popen(
-            [*program, *arguments],
+            # A test run in the background would pass on that it ignores Ctrl-C.
+            ["/usr/bin/env", "--default-signal=INT", *program, *arguments],
             env=environment,
             stdin=follower,
             stdout=follower,

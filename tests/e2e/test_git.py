@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from pvesim.cluster_spec import Timing
 from tests.e2e.served import (
     PREAMBLE,
     Daemon,
@@ -53,7 +54,8 @@ def clone(tmp_path: Path) -> Clone:
 
 @pytest.fixture
 def site(tmp_path: Path, clone: Clone) -> Iterator[Site]:
-    with serve_site(tmp_path, spec(managed_vm("steady", 10_010))) as found:
+    timing = Timing(guest_shutdown_s=0.5, boot_s=0)  # A VM ignores a reboot while it boots.
+    with serve_site(tmp_path, spec(managed_vm("steady", 10_010), timing=timing)) as found:
         found.confirm_missing()
         found.environment |= {
             "QLOP_GIT_URL": str(clone.origin),

@@ -3,6 +3,7 @@
 import json
 import os
 import signal
+import socket
 import stat
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,7 +17,7 @@ from qlop.render import pveum
 from tests.e2e import node_shell
 from tests.e2e.commands import qlop, served_cluster
 from tests.e2e.pseudo_terminal import PseudoTerminal
-from tests.e2e.served import SECRET, clean_environment
+from tests.e2e.served import SECRET, clean_environment, wait_until
 
 pytestmark = [
     pytest.mark.real,
@@ -97,10 +98,12 @@ def test_setup_in_a_script_needs_no_terminal(
     assert not config.exists()
 
     commands.do(server.cluster, "node pve1 down", server.now())
+    wait_until(lambda: not is_listening(server.urls[0]))
     code, out, err = qlop(capsys, *arguments, "--fingerprint", server.fingerprint)
     assert (code, "FAILURES: 0" in out) == (0, True), out + err
     assert "Node pve1 is offline" in out
     commands.do(server.cluster, "node pve1 up", server.now())
+    wait_until(lambda: is_listening(server.urls[0]))
     assert all(url in config.read_text() for url in server.urls)
 
     config.write_text(config.read_text() + "interval: 20s\n")
@@ -246,3 +249,8 @@ def test_doctor_prints_the_commands_for_missing_privileges(
     code, out, _ = qlop(capsys, "doctor", "--config", str(config))
     assert code == 0, out
     assert "The token has all privileges to manage guests." in out
+
+
+def is_listening(url: str) -> bool:
+    with socket.socket() as client:
+        return client.connect_ex(("127.0.0.1", int(url.rpartition(":")[2]))) == 0

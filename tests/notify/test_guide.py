@@ -44,7 +44,7 @@ def hook_url(port: int, token: str = TOKEN) -> str:
 
 @pytest.fixture
 def certificate(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Certificate:
-    made = make_certificate(tmp_path)
+    made = make_certificate(tmp_path, complete=True)
     for name in ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE"):
         monkeypatch.setenv(name, str(made.ca_file))
     monkeypatch.setenv("no_proxy", "127.0.0.1")

@@ -383,7 +383,7 @@ MUTANTS = (
     Mutant(
         name="without quorum no change is possible",
         module="core.engine",
-        rule="        if self.is_quorate():\n            return\n        if what:",
+        rule="        if self.is_quorate() and not (what and is_alone):\n            return\n        if what:",
         instead="        if True:\n            return\n        if what:",
         catcher="two nodes",
     ),

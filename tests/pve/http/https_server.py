@@ -145,29 +145,35 @@ def make_certificate(
     *,
     host: str = "127.0.0.1",
     valid: tuple[timedelta, timedelta] = (timedelta(days=-1), timedelta(days=1)),
+    complete: bool = False,
 ) -> Certificate:
     """Create a CA, and its certificate for a server with the address ``host``.
 
     Each CA has a different name. If two CAs had the same name, OpenSSL would try only one, and a
     test could not notice that the other is trusted too.
+
+    Only ``complete`` certificates have all extensions that Python 3.13 requires. PVE's lack some.
     """
     ca_key = ec.generate_private_key(ec.SECP256R1())
     ca_name = x509.Name(
         [x509.NameAttribute(NameOID.COMMON_NAME, f"CA {x509.random_serial_number():x}"[:60])]
     )
-    ca = (
-        _builder(ca_name, ca_name, ca_key.public_key(), valid)
-        .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
-        .sign(ca_key, hashes.SHA256())
+    new_ca = _builder(ca_name, ca_name, ca_key.public_key(), valid).add_extension(
+        x509.BasicConstraints(ca=True, path_length=None), critical=True
     )
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, host)])
     names = x509.SubjectAlternativeName([x509.IPAddress(ip_address(host))])
-    leaf = (
-        _builder(name, ca_name, key.public_key(), valid)
-        .add_extension(names, critical=False)
-        .sign(ca_key, hashes.SHA256())
+    new_leaf = _builder(name, ca_name, key.public_key(), valid).add_extension(
+        names, critical=False
     )
+    if complete:
+        key_id = x509.SubjectKeyIdentifier.from_public_key(ca_key.public_key())
+        signs = x509.KeyUsage(False, False, False, False, False, True, True, False, False)
+        new_ca = new_ca.add_extension(key_id, critical=False).add_extension(signs, critical=True)
+        issuer = x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(key_id)
+        new_leaf = new_leaf.add_extension(issuer, critical=False)
+    ca, leaf = new_ca.sign(ca_key, hashes.SHA256()), new_leaf.sign(ca_key, hashes.SHA256())
     made = directory / "server.pem"
     made.write_bytes(
         key.private_bytes(
