@@ -62,7 +62,7 @@ def received(home: Path) -> list[dict[str, Any]]:
 
 def make_certificate(home: Path, name: str) -> None:
     command = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256"
-    command += f" -subj /CN=localhost -keyout {name}.key -out {name}.pem"
+    command += f" -subj /CN=127.0.0.1 -keyout {name}.key -out {name}.pem"
     subprocess.run(command.split(), cwd=home, check=True, capture_output=True)
 
 
@@ -74,7 +74,7 @@ def approve(site: served.Site, daemon: served.Daemon) -> bool:
 @pytest.mark.guide("audit-trail.md")
 def test_trail_leads_from_commit_and_person_to_the_call(guide: Guide, home: Path) -> None:
     port, clone = free_port(), git_server.clone(home / "people")
-    examples = {"YOUR-SIEM": "localhost", "/usr/share/qlop": str(served.ROOT)}
+    examples = {"YOUR-SIEM": "127.0.0.1", "/usr/share/qlop": str(served.ROOT)}
     shell = Shell(directory=home, replace=examples)
     shell.path("/etc/rsyslog.d").mkdir(parents=True)
     for name in ("siem-ca", "attacker"):
