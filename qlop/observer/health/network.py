@@ -1,31 +1,35 @@
-"""Connect to guests over the network. This is the only file with an HTTP client for them."""
+"""Check guests over the network.
+
+An HTTP check sends one request and reads only the status. A full HTTP client needed much more
+processor time for this, which matters with thousands of guests.
+"""
 
 import asyncio
 import contextlib
+import re
 import ssl
+from urllib.parse import quote
 
-import aiohttp
 from typing_extensions import override
 
 from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply, TcpCheck
 from qlop.ports import Prober
 
+_STATUS = re.compile(rb"HTTP/1\.\d ([1-9]\d\d)[ \r\n]")
+_CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
+_IN_PATHS = "/?%:@!$&'()*+,;="
+_USUAL_PORTS = {"http": 80, "https": 443}
+
 
 class NetworkProber(Prober):
-    """Checks guests, each time with a new connection. ``close`` it at the end.
-
-    Proxies in the environment, cookies and ``.netrc`` are not used. Only the status of an answer
-    is read.
-    """
+    """Checks guests, each time with a new connection, and without proxies or redirects."""
 
     def __init__(self) -> None:
-        self._session: aiohttp.ClientSession | None = None
+        self._contexts: dict[bool, ssl.SSLContext] = {}
 
     async def close(self) -> None:
-        """Close all connections."""
-        if self._session is not None:
-            await self._session.close()
-            self._session = None
+        """Let the connections of cancelled checks close."""
+        await asyncio.sleep(0)
 
     @override
     async def probe(self, address: str, check: NetworkCheck) -> Answer:
@@ -34,50 +38,71 @@ class NetworkProber(Prober):
         return await self._get(address, check)
 
     async def _get(self, address: str, check: HttpCheck) -> Answer:
-        session = self._open_session()
-        where = f"[{address}]" if ":" in address else address
-        url = f"{check.scheme}://{where}:{check.port}{check.path}"
-        headers = {"Host": check.host} if check.host else {}
-        headers |= {name: str(value) for name, value in check.headers}
+        where, request = f"{address}:{check.port}", _request(address, check)
+        if request is None:
+            return Answer(reply=Reply.UNASKED, text="a header contains a control character")
+        tls = self._context(check) if check.scheme == "https" else None
         try:
-            async with session.get(
-                url,
-                headers=headers,
-                allow_redirects=False,
-                ssl=check.verify,
-                server_hostname=check.host or None,
-            ) as response:
-                status = response.status
-        except (ssl.SSLError, aiohttp.ClientSSLError) as error:
-            return Answer(reply=Reply.WRONG, text=f"TLS with {address}:{check.port}: {error}")
-        except aiohttp.ClientConnectorError as error:
-            return Answer(reply=Reply.SILENT, text=f"{address}:{check.port}: {error.strerror}")
-        except (aiohttp.ClientError, OSError, ValueError) as error:
-            text = (
-                f"{address}:{check.port} does not speak HTTP: {str(error) or type(error).__name__}"
+            reader, writer = await asyncio.open_connection(
+                address,
+                check.port,
+                ssl=tls,
+                server_hostname=(check.host or address) if tls else None,
             )
-            return Answer(reply=Reply.WRONG, text=text)
-        if check.lowest <= status <= check.highest:
-            return GOOD
-        expected = (
-            f"{check.lowest}"
-            if check.lowest == check.highest
-            else f"{check.lowest} to {check.highest}"
-        )
-        text = f"{check.path} answers {status}, not {expected}"
-        return Answer(reply=Reply.WRONG, text=text)
+        except (ssl.SSLError, ValueError) as error:
+            return Answer(reply=Reply.WRONG, text=f"TLS with {where}: {error}")
+        except OSError as error:
+            return Answer(reply=Reply.SILENT, text=f"{where}: {error.strerror or repr(error)}")
+        try:
+            writer.write(request)
+            return _judged(await _read_status(reader), check)
+        except (OSError, ValueError) as error:
+            return Answer(reply=Reply.WRONG, text=f"{where} does not speak HTTP: {error}")
+        finally:
+            writer.transport.abort()
 
-    def _open_session(self) -> aiohttp.ClientSession:
-        if self._session is None:
-            # `CheckRunner` limits the number of connections. A check needs a new connection.
-            connector = aiohttp.TCPConnector(limit=0, force_close=True)
-            self._session = aiohttp.ClientSession(
-                connector=connector,
-                cookie_jar=aiohttp.DummyCookieJar(),
-                timeout=aiohttp.ClientTimeout(total=None),
-                headers={"User-Agent": "qlop"},
-            )
-        return self._session
+    def _context(self, check: HttpCheck) -> ssl.SSLContext:
+        if check.verify not in self._contexts:
+            context = self._contexts[check.verify] = ssl.create_default_context()
+            if not check.verify:
+                context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        return self._contexts[check.verify]
+
+
+def _request(address: str, check: HttpCheck) -> bytes | None:
+    """Return the request of a check, None if a header is invalid."""
+    host = f"[{address}]" if ":" in address else address
+    if check.port != _USUAL_PORTS[check.scheme]:
+        host = f"{host}:{check.port}"
+    headers = {"Host": check.host or host, "User-Agent": "qlop", "Accept": "*/*"}
+    headers |= {name.title(): str(value) for name, value in check.headers}
+    lines = [f"{name}: {value}" for name, value in headers.items()]
+    if any(map(_CONTROL.search, lines)):
+        return None
+    first = f"GET {quote(check.path.partition('#')[0], safe=_IN_PATHS)} HTTP/1.1"
+    return "\r\n".join((first, *lines, "Connection: close", "", "")).encode()
+
+
+async def _read_status(reader: asyncio.StreamReader) -> int:
+    """Return the status of the final answer, after its headers.
+
+    Raises:
+        ValueError: if the answer is not HTTP. Its text is not shown: it may repeat a secret.
+    """
+    while found := _STATUS.match(line := await reader.readline()):
+        while (await reader.readline()).strip():
+            continue
+        if int(found[1]) >= 200:
+            return int(found[1])
+    raise ValueError("the answer has no status" if line else "the connection was closed")
+
+
+def _judged(status: int, check: HttpCheck) -> Answer:
+    if check.lowest <= status <= check.highest:
+        return GOOD
+    is_one = check.lowest == check.highest
+    expected = f"{check.lowest}" if is_one else f"{check.lowest} to {check.highest}"
+    return Answer(reply=Reply.WRONG, text=f"{check.path} answers {status}, not {expected}")
 
 
 async def _connect(address: str, port: int) -> Answer:

@@ -3,11 +3,13 @@
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable
+from pathlib import Path
 
 import pytest
 
 from qlop.model.guest.health import Answer, HttpCheck, NetworkCheck, Reply, TcpCheck
 from qlop.observer.health.network import NetworkProber
+from tests.pve.http import https_server
 
 pytestmark = pytest.mark.real
 
@@ -58,6 +60,9 @@ def status(code: int) -> str:
         pytest.param(status(200), 204, Reply.WRONG, id="status-below-the-range"),
         pytest.param(status(500), 200, Reply.WRONG, id="server-error"),
         pytest.param("SSH-2.0-OpenSSH\r\n", 200, Reply.WRONG, id="not-http"),
+        pytest.param(status(103) + status(200), 200, Reply.GOOD, id="early-hints"),
+        pytest.param("HTTP/1.0 200\n\n", 200, Reply.GOOD, id="minimal"),
+        pytest.param("x" * 70_000, 200, Reply.WRONG, id="very-long-line"),
         pytest.param("", 200, Reply.WRONG, id="closed-without-an-answer"),
     ],
 )
@@ -115,3 +120,31 @@ def test_port_without_tls_is_a_wrong_answer() -> None:
             return await ask(HttpCheck(port=port, scheme="https", verify=False))
 
     assert asyncio.run(run()).reply is Reply.WRONG
+
+
+@pytest.mark.parametrize(
+    ("trust", "host", "reply"),
+    [
+        pytest.param("ca", "", Reply.GOOD, id="trusted"),
+        pytest.param("ca", "other.example.org", Reply.WRONG, id="other-name"),
+        pytest.param("system", "", Reply.WRONG, id="unknown-ca"),
+        pytest.param("everybody", "", Reply.GOOD, id="not-verified"),
+    ],
+)
+def test_certificate_is_verified(
+    trust: str, host: str, reply: Reply, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    certificate = https_server.make_certificate(tmp_path, complete=True)
+    if trust == "ca":
+        monkeypatch.setenv("SSL_CERT_FILE", str(certificate.ca_file))
+    with https_server.serving(certificate, lambda _: https_server.Answer()) as server:
+        port = int(server.authority.rpartition(":")[2])
+        check = HttpCheck(port=port, scheme="https", host=host, verify=trust != "everybody")
+
+        assert asyncio.run(ask(check)).reply is reply
+
+
+def test_header_with_a_line_break_is_not_sent() -> None:
+    check = HttpCheck(port=1, headers=(("Authorization", "a\r\nX-Admin: 1"),))
+
+    assert asyncio.run(ask(check)).reply is Reply.UNASKED
