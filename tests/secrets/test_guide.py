@@ -115,9 +115,7 @@ def test_secrets_are_used_and_replaced_but_never_shown(guide: Guide, tmp_path: P
             wait_until(
                 lambda: passwords(site) == [PASSWORD] and HEADER in received, why=daemon.log
             )
-            wait_until(
-                lambda: "refused Authorization: ***" in daemon.get("/status")[1], why=daemon.log
-            )
+            wait_until(lambda: "does not speak HTTP" in daemon.get("/status")[1], why=daemon.log)
 
             site.cluster.world.access.users["root@pam"].tokens["qlop"].secret = NEW_TOKEN
             write_private(etc / "api-token", NEW_TOKEN)
