@@ -141,10 +141,13 @@ class DaemonRun:
             on_error=self.errors.append,
             seed=self.seed,
         )
+        is_killed = False
         try:
             await daemon.run()
-        except* Killed as errors:
-            raise Killed from errors
+        except* Killed:
+            is_killed = True  # Python 3.11.2 would put an exception from here into a group.
+        if is_killed:
+            raise Killed
 
     def _tree(self) -> SourceTree:
         text = self.manifests.encode()
