@@ -35,11 +35,12 @@ FLOORS = {"status": 98.8, "texts": 99.2, "config": 97.9, "outcome": 99.3, "answe
 
 @functools.cache
 def report(carrier: str) -> Report:
-    """Play all recordings once for all tests in this module."""
-    return play_all(CARRIERS[carrier])
+    """Play the recordings of the floors above once. Node maintenance has its own floors."""
+    names = [story.name for story in recordings.STORIES if story.name != "node maintenance"]
+    return play_all(CARRIERS[carrier], names)
 
 
-@pytest.mark.slow  # plays 4,200 exchanges: half a minute
+@pytest.mark.slow  # plays 3,900 exchanges: half a minute
 @pytest.mark.parametrize("carrier", CARRIERS)
 @pytest.mark.parametrize("question", GUEST_FLOORS)
 def test_answers_about_guests_agree_with_recordings(question: str, carrier: str) -> None:

@@ -52,6 +52,7 @@ def every_call() -> Iterator[PveCall]:
         yield calls.guest_status(kind, NODE, VMID)
         yield calls.guest_snapshots(kind, NODE, VMID)
         yield calls.guest_interfaces(kind, NODE, VMID)
+        yield calls.guest_history(kind, NODE, VMID, "day")
     yield calls.agent_info(NODE, VMID)
     yield calls.agent_exec(NODE, VMID, ("systemctl", "restart", "nginx.service"))
     yield calls.agent_exec_status(NODE, VMID, 124)
