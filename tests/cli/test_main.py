@@ -11,8 +11,9 @@ import pytest
 from qlop import __version__
 from qlop.cli import main
 from qlop.ports import ErrorKind, PortError
+from tests.scenarios.story import HOSPITAL
 
-GOOD = Path(__file__).parents[2] / "desired-state"
+GOOD = HOSPITAL
 
 
 @pytest.fixture(autouse=True)

@@ -11,8 +11,9 @@ from pvesim import cluster_spec
 from pvesim.accidents import commands
 from pvesim.http.server import SimServer
 from tests.e2e.commands import qlop, served_cluster
+from tests.scenarios.story import HOSPITAL
 
-MANIFESTS = Path(__file__).parents[2] / "desired-state"
+MANIFESTS = HOSPITAL
 
 pytestmark = [
     pytest.mark.real,

@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from pvesim.cluster_spec import hospital
-from tests.e2e.served import ROOT, SECRET, Site, managed_vm, serve_site, service, spec, wait
+from tests.e2e.served import SECRET, Site, managed_vm, serve_site, service, spec, wait
+from tests.scenarios.story import HOSPITAL
 
 pytestmark = [
     pytest.mark.real,
@@ -131,7 +132,7 @@ def test_change_with_a_trial_is_applied_from_a_plan_file(
 
 def test_plan_file_creates_all_guests_of_the_example_manifests(tmp_path: Path) -> None:
     with serve_site(tmp_path, hospital(), speed=40) as site:
-        shutil.copytree(ROOT / "desired-state", site.desired)
+        shutil.copytree(HOSPITAL, site.desired)
         shown = site.qlop("plan", "--out", str(tmp_path / "plan.json"))
 
         done = site.qlop("apply", "--plan", str(tmp_path / "plan.json"), "--json")

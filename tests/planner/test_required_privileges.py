@@ -1,7 +1,6 @@
 """The privileges that manifests need, and those that a token lacks."""
 
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
@@ -14,6 +13,7 @@ from qlop.model.privileges import Feature, Grant
 from qlop.planner import required_privileges
 from qlop.sources import files
 from tests import builders as b
+from tests.scenarios.story import HOSPITAL
 
 BASIC = {Feature.READ, Feature.GUESTS}
 STANDARD = privileges.grants_of(privileges.STANDARD)
@@ -111,7 +111,7 @@ def test_privileges_have_other_names_before_pve_9() -> None:
 
 
 def test_examples_need_no_privilege_that_is_not_in_the_table() -> None:
-    root = Path(__file__).parents[2] / "desired-state"
+    root = HOSPITAL
     desired = load(files.load(root)).desired
     assert desired is not None
 

@@ -12,8 +12,10 @@ from pvesim.cluster_spec import DEFAULT_TOKEN, ClusterSpec
 from qlop.model.ids import VmId
 
 HERE = Path(__file__).parent
-HOSPITAL = HERE.parent.parent / "desired-state"
 BASES = HERE / "bases"
+HOSPITAL = BASES / "hospital"
+"""The guests of the example hospital. They stay the same when ``desired-state/`` grows."""
+EXAMPLE = HERE.parent.parent / "desired-state"
 
 STEPS = frozenset(
     {
@@ -125,7 +127,7 @@ def read(name: str) -> Story:
     if unknown := set(raw) - _KEYS:
         raise ValueError(f"{name}: {sorted(unknown)} unknown. Valid keys: {sorted(_KEYS)}")
     base = raw.get("base", "")
-    manifests = dict(_files(HOSPITAL if base == "hospital" else BASES / base)) if base else {}
+    manifests = dict(_files(EXAMPLE if base == "example" else BASES / base)) if base else {}
     manifests.update(_files(folder / "desired"))
     own_world = folder / "cluster.yaml"
     spec = (

@@ -1,6 +1,6 @@
 """Describe the hospital for a simulated month: its cluster, and manifests with all protection.
 
-The manifests are those of ``desired-state/``. Each service also has a check of its application,
+The manifests are those of ``bases/hospital``. Each service also has a check of its application,
 ``heal`` with the mode ``act``, and a backup every night.
 """
 
