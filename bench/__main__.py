@@ -1,10 +1,10 @@
 """Run the benchmarks: ``scripts/bench`` prints a table, then JSON."""
 
+import importlib
 import json
 import logging
 import subprocess
 import sys
-from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -12,22 +12,7 @@ import structlog
 from rich.console import Console
 from rich.table import Table
 
-from bench import (
-    adoption,
-    api,
-    dispatch,
-    doctor,
-    dumps,
-    git,
-    health,
-    idle,
-    makespan,
-    manifests,
-    page,
-    placement,
-    plan,
-    serve,
-)
+from bench import idle, serve
 from pvesim import cluster_spec
 
 SIZES = (30, 300, 3000, 10000)
@@ -35,20 +20,21 @@ WIDTH = 160
 """Columns of a table, on a terminal or in a file: no figure is cut."""
 
 
-PARTS: Mapping[str, Callable[[], Any]] = {
-    "api": api.measure,
-    "dispatch": dispatch.measure,
-    "makespan": makespan.measure,
-    "plan": plan.measure,
-    "manifests": manifests.measure,
-    "adoption": adoption.measure,
-    "doctor": doctor.measure,
-    "dumps": dumps.measure,
-    "health": health.measure,
-    "page": page.measure,
-    "git": git.measure,
-    "placement": placement.measure,
+PARTS = {
+    "adoption": "adopting guests: `qlop adopt --all`",
+    "api": "the simulated API over HTTPS",
+    "dispatch": "save of a manifest to first mutation sent",
+    "doctor": "`qlop doctor`, against one read of the cluster",
+    "dumps": "dumping a database, against the bare pipe",
+    "git": "git push to commit in force, with a webhook",
+    "health": "health checks of 3,000 guests every 10 s, and restarts of hung services",
+    "makespan": "creating guests, in simulated time",
+    "manifests": "memory of the largest manifests that are accepted",
+    "page": "the page in Chromium",
+    "placement": "placement against OR-tools; 3,000 guests on 32 nodes",
+    "plan": "qlop plan beside a daemon, and by itself",
 }
+"""The title of each part. Its module has a function ``measure``, which returns a row or rows."""
 
 
 def main() -> None:
@@ -62,7 +48,7 @@ def main() -> None:
         case ["idle", guests]:
             _tell(idle.measure(int(guests)))
         case [name] if name in PARTS:
-            _tell(PARTS[name]())
+            _tell(importlib.import_module(f"bench.{name}").measure())
         case []:
             _all()
         case _:
@@ -71,39 +57,12 @@ def main() -> None:
 
 def _all() -> None:
     """Run each part in a process of its own: memory and caches of one are not another's."""
-    results: dict[str, Any] = {
-        "api": _part("api"),
-        "idle": [_part("idle", str(size)) for size in SIZES],
-        "dispatch": _part("dispatch"),
-        "makespan": _part("makespan"),
-        "plan": _part("plan"),
-        "manifests": _part("manifests"),
-        "adoption": _part("adoption"),
-        "doctor": _part("doctor"),
-        "dumps": _part("dumps"),
-        "health": _part("health"),
-        "page": _part("page"),
-        "git": _part("git"),
-        "placement": _part("placement"),
-    }
     console = Console(width=WIDTH)
-    console.print(_table("the simulated API over HTTPS", results["api"]))
+    results: dict[str, Any] = {"idle": [_part("idle", str(size)) for size in SIZES]}
     console.print(_rows("an idle cycle, against the same reads done bare", results["idle"]))
-    console.print(_table("save of a manifest to first mutation sent", results["dispatch"]))
-    console.print(_table("creating guests, in simulated time", results["makespan"]))
-    console.print(_table("qlop plan beside a daemon, and by itself", results["plan"]))
-    title = "memory of the largest manifests that are accepted"
-    console.print(_rows(title, results["manifests"]))
-    console.print(_table("adopting guests: `qlop adopt --all`", results["adoption"]))
-    console.print(_table("`qlop doctor`, against one read of the cluster", results["doctor"]))
-    console.print(_table("dumping a database, against the bare pipe", results["dumps"]))
-    title = "health checks of 3,000 guests every 10 s, and restarts of hung services"
-    console.print(_table(title, results["health"]))
-    console.print(_table("the page in Chromium", results["page"]))
-    console.print(_table("git push to commit in force, with a webhook", results["git"]))
-    console.print(
-        _table("placement against OR-tools; 3,000 guests on 32 nodes", results["placement"])
-    )
+    for name, title in PARTS.items():
+        results[name] = figures = _part(name)
+        console.print(_rows(title, figures if isinstance(figures, list) else [figures]))
     console.print_json(data=results)
 
 
@@ -123,14 +82,6 @@ def _rows(title: str, rows: list[dict[str, Any]]) -> Table:
         table.add_column(name, justify="right")
     for row in rows:
         table.add_row(*(_shown(value) for value in row.values()))
-    return table
-
-
-def _table(title: str, row: dict[str, Any]) -> Table:
-    table = Table(title=title)
-    for name in row:
-        table.add_column(name, justify="right")
-    table.add_row(*(_shown(value) for value in row.values()))
     return table
 
 
