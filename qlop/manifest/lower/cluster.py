@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from qlop.manifest.lower import cluster_objects, restore_tests
+from qlop.manifest.lower.traffic import networks
 from qlop.manifest.schema import windows
 from qlop.manifest.schema.documents import (
     DEFAULT_VMID_RANGE,
@@ -87,6 +88,7 @@ def check_cluster(entry: Entry, spec: ClusterSpec) -> Iterator[Finding]:
         yield error(entry.document, path, "out-of-range", message, f"write {shortest}")
     yield from _check_windows(entry, part)
     yield from _check_maintenance(entry, spec)
+    yield from networks.check_networks(entry, spec)
     yield from cluster_objects.check_objects(entry, spec)
     yield from restore_tests.check_test_network(entry, spec)
 
@@ -141,6 +143,7 @@ def lower_cluster(entry: Entry, spec: ClusterSpec) -> DesiredCluster:
         vmid_range=spec.vmid_range or DEFAULT_VMID_RANGE,
         origin=entry.origin,
         maintenance=tuple(NodeName(node) for node in spec.maintenance or ()),
+        networks=networks.lower_networks(spec),
         objects=cluster_objects.lower_objects(entry, spec),
         test_network=restore_tests.lower_test_network(spec),
         inventory={

@@ -20,6 +20,7 @@ from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.exporters import Exporter
 from qlop.manifest.schema.inventory import NodeHardware
 from qlop.manifest.schema.rebalance import RebalancePart
+from qlop.manifest.schema.traffic.access import NamedNetwork
 from qlop.manifest.schema.windows import Blackout, Window, WindowOrName
 
 API_VERSION = "qlop/v1"
@@ -388,6 +389,7 @@ class ClusterSpec(ManifestModel):
         description="Resource pools that qlop creates and keeps. Other pools are not changed."
         " See [pools](pools.md).",
     )
+    networks: list[NamedNetwork] | None = Field(None, description="Networks with a name.")
     test_network: restore_tests.TestNetwork | None = Field(
         None,
         description="A closed network for copies of guests. See [restore](restore.md).",

@@ -17,6 +17,7 @@ from qlop.model.desired.retention import Retention
 from qlop.model.desired.rollout import Rollback, Update
 from qlop.model.desired.schedule import Schedule
 from qlop.model.desired.site_policy import Policy
+from qlop.model.desired.traffic.access import Network
 from qlop.model.finding import Origin
 from qlop.model.guest.guest import GuestKind, OptionValue, Power, Properties
 from qlop.model.guest.guest_file import DesiredFile
@@ -281,6 +282,7 @@ class DesiredCluster:
     interval: timedelta
     vmid_range: tuple[int, int]
     origin: Origin
+    networks: Mapping[str, Network] = field(default_factory=dict)
     objects: tuple[DesiredObject, ...] = ()
     maintenance: tuple[NodeName, ...] = ()
     """The nodes that must have no guests."""
