@@ -329,10 +329,10 @@ class Executor:
         intended = running.intended
         running.was_sent = running.is_sending = True
         try:
-            async with self._commands_in(action) as runner:
-                if isinstance(action, WriteFile):
-                    await write_file(runner, action)
-                else:
+            if isinstance(action, WriteFile):
+                await write_file(GuestAgent(self._api, self._clock, action), action, self._secrets)
+            else:
+                async with self._commands_in(action) as runner:
                     await restart_unit(runner, self._clock, action)
         except PortError as error:
             if error.is_unsent and not _uses_ssh(action):
@@ -344,7 +344,7 @@ class Executor:
         return self._finished(intended, Outcome.SUCCEEDED)
 
     @asynccontextmanager
-    async def _commands_in(self, action: RestartUnit | WriteFile) -> AsyncIterator[CommandRunner]:
+    async def _commands_in(self, action: RestartUnit) -> AsyncIterator[CommandRunner]:
         if not _uses_ssh(action):
             yield GuestAgent(self._api, self._clock, action)
             return

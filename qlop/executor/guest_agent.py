@@ -42,9 +42,13 @@ class GuestAgent:
         self._clock = clock
         self._node, self._vmid = action.node, action.vmid
 
-    async def run(self, command: Sequence[str], *, timeout_s: float) -> CommandResult:
-        """Run ``command``, as described in ``CommandRunner``."""
-        answer = await self._api.call(calls.agent_exec(self._node, self._vmid, tuple(command)))
+    async def run(
+        self, command: Sequence[str], *, timeout_s: float, stdin: str = ""
+    ) -> CommandResult:
+        """Run ``command``, as described in ``CommandRunner``. ``stdin`` must be ASCII."""
+        answer = await self._api.call(
+            calls.agent_exec(self._node, self._vmid, tuple(command), stdin)
+        )
         try:
             pid = live_guest.value_of(parse_process_id(answer))
             return await self._result_of(pid, timeout_s)

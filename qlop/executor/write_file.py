@@ -1,22 +1,40 @@
 """Write a file in a guest."""
 
-from qlop.executor.guest_agent import SENT, CommandRunner, error_text
+from base64 import b64encode
+from secrets import token_hex
+
+from qlop.executor.guest_agent import SENT, GuestAgent, error_text
 from qlop.model.action.action import WriteFile
+from qlop.model.guest.guest_file import with_mark, with_secrets
 from qlop.ports import ErrorKind, PortError
 from qlop.pve import file_script
+from qlop.secrets.store import SecretStore
 
 WRITE_S = 420.0
 """Enough for the check and two restarts of the unit: the second one undoes the change."""
 
+INSTALL_S = 1800.0
+"""Enough to install packages from a slow mirror."""
 
-async def write_file(runner: CommandRunner, action: WriteFile) -> None:
+_HIDDEN = "the output is not shown, because it may contain a secret"
+
+
+async def write_file(agent: GuestAgent, action: WriteFile, secrets: SecretStore) -> None:
     """Write the file, and return when its unit was reloaded.
 
     Raises:
         PortError: if the file was not changed; ``AMBIGUOUS`` if this is unknown.
     """
-    result = await runner.run(file_script.command_for(action), timeout_s=WRITE_S)
+    file = action.file
+    values = {secret: secrets.reveal(secret) for secret in file.secrets}
+    data = with_secrets(file, values, token_hex(16)) if values else with_mark(file)
+    result = await agent.run(
+        file_script.command_for(action),
+        timeout_s=INSTALL_S if file.prepare else WRITE_S,
+        stdin=b64encode(data).decode(),
+    )
     if result.status:
         reason = result.output.strip() or f"the command ended with status {result.status}"
-        message = ": ".join(filter(None, (action.file.path, reason, error_text(result))))
+        details = _HIDDEN if values else error_text(result)
+        message = ": ".join(filter(None, (file.path, reason, details)))
         raise PortError(ErrorKind.INVALID, message, status=SENT)

@@ -13,6 +13,8 @@ from qlop.manifest.lower_service import Lowered, lower_service
 from qlop.manifest.schema import windows
 from qlop.manifest.schema.documents import Cluster, ClusterSpec
 from qlop.manifest.schema.validate import Entry, check_document
+from qlop.manifest.traffic import kinds
+from qlop.manifest.traffic.equipment import Site
 from qlop.manifest.yaml.document import digest_of, parse_file
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.desired.state import Desired, DesiredCluster
@@ -79,6 +81,7 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
     if before is not None and files == memory.files and tree.findings == memory.tree_findings:
         return before
     entries = [entry for file in files.values() for entry in file.entries]
+    entries += kinds.service_entries(entries)
     findings = [*tree.findings, *(found for file in files.values() for found in file.findings)]
     findings.extend(crosscheck.check_names(entries))
     clusters = [entry for entry in entries if entry.kind == "Cluster"]
@@ -91,7 +94,8 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
         findings.extend(check_cluster(cluster, spec))
         findings.extend(crosscheck.check_pruned_services(cluster, spec, known))
     secrets = _secrets(tree, memory)
-    services = _services(entries, cluster, spec, memory, secrets)
+    plain = _services(entries, cluster, spec, memory, secrets)
+    services = kinds.equip(Site(cluster=spec, entries=entries, services=plain, secrets=secrets))
     if sum(len(lowered.guests) for lowered in services.values()) > MAX_GUESTS:
         findings.append(_too_much(f"more than {MAX_GUESTS} guests in all manifests"))
     for lowered in services.values():
@@ -108,7 +112,7 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
         desired = _desired(
             lower_cluster(cluster, spec), spec, services, tests, dumps, secrets=secrets
         )
-    memory = Memory(files=files, services=services, secrets=secrets, tree_findings=tree.findings)
+    memory = Memory(files=files, services=plain, secrets=secrets, tree_findings=tree.findings)
     return Loaded(desired=desired, findings=ordered, memory=memory)
 
 

@@ -86,7 +86,9 @@ def lower_service(
     return Lowered(
         inputs=inputs,
         origins=origins,
-        service=_service(origins, spec, cluster, names, is_valid=is_valid, password=password),
+        service=_service(
+            origins, spec, cluster, names, is_valid=is_valid, secret_files=secret_files
+        ),
         guests=guests,
         placement=placement,
         template=None if clone is None else clone.template,
@@ -103,8 +105,9 @@ def _service(
     names: tuple[GuestName, ...],
     *,
     is_valid: bool,
-    password: Mapping[str, str],
+    secret_files: Mapping[str, bytes],
 ) -> DesiredService:
+    password = secrets.password_option(spec, secret_files) if is_valid else {}
     entry = origins.entry
     return DesiredService(
         name=ServiceName(entry.name),
@@ -115,7 +118,7 @@ def _service(
         rollback=health_and_updates.rollback(spec),
         depends_on=frozenset(map(ServiceName, spec.depends_on or ())),
         backup=copies.backup_policy(spec, cluster) if is_valid else None,
-        files=guest_files.files(spec) if is_valid else (),
+        files=guest_files.files(spec, secret_files) if is_valid else (),
         fingerprint=health_and_updates.fingerprint(spec, password),
         secrets=secrets.used_secrets(spec),
         labels=entry.text_map("labels"),

@@ -1,7 +1,8 @@
 """Describe references to secrets. The desired state, plans and the journal never have a value."""
 
 import re
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final
 
@@ -14,6 +15,7 @@ PASSWORD_OPTION: Final = "cipassword"  # noqa: S105 - the name of an option
 
 _FILE = re.compile(rf"{DIRECTORY}/({NAME_PATTERN})\.age")
 _REFERENCE = re.compile(rf"(secret|localSecret):({NAME_PATTERN})@\w+")
+_PLACEHOLDER = re.compile(rf"\{{{_REFERENCE.pattern}\}}")
 
 
 class SecretKind(Enum):
@@ -31,6 +33,8 @@ class SecretRef:
 
     kind: SecretKind
     name: str
+    has_lines: bool = field(default=False, repr=False)
+    """The value may have several lines, because it is written to a file."""
 
     @override
     def __str__(self) -> str:
@@ -46,6 +50,12 @@ def in_option(value: object) -> SecretRef | None:
     """Return the secret in the result of ``option_value``, None for any other value."""
     found = _REFERENCE.fullmatch(value) if isinstance(value, str) else None
     return SecretRef(kind=SecretKind(found[1]), name=found[2]) if found else None
+
+
+def filled_in(content: str, values: Mapping[SecretRef, str]) -> str:
+    """Return the text of a file with these values instead of ``{secret:admin@3}``."""
+    by_name = {(secret.kind.value, secret.name): value for secret, value in values.items()}
+    return _PLACEHOLDER.sub(lambda found: by_name.get((found[1], found[2]), found[0]), content)
 
 
 def file_of(name: str) -> str:

@@ -246,7 +246,7 @@ def _has_our_mark(intended: Intended, guest: ObservedGuest) -> bool:
 def _is_file_written(intended: Intended, observed: Observed) -> bool:
     """Return whether the guest has the new file. Its digest also depends on its path."""
     return TRAITS[intended.verb].effect is Effect.FILE and any(
-        isinstance(found, Known) and found.value.digest == intended.expects.get(EXPECTS_FILE)
+        isinstance(found, Known) and found.value.version == intended.expects.get(EXPECTS_FILE)
         for file, found in observed.guest_files.items()
         if file.vmid == intended.vmid
     )

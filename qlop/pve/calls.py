@@ -390,12 +390,13 @@ def agent_file(node: NodeName, vmid: VmId, path: str) -> PveCall:
     return _read(route, {"node": node, "vmid": vmid}, file=path)
 
 
-def agent_exec(node: NodeName, vmid: VmId, command: tuple[str, ...]) -> PveCall:
+def agent_exec(node: NodeName, vmid: VmId, command: tuple[str, ...], stdin: str = "") -> PveCall:
     """Start a program in a VM through its guest agent. The answer has its process id."""
     return PveCall(
         method=Method.POST,
         route="/nodes/{node}/qemu/{vmid}/agent/exec",
         at={"node": node, "vmid": vmid},
+        params={"input-data": stdin} if stdin else {},
         arrays={"command": command},
     )
 

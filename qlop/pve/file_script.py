@@ -7,14 +7,16 @@ symbolic link. So the file is prepared in a private folder, and no existing name
 """
 
 import shlex
-from base64 import b64encode
 
 from qlop.model.action.action import WriteFile
-from qlop.model.guest.guest_file import NEW_FILE, with_mark
+from qlop.model.guest.guest_file import NEW_FILE
 
 
 def command_for(action: WriteFile) -> tuple[str, ...]:
-    """Return a command that checks the new file, replaces the old one, and reloads the unit."""
+    """Return a command that checks the new file, replaces the old one, and reloads the unit.
+
+    The command reads the file from its input, in base64. So no process list shows the content.
+    """
     want = action.file
     folder, _, name = want.path.rpartition("/")
     # Hidden names, because programs often read all files of a folder.
@@ -32,20 +34,28 @@ def command_for(action: WriteFile) -> tuple[str, ...]:
         restore = f"mv -fT {old} {path}"
     else:
         prepare, unchanged, restore = f"touch {draft}", f"test ! -e {path}", f"rm -f {path}"
-    write = f'echo "$1" | base64 -d > {draft} && chmod {want.mode} {draft} && {copy_to} {new}'
+    write = (
+        f"base64 -d > {draft} && test -s {draft} && chmod {want.mode} {draft} && {copy_to} {new}"
+    )
     check = shlex.join(word.replace(NEW_FILE, new_path) for word in want.check)
-    reload = f"systemctl reload-or-restart {shlex.quote(want.reload)}"
+    reload = shlex.join(want.apply) or f"systemctl reload-or-restart {shlex.quote(want.reload)}"
+    if want.is_generated:
+        prepare = f"umask 022 && mkdir -p {shlex.quote(folder)} && {prepare}"
+    if want.is_generated and action.digest:
+        original = shlex.quote(f"{folder}/.qlop-original.{name}")
+        prepare += f" && {{ grep -q qlop/v1 {draft} || {copy_to} {original}; }}"
     steps = [
         "private=$(mktemp -d)",
         step('test -n "$private"', "no temporary folder could be created"),
         step(f"test ! -L {path}", "the path is a symbolic link"),
+        step(f"{shlex.join(want.prepare) or 'true'} < /dev/null", "the installation failed"),
         step(f"{prepare} && {write} && sync {new}", "the new file could not be written"),
         step(check or "true", "the check refused the new file"),
         step(unchanged, "somebody changed the file after qlop had read it"),
         step(f"mv -fT {new} {path}", "the file could not be replaced"),
     ]
-    if want.reload:
+    if want.reload or want.apply:
         undo = f"{restore}; {reload} > /dev/null 2>&1"
         steps.append(step(reload, "the reload failed, so the change was undone", undo))
     script = "\n".join([*steps, clean_up])
-    return "sh", "-c", script, "qlop", b64encode(with_mark(want)).decode()
+    return "sh", "-c", script

@@ -34,6 +34,8 @@ def _read(directory: Path, prefix: str) -> dict[str, FoundSecret]:
     with contextlib.suppress(OSError):
         for path in directory.iterdir():
             if (named := re.fullmatch(f"{prefix}({NAME_PATTERN})", path.name)) and path.is_file():
-                file = SecretFile(path=path, name="the secret", is_credential=bool(prefix))
+                file = SecretFile(
+                    path=path, name="the secret", is_credential=bool(prefix), has_lines=True
+                )
                 found[named[1]] = secret_file.read(file)
     return found

@@ -8,8 +8,8 @@ from pydantic import SecretStr
 
 from qlop.model.finding import Finding, Origin, Severity
 
-BYTES_MAX = 4096
-"""A token's secret has 36 characters. A much longer file is not a secret."""
+BYTES_MAX = 16 * 1024
+"""Enough for a private key with its certificates. A longer file is not a secret."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -85,7 +85,7 @@ def parse(content: bytes, file: SecretFile) -> FoundSecret:
     except UnicodeDecodeError:
         return FoundSecret(refusal=f"{file.path} is not text")
     if not text or len(content) > BYTES_MAX or not (file.has_lines or text.isprintable()):
-        form = "in at most 4 KiB" if file.has_lines else "on one line"
+        form = "in at most 16 KiB" if file.has_lines else "on one line"
         return FoundSecret(
             refusal=f"{file.path} must contain {file.name} {form}, and nothing else"
         )

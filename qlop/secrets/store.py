@@ -59,6 +59,12 @@ class SecretStore:
         return replace(call, params={**call.params, PASSWORD_OPTION: self.reveal(secret)})
 
     def _find(self, secret: SecretRef) -> FoundSecret:
+        found = self._read(secret)
+        if secret.has_lines or found.text.isprintable():
+            return found
+        return FoundSecret(refusal="a password or header must be on one line")
+
+    def _read(self, secret: SecretRef) -> FoundSecret:
         if secret.kind is SecretKind.LOCAL:
             return self.local.get(secret.name) or FoundSecret(
                 refusal=f"qlop can't read {self._settings.directory / secret.name}",
@@ -80,7 +86,7 @@ class SecretStore:
 
 def decrypt(name: str, content: bytes, key: str) -> FoundSecret:
     """Return the secret in an encrypted file. ``key`` is the text of a key file."""
-    file = SecretFile(path=Path(file_of(name)), name="the secret")
+    file = SecretFile(path=Path(file_of(name)), name="the secret", has_lines=True)
     try:
         return secret_file.parse(age.decrypt_small(content, key), file)
     except age.AgeError as error:

@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+from base64 import b64encode
 from dataclasses import replace
 from pathlib import Path
 
@@ -48,7 +49,12 @@ def write(file: DesiredFile, expected: bytes | None) -> str:
     )
     search = f"{Path(file.path).parents[1]}:{os.defpath}"
     done = subprocess.run(
-        command_for(action), env={"PATH": search}, capture_output=True, text=True, check=False
+        command_for(action),
+        input=b64encode(with_mark(file)).decode(),
+        env={"PATH": search},
+        capture_output=True,
+        text=True,
+        check=False,
     )
     assert bool(done.returncode) == bool(done.stdout)
     return done.stdout.strip()
@@ -133,3 +139,25 @@ def test_owner_of_the_folder_cannot_redirect_the_write(path: Path, program: str)
     write(declared(path, "port 81\n"), OLD)
 
     assert (victim.read_text(), victim.stat().st_mode & 0o777) == ("root", 0o600)
+
+
+def test_generated_file_gets_its_folder(path: Path) -> None:
+    path.parent.rmdir()
+
+    assert write(replace(declared(path, "port 81\n"), is_generated=True), None) == ""
+
+
+def test_generated_file_keeps_a_copy_of_the_original(path: Path) -> None:
+    path.write_bytes(OLD)
+    file = replace(declared(path, "port 81\n"), is_generated=True)
+
+    assert write(file, OLD) == write(file, with_mark(file)) == ""
+    assert files_beside(path) == {"app.conf": with_mark(file), ".qlop-original.app.conf": OLD}
+
+
+def test_failed_installation_leaves_no_record(path: Path) -> None:
+    file = declared(path, "port 81\n")
+
+    assert write(replace(file, prepare=("false",)), None) == "the installation failed"
+    assert files_beside(path) == {}
+    assert write(replace(file, prepare=("cat",)), None) == ""

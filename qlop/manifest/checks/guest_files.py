@@ -1,12 +1,15 @@
 """Check the configuration files of a service."""
 
+import re
 from collections.abc import Iterator
 
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.documents import ServiceSpec
+from qlop.manifest.schema.guest_files import GuestFile
 from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding
 from qlop.model.guest.guest_file import NEW_FILE
+from qlop.model.secret import NAME_PATTERN
 
 CONTENT_BYTES_MAX = 32 * 1024
 """The encoded file must fit into one request. Older versions of PVE accept 64 KiB."""
@@ -32,3 +35,21 @@ def check_files(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
             message = "this command would not check the new file"
             hint = f'write "{NEW_FILE}" where the command expects the path'
             yield origins.error((*at, "check"), "no-effect", message, hint)
+        yield from _check_placeholders(origins, at, file)
+
+
+def _check_placeholders(origins: ValueOrigins, at: Path, file: GuestFile) -> Iterator[Finding]:
+    written = set(re.findall(rf"\{{secret:({NAME_PATTERN})\}}", file.content))
+    listed = {name for use in file.secrets or () if (name := use.secret or use.local_secret)}
+    for name in sorted(listed - written):
+        message, hint = (
+            f"the file does not use secret {name}",
+            f"write {{secret:{name}}} in content",
+        )
+        yield origins.error((*at, "secrets"), "no-effect", message, hint)
+    for name in sorted(written - listed):
+        message, hint = f"{{secret:{name}}} is not replaced", f"add secrets: [{{secret: {name}}}]"
+        yield origins.warning((*at, "content"), "no-effect", message, hint)
+    if listed and not file.mode.endswith("0"):
+        message = "every user of the guest could read the secret in this file"
+        yield origins.warning((*at, "mode"), "secret-readable", message, 'write mode: "0600"')

@@ -6,7 +6,8 @@ from qlop import age
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.lower import secrets
 from qlop.manifest.schema.documents import ServiceSpec
-from qlop.manifest.schema.secrets import Header
+from qlop.manifest.schema.secrets import Header, SecretUse
+from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding
 from qlop.model.masking import is_secret_name
 from qlop.model.secret import file_of
@@ -17,28 +18,33 @@ def check_secrets(
 ) -> Iterator[Finding]:
     """Yield the errors in references to secrets. ``files`` are the encrypted files by name."""
     for path, use in secrets.uses(spec):
-        given = {"secret": use.secret, "localSecret": use.local_secret}
-        if isinstance(use, Header):
-            given["value"] = use.value
-            if use.value is not None and is_secret_name(use.name.lower().replace("-", "_")):
-                message = (
-                    f"the value of {use.name} is a secret, so it is not allowed in a manifest"
-                )
-                hint = "run `qlop secret encrypt NAME`, and write secret: NAME instead of value"
-                yield origins.error((*path, "value"), "secret-in-manifest", message, hint)
-        if sum(value is not None for value in given.values()) != 1:
-            yield origins.error(path, "secret-keys", f"write exactly one of {', '.join(given)}")
-        if use.secret is None:
-            continue
-        file, hint = file_of(use.secret), f"run `qlop secret encrypt {use.secret}`"
-        if use.secret not in files:
-            yield origins.error((*path, "secret"), "secret-missing", f"{file} is missing", hint)
-        elif not age.is_encrypted(files[use.secret]):
-            message = f"{file} is not encrypted with age"
-            yield origins.error((*path, "secret"), "secret-not-encrypted", message, hint)
+        yield from check_use(origins, path, use, files)
     cloud_init = spec.cloud_init
     if cloud_init and cloud_init.password is not None and cloud_init.user_data is not None:
         message = "password has no effect, because userData replaces it"
         yield origins.warning(
             ("cloudInit", "password"), "no-effect", message, "remove one of them"
         )
+
+
+def check_use(
+    origins: ValueOrigins, path: Path, use: SecretUse, files: Mapping[str, bytes]
+) -> Iterator[Finding]:
+    """Yield the errors in the reference to a secret at ``path``."""
+    given = {"secret": use.secret, "localSecret": use.local_secret}
+    if isinstance(use, Header):
+        given["value"] = use.value
+        if use.value is not None and is_secret_name(use.name.lower().replace("-", "_")):
+            message = f"the value of {use.name} is a secret, so it is not allowed in a manifest"
+            hint = "run `qlop secret encrypt NAME`, and write secret: NAME instead of value"
+            yield origins.error((*path, "value"), "secret-in-manifest", message, hint)
+    if sum(value is not None for value in given.values()) != 1:
+        yield origins.error(path, "secret-keys", f"write exactly one of {', '.join(given)}")
+    if use.secret is None:
+        return
+    file, hint = file_of(use.secret), f"run `qlop secret encrypt {use.secret}`"
+    if use.secret not in files:
+        yield origins.error((*path, "secret"), "secret-missing", f"{file} is missing", hint)
+    elif not age.is_encrypted(files[use.secret]):
+        message = f"{file} is not encrypted with age"
+        yield origins.error((*path, "secret"), "secret-not-encrypted", message, hint)

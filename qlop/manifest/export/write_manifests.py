@@ -145,7 +145,7 @@ def export(
     entries = _entries(loaded)
     taken = frozenset(entry.name for entry in entries if entry.kind == "Service")
     if loaded.desired is not None:
-        taken |= loaded.desired.guests.keys()
+        taken |= {*loaded.desired.guests, *loaded.desired.services}
     drafts: dict[str, _Draft] = {}
     skipped: list[Skipped] = []
     known = {entry.name: entry for entry in entries if entry.kind == "Profile"}

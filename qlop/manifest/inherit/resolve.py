@@ -45,7 +45,7 @@ class ValueOrigins:
             layer = self.layers.get(self.inherited.get(path_text(path[:length]), ""))
             if layer is not None:
                 return layer.document, (*layer.above, *path)
-        return self.entry.document, ("spec", *path)
+        return self.entry.document, (*self.entry.spec_path, *path)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)

@@ -1,15 +1,20 @@
 """Convert the configuration files of a service."""
 
+from collections.abc import Mapping
+
+from qlop.manifest.lower import secrets
 from qlop.manifest.schema.documents import ServiceSpec
+from qlop.manifest.schema.guest_files import GuestFile
 from qlop.model.guest.guest_file import DesiredFile
 
 
-def files(spec: ServiceSpec) -> tuple[DesiredFile, ...]:
+def files(spec: ServiceSpec, secret_files: Mapping[str, bytes]) -> tuple[DesiredFile, ...]:
     """Return the files in the order of the manifest."""
     return tuple(
         DesiredFile(
             path=file.path,
-            content=file.content,
+            content=_content(file, secret_files),
+            secrets=tuple(map(secrets.reference_of, file.secrets or ())),
             mode=file.mode,
             comment=file.comment,
             check=tuple(file.check or ()),
@@ -17,3 +22,11 @@ def files(spec: ServiceSpec) -> tuple[DesiredFile, ...]:
         )
         for file in spec.files or ()
     )
+
+
+def _content(file: GuestFile, secret_files: Mapping[str, bytes]) -> str:
+    content = file.content
+    for use in file.secrets or ():
+        name = secrets.reference_of(use).name
+        content = content.replace(f"{{secret:{name}}}", secrets.placeholder(use, secret_files))
+    return content

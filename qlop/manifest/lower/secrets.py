@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from hashlib import sha256
 
 from qlop.manifest.schema.documents import ServiceSpec
-from qlop.manifest.schema.secrets import Header, SecretUse
+from qlop.manifest.schema.secrets import FileSecret, Header, Password, SecretUse
 from qlop.manifest.yaml.positions import Path
 from qlop.model import secret
 from qlop.model.secret import SecretKind, SecretRef
@@ -20,6 +20,9 @@ def uses(spec: ServiceSpec) -> Iterator[tuple[Path, SecretUse]]:
         headers = check.http.headers if check.http is not None else None
         for position, header in enumerate(headers or ()):
             yield ("health", number, "http", "headers", position), header
+    for number, file in enumerate(spec.files or ()):
+        for position, use in enumerate(file.secrets or ()):
+            yield ("files", number, "secrets", position), use
 
 
 def used_secrets(spec: ServiceSpec) -> frozenset[SecretRef]:
@@ -33,23 +36,40 @@ def header(part: Header) -> tuple[str, str | SecretRef]:
 
 
 def password_option(spec: ServiceSpec, files: Mapping[str, bytes]) -> dict[str, str]:
-    """Return the option that stands for the cloud-init password of a valid service.
+    """Return the option that stands for the cloud-init password of a valid service."""
+    part = spec.cloud_init.password if spec.cloud_init is not None else None
+    return {} if part is None else {secret.PASSWORD_OPTION: _with_version(part, files)}
+
+
+def placeholder(use: FileSecret, files: Mapping[str, bytes]) -> str:
+    """Return the text that stands for a valid secret in the content of a file."""
+    return f"{{{_with_version(use, files)}}}"
+
+
+def reference_of(use: SecretUse) -> SecretRef:
+    """Return the secret that a valid ``use`` names."""
+    reference = _reference(use)
+    assert reference is not None, "a use without a name has a finding"
+    return reference
+
+
+def _with_version(part: Password | FileSecret, files: Mapping[str, bytes]) -> str:
+    """Return the name and the version of a secret.
 
     The default version is a digest of the encrypted file. Encryption uses a random key, so the
-    digest does not help to guess the password.
+    digest does not help to guess the secret.
     """
-    part = spec.cloud_init.password if spec.cloud_init is not None else None
-    if part is None or (reference := _reference(part)) is None:
-        return {}
+    reference = reference_of(part)
     version = str(part.version or 1)
     if part.version is None and reference.kind is SecretKind.ENCRYPTED:
         version = sha256(files[reference.name]).hexdigest()[:_VERSION_DIGITS]
-    return {secret.PASSWORD_OPTION: secret.option_value(reference, version)}
+    return secret.option_value(reference, version)
 
 
 def _reference(use: SecretUse) -> SecretRef | None:
+    has_lines = isinstance(use, FileSecret)
     if use.secret is not None:
-        return SecretRef(kind=SecretKind.ENCRYPTED, name=use.secret)
+        return SecretRef(kind=SecretKind.ENCRYPTED, name=use.secret, has_lines=has_lines)
     if use.local_secret is not None:
-        return SecretRef(kind=SecretKind.LOCAL, name=use.local_secret)
+        return SecretRef(kind=SecretKind.LOCAL, name=use.local_secret, has_lines=has_lines)
     return None

@@ -7,6 +7,7 @@ from pydantic import Field
 from qlop.manifest.schema import field_types
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.health_and_updates import UnitName
+from qlop.manifest.schema.secrets import FileSecret
 
 FilePath = Annotated[
     str, field_types.Matching(r"(?:/\.?[A-Za-z0-9_@+-][A-Za-z0-9_@+.-]{0,200})+", "absolute path")
@@ -19,7 +20,10 @@ class GuestFile(ManifestModel):
     """A configuration file in each VM of the service. See [files](files.md)."""
 
     path: FilePath = Field(description="Where the file is. Its folder must exist.")
-    content: str = Field(description="The text of the file, at most 32 KiB. No secrets.")
+    content: str = Field(description="The text of the file, at most 32 KiB.")
+    secrets: list[FileSecret] | None = Field(
+        None, description="The secrets that replace `{secret:NAME}` in `content`."
+    )
     mode: FileMode = Field("0644", description='Its permissions, in quotes; `"0644"` by default.')
     comment: Literal["#", ";", "//", "--"] = Field(
         "#", description="How a comment begins in this file; `#` by default."

@@ -43,6 +43,16 @@ class Password(SecretUse):
     )
 
 
+class FileSecret(SecretUse):
+    """A secret that is written to a file in a guest: `secret` or `localSecret`."""
+
+    version: Annotated[int, Field(ge=1)] | None = Field(
+        None,
+        description="If set, guests get the secret again only when this number changes."
+        " By default they get it when the encrypted file changes.",
+    )
+
+
 class Header(SecretUse):
     """A header of the request, with exactly one of `value`, `secret` and `localSecret`."""
 

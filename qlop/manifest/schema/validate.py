@@ -34,12 +34,19 @@ class Entry:
     name: str
     document: Document
     valid: bool
+    guest: Mapping[str, Yaml] | None = None
+    """For a service that is part of another document: its ``spec.guest``, with defaults."""
 
     @property
     def spec(self) -> Mapping[str, Yaml]:
         """Return the ``spec`` as it is written. Empty if it is not a mapping."""
-        spec = self.document.data.get("spec")
+        spec = self.document.data.get("spec") if self.guest is None else self.guest
         return spec if isinstance(spec, dict) else {}
+
+    @property
+    def spec_path(self) -> Path:
+        """Return where ``spec`` is in the document."""
+        return ("spec",) if self.guest is None else ("spec", "guest")
 
     def text_map(self, key: str) -> dict[str, str]:
         """Return ``labels`` or ``annotations``, sorted by key."""

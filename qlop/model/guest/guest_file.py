@@ -3,19 +3,26 @@
 qlop manages a file if it manages the guest, and the mark in the first line names this path. So a
 copy at another path does not count. The mark does not name the guest: guests can be renamed and
 restored.
+
+The first line of a file with secrets also has its version, a random salt and a checksum. So the
+planner can compare the file without the secrets, and its digest does not help to guess them.
 """
 
 import re
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from hashlib import sha256
 
+from qlop.model import secret
 from qlop.model.ids import GuestName, NodeName, VmId
+from qlop.model.secret import SecretRef
 from qlop.model.subject import Subject, SubjectKind
 
 NEW_FILE = "{file}"
 """The placeholder for the new file in the command that checks it."""
 
 _MARK = re.compile(rb"[^\n]*\[qlop/v1 (?P<path>/[!-~]+) [0-9a-f]{8}\]\r?\n")
+_CHECKSUM = re.compile(rb"\[version (?P<version>\w{64}) salt \w+ sum (?P<sum>\w{64})\]")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -28,6 +35,18 @@ class DesiredFile:
     comment: str = "#"
     check: tuple[str, ...] = ()
     reload: str = ""
+    # The ids of actions contain the ``repr``. Without the newer fields, old approvals stay valid.
+    secrets: tuple[SecretRef, ...] = field(default=(), repr=False)
+    """The secrets whose placeholders are in ``content``."""
+    is_generated: bool = field(default=False, repr=False)
+    """qlop needs the file for software that it installs. The file waits for all earlier files.
+    Its folder is created, and a file without the mark is replaced."""
+    prepare: tuple[str, ...] = field(default=(), repr=False)
+    """A command that runs first. The file is the record that this command has succeeded."""
+    apply: tuple[str, ...] = field(default=(), repr=False)
+    """A command that runs instead of ``reload``."""
+    index: int | None = field(default=None, repr=False)
+    """The only replica that has the file. None: all have it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, order=True)
@@ -44,6 +63,8 @@ class ObservedFile:
     """A file in a guest, without its content: people may have written secrets into it."""
 
     digest: str
+    version: str
+    """Equal to ``version_of`` the desired file, if nobody has changed the file."""
     marked_path: str
     """The path in the mark, empty if the file has no mark."""
 
@@ -61,14 +82,33 @@ def with_mark(want: DesiredFile) -> bytes:
     return f"{header}\n{want.content}".encode()
 
 
+def version_of(want: DesiredFile) -> str:
+    """Return a digest of the file, with placeholders instead of its secrets."""
+    return sha256(with_mark(want)).hexdigest()
+
+
+def with_secrets(want: DesiredFile, values: Mapping[SecretRef, str], salt: str) -> bytes:
+    """Return the data to write for a file that has secrets."""
+    header, _, content = with_mark(want).decode().partition("\n")
+    start, _, mark = header.partition("[")
+    before = f"{start}[version {version_of(want)} salt {salt} sum ".encode()
+    after = f"] [{mark}\n{secret.filled_in(content, values)}".encode()
+    return before + sha256(before + after).hexdigest().encode() + after
+
+
 def observed_file(data: bytes) -> ObservedFile:
     """Return the digest and the mark of a file with this data."""
     mark = _MARK.match(data)
+    version = digest = sha256(data).hexdigest()
+    if mark and (found := _CHECKSUM.search(mark[0])):
+        start, end = found.span("sum")
+        if sha256(data[:start] + data[end:]).hexdigest().encode() == found["sum"]:
+            version = found["version"].decode()
     return ObservedFile(
-        digest=sha256(data).hexdigest(), marked_path=mark["path"].decode() if mark else ""
+        digest=digest, version=version, marked_path=mark["path"].decode() if mark else ""
     )
 
 
-def is_ours(found: ObservedFile, path: str) -> bool:
-    """Return whether qlop manages the file at ``path`` of a managed guest."""
-    return found.marked_path == path
+def is_ours(found: ObservedFile, want: DesiredFile) -> bool:
+    """Return whether qlop manages this file of a managed guest."""
+    return want.is_generated or found.marked_path == want.path

@@ -23,7 +23,7 @@ def check_files(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         found = source.observed.guest_files.get(location)
         if not isinstance(found, Known | Absent):
             yield refused(planned, "no-evidence", "writes a file that could not be read")
-        elif isinstance(found, Known) and not is_ours(found.value, action.file.path):
+        elif isinstance(found, Known) and not is_ours(found.value, action.file):
             yield refused(planned, "not-ours", "overwrites a file that qlop does not manage")
         elif action.digest != (found.value.digest if isinstance(found, Known) else ""):
             yield refused(planned, "premise", "expects another content of the file")

@@ -5,6 +5,7 @@ be healed. A write is an action on the guest, so rollouts, approvals and suspens
 """
 
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 
 from qlop.model.action.action import WriteFile
 from qlop.model.desired.state import DesiredGuest
@@ -14,8 +15,7 @@ from qlop.model.guest.guest_file import (
     FileLocation,
     file_subject,
     is_ours,
-    observed_file,
-    with_mark,
+    version_of,
 )
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_FILE
@@ -38,11 +38,18 @@ def plan_files(builder: PlanBuilder) -> Mapping[ObjectId, GuestName]:
     asked: set[FileLocation] = set()
     for want, guest in _guests_with_files(builder):
         writes = []
+        earlier: Held | None = None
         for file in builder.source.desired.services[want.service].files:
+            if file.index not in {None, want.index}:
+                continue
             subject = file_subject(want.name, file.path).object_id
             location = FileLocation(vmid=guest.vmid, node=guest.node, path=file.path)
             asked.add(location)
             result = _compare(builder, want, file, location)
+            if isinstance(result, WriteFile):
+                result = _obstacle(builder, file, earlier) or result
+            if isinstance(result, Held) and file.is_generated and earlier is None:
+                earlier = replace(result, message=f"{file.path} comes first. {result.message}")
             if isinstance(result, WriteFile):
                 writes.append(result)
                 differing[subject] = want.name
@@ -82,13 +89,13 @@ def _compare(
                 message=sentence(f"The file could not be read: {reason}"),
                 remedy=f"Check that the guest agent runs in {want.name}: `qlop doctor`.",
             )
-        case Known(value=have) if not is_ours(have, file.path):
+        case Known(value=have) if not is_ours(have, file):
             return Held(
                 reason=Hold.NOT_OURS,
                 message="The file exists and is not managed by qlop, so it is left as it is.",
                 remedy=f"To hand it over, move it away in {want.name}: `mv -i {file.path} /root/`.",
             )
-        case Known(value=have) if have == observed_file(with_mark(file)):
+        case Known(value=have) if have.version == version_of(file):
             return Converged()
         case found:
             return WriteFile(
@@ -101,6 +108,18 @@ def _compare(
             )
 
 
+def _obstacle(builder: PlanBuilder, file: DesiredFile, earlier: Held | None) -> Held | None:
+    """Return why a file that differs can't be written, None if it can."""
+    for secret in file.secrets:
+        if reason := builder.source.unusable_secrets.get(secret):
+            return Held(
+                reason=Hold.SECRET_UNUSABLE,
+                message=f"The file is not written. {reason}",
+                remedy="`qlop doctor` checks all secrets.",
+            )
+    return earlier if file.is_generated else None
+
+
 def _allowed(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, writes: Iterable[WriteFile]
 ) -> Proposal:
@@ -109,7 +128,7 @@ def _allowed(
     warnings = builder.verdicts[want.name].warnings
     for write in writes:
         state = "differs from the manifest" if write.digest else "does not exist"
-        digest = observed_file(with_mark(write.file)).digest
+        digest = version_of(write.file)
         step = ProposedAction(
             action=write,
             reason=f"{write.file.path} {state}",

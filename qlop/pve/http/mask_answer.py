@@ -32,6 +32,7 @@ class AnswerMasker:
     def error(self, call: PveCall, error: PortError) -> PortError:
         """Return the same error without secrets in its message and fields."""
         sent = [str(value) for name, value in call.params.items() if is_secret_name(name)]
+        sent.append(str(call.params.get("input-data", "")))
         masker = Masker([*self._token_secrets, *sent])
         return type(error)(
             error.kind,

@@ -11,11 +11,13 @@ from qlop.model.guest.guest_file import (
     ObservedFile,
     observed_file,
     with_mark,
+    with_secrets,
 )
 from qlop.model.ids import GuestName, ObjectId
 from qlop.model.observed.reading import Absent, Known, Reading, Unknown
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import Act, Converged, Held, Hold
+from qlop.model.secret import SecretKind, SecretRef
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from tests import builders as b
@@ -85,3 +87,38 @@ def test_audit_refuses_a_wrong_write(real: PlanInput, code: str) -> None:
     (finding,) = audit(real, planner.plan(site(EDITED)))
 
     assert finding.code.endswith(code)
+
+
+KEY = SecretRef(kind=SecretKind.ENCRYPTED, name="key", has_lines=True)
+WITH_KEY = replace(FILE, content="key {secret:key@1} {secret:other@1}\n", secrets=(KEY,))
+WRITTEN = with_secrets(WITH_KEY, {KEY: "rahasia\\1"}, "salt")
+
+
+@pytest.mark.parametrize(
+    ("data", "version", "writes"),
+    [
+        pytest.param(WRITTEN, "@1", 0, id="as-written"),
+        pytest.param(WRITTEN.replace(b"rahasia", b"mine"), "@1", 1, id="edited"),
+        pytest.param(WRITTEN, "@2", 1, id="new-secret"),
+    ],
+)
+def test_file_is_compared_without_its_secret(data: bytes, version: str, writes: int) -> None:
+    file = replace(WITH_KEY, content=WITH_KEY.content.replace("@1", version))
+
+    assert len(planner.plan(site(read(data), file)).actions) == writes
+
+
+def test_only_declared_secrets_are_filled_in() -> None:
+    assert WRITTEN.endswith(b"\nkey rahasia\\1 {secret:other@1}\n")
+
+
+@pytest.mark.parametrize(("is_generated", "writes"), [(True, 0), (False, 1)])
+def test_only_generated_files_wait_for_an_earlier_one(*, is_generated: bool, writes: int) -> None:
+    source = site(Absent())
+    files = tuple(replace(one, is_generated=is_generated) for one in (WITH_KEY, FILE))
+    services = {name: replace(one, files=files) for name, one in source.desired.services.items()}
+    desired = replace(source.desired, services=services)
+
+    plan = planner.plan(replace(source, desired=desired, unusable_secrets={KEY: "No key."}))
+
+    assert len(plan.actions) == writes

@@ -41,7 +41,7 @@ def run(session: Session, words: Sequence[str], streams: Streams) -> int:
             return _timeout(session, float(words[1].rstrip("s")), words[2:], streams)
         if name == "nohup":
             return _installed(session, words[1:], streams)
-        return programs.ALL[name](session, list(words[1:]), streams)
+        return programs.ALL.get(name, programs.ALL["true"])(session, list(words[1:]), streams)
     except (IndexError, KeyError, StopIteration, ValueError, re.error):
         streams.complain(f"{name}: invalid arguments")
         return _WRONG_USAGE

@@ -4,7 +4,7 @@ import datetime as dt
 from collections.abc import Callable, Mapping
 
 from pvesim.guests import files, power
-from pvesim.shell import curl, effects, file_programs, systemctl, text_programs
+from pvesim.shell import curl, effects, file_programs, packages, systemctl, text_programs
 from pvesim.shell.session import Killed, Session, Streams
 
 Program = Callable[[Session, list[str], Streams], int]
@@ -24,7 +24,9 @@ def is_installed(session: Session, name: str, *, built_in: bool = False) -> bool
     With ``built_in``, commands that shells have themselves count even if they are not installed.
     """
     folder, _, program = name.rpartition("/")
-    known = folder in _FOLDERS and (program in ALL or program in SHELLS | _STARTERS)
+    known = folder in _FOLDERS and (
+        program in ALL or program in SHELLS | _STARTERS or packages.provides(session, program)
+    )
     missing = power.installed(session.world, session.guest).missing
     return known and (program not in missing or (built_in and not folder and program in _BUILT_IN))
 
@@ -111,6 +113,7 @@ _BUILT_IN = frozenset({"[", "echo", "false", "kill", "printf", "test", "true"})
 
 ALL: Mapping[str, Program] = {
     "[": file_programs.test,
+    "apt-get": packages.apt_get,
     "base64": text_programs.base64,
     "cat": text_programs.cat,
     "chmod": _true,  # Simulated files have no permissions.
@@ -119,6 +122,7 @@ ALL: Mapping[str, Program] = {
     "date": _date,
     "dd": file_programs.dd,
     "dmesg": _dmesg,
+    "dpkg-query": packages.dpkg_query,
     "echo": text_programs.echo,
     "false": _false,
     "grep": text_programs.grep,

@@ -1,7 +1,7 @@
 """Simulate ``systemctl`` of Debian 12 for the services of a guest."""
 
 from pvesim.core.software import App, Unit, UnitState
-from pvesim.guests import units
+from pvesim.guests import files, units
 from pvesim.shell import effects
 from pvesim.shell.session import Session, Streams
 
@@ -12,7 +12,16 @@ _NOT_RUNNING = 3
 _UNKNOWN = 4
 _NOT_FOUND = 5
 _SHOWN = {UnitState.HUNG: "active"}
-_CHANGES = {"start", "stop", "restart", "try-restart", "reload", "reload-or-restart", "kill"}
+_CHANGES = {
+    "start",
+    "stop",
+    "restart",
+    "try-restart",
+    "reload",
+    "reload-or-restart",
+    "kill",
+    "enable",
+}
 
 
 def systemctl(session: Session, arguments: list[str], streams: Streams) -> int:
@@ -40,13 +49,21 @@ def systemctl(session: Session, arguments: list[str], streams: Streams) -> int:
         case "reboot":
             effects.reboot(session)
             return 0
-        case "daemon-reload" | "reset-failed" | "list-units":
+        case "daemon-reload" | "reset-failed" | "list-units" | "mask":
+            _load_unit_files(session)
             return 0
         case _ if verb in _CHANGES:
             return max((_change(session, verb, name, streams) for name in names), default=1)
         case _:
             streams.complain(f"Unknown command verb '{verb}'.")
             return 1
+
+
+def _load_unit_files(session: Session) -> None:
+    for name in files.listing(session.world, session.guest, "/etc/systemd/system"):
+        is_unit = name.endswith((".service", ".timer")) and not name.startswith(".")
+        if is_unit and units.find(session.world, session.guest, name) is None:
+            units.install(session.world, session.guest, Unit(name=name))
 
 
 def _word(session: Session, unit: Unit | None) -> str:
@@ -122,7 +139,7 @@ def _change(session: Session, verb: str, name: str, streams: Streams) -> int:
     if verb in {"stop", "kill"}:
         session.set_unit(unit.name, UnitState.INACTIVE)
         return 0
-    if (verb == "start" and is_active) or (verb == "try-restart" and not is_active):
+    if (verb in {"start", "enable"} and is_active) or (verb == "try-restart" and not is_active):
         return 0
     session.set_unit(unit.name, UnitState.INACTIVE)
     session.seconds += _START_S

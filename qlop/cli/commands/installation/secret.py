@@ -161,7 +161,8 @@ def _entered(name: str) -> str:
         content = text.encode()
     else:
         content = sys.stdin.buffer.read(secret_file.BYTES_MAX + 1)
-    return _text(secret_file.parse(content, SecretFile(path=Path("the input"), name="the secret")))
+    file = SecretFile(path=Path("the input"), name="the secret", has_lines=True)
+    return _text(secret_file.parse(content, file))
 
 
 def _write(file: Path, value: str, recipients: Sequence[str]) -> None:

@@ -1,0 +1,64 @@
+"""Simulate the installation of a few Debian packages. Their programs succeed and do nothing."""
+
+from collections.abc import Mapping
+
+from pvesim.core.software import Unit
+from pvesim.guests import files, power, units
+from pvesim.shell.session import Session, Streams
+
+_INSTALL_S = 5.0
+_APT_FAILED = 100
+
+_CONTENTS: Mapping[str, tuple[str, ...]] = {
+    "curl": (),
+    "haproxy": ("haproxy", "haproxy.service"),
+    "iproute2": (),
+    "keepalived": ("keepalived", "keepalived.service"),
+    "lego": ("lego",),
+    "libnginx-mod-http-modsecurity": (),
+    "modsecurity-crs": (),
+    "nftables": ("nft",),
+    "nginx": ("nginx", "nginx.service"),
+    "openssl": ("openssl",),
+    "python3": ("python3",),
+    "socat": ("socat",),
+    "wireguard-tools": ("wg",),
+}
+"""The programs and units of each package."""
+
+
+def provides(session: Session, program: str) -> bool:
+    """Return whether an installed package has this program."""
+    return any(program in found and _has(session, name) for name, found in _CONTENTS.items())
+
+
+def apt_get(session: Session, words: list[str], streams: Streams) -> int:
+    """Install packages. All other commands of ``apt-get`` do nothing."""
+    rest = words[words.index("install") + 1 :] if "install" in words else []
+    names = [word for word in rest if not word.startswith("-")]
+    if unknown := [name for name in names if name not in _CONTENTS]:
+        streams.complain(f"E: Unable to locate package {unknown[0]}")
+        return _APT_FAILED
+    for name in [name for name in names if not _has(session, name)]:
+        session.seconds += _INSTALL_S
+        files.make_directory(session.world, session.guest, _folder(name))
+        for unit in [one for one in _CONTENTS[name] if one.endswith(".service")]:
+            units.install(session.world, session.guest, Unit(name=unit))
+    return 0
+
+
+def dpkg_query(session: Session, words: list[str], streams: Streams) -> int:
+    """Show whether a package is installed, as the format ``${db:Status-Status}`` does."""
+    if not _has(session, words[-1]):
+        streams.complain(f"dpkg-query: no packages found matching {words[-1]}")
+        return 1
+    streams.write("installed")
+    return 0
+
+
+def _has(session: Session, name: str) -> bool:
+    return _folder(name) in power.installed(session.world, session.guest).files
+
+
+def _folder(name: str) -> str:
+    return f"/usr/share/doc/{name}/"

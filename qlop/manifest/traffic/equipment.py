@@ -1,0 +1,58 @@
+"""Add generated files to a service whose software qlop installs."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import astuple, dataclass, replace
+from hashlib import sha256
+
+from qlop.manifest.checks.guest_files import CONTENT_BYTES_MAX
+from qlop.manifest.inherit.resolve import ValueOrigins
+from qlop.manifest.lower_service import Lowered
+from qlop.manifest.schema.documents import ClusterSpec
+from qlop.manifest.schema.validate import Entry
+from qlop.model.finding import Finding
+from qlop.model.guest.guest_file import DesiredFile
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False)
+class Site:
+    """All manifests. ``cluster`` is None if its document is not valid."""
+
+    cluster: ClusterSpec | None
+    entries: Sequence[Entry]
+    services: Mapping[str, Lowered]
+    secrets: Mapping[str, bytes]
+
+
+def origins_of(entry: Entry) -> ValueOrigins:
+    """Return the places of the values in a document that inherits nothing."""
+    return ValueOrigins(entry=entry, inherited={}, layers={}, complete=True)
+
+
+def with_findings(lowered: Lowered, findings: Iterable[Finding]) -> Lowered:
+    """Return the service with further findings."""
+    return replace(lowered, findings=(*lowered.findings, *findings))
+
+
+def with_files(lowered: Lowered, files: Iterable[DesiredFile]) -> Lowered:
+    """Return the service with these files. They are written before those of the manifest."""
+    generated = tuple(replace(file, is_generated=True) for file in files)
+    service, origins = lowered.service, lowered.origins
+    paths = {file.path for file in generated}
+    findings = [
+        origins.error(("files", at, "path"), "duplicate", "qlop generates this file", "remove it")
+        for at, file in enumerate(service.files)
+        if file.path in paths
+    ]
+    findings += [
+        origins.error((), "too-large", f"{file.path} would exceed 32 KiB", "use two documents")
+        for file in generated
+        if len(file.content.encode()) > CONTENT_BYTES_MAX
+    ]
+    meaning = repr([astuple(file) for file in generated]).encode()
+    service = replace(
+        service,
+        files=(*generated, *service.files),
+        secrets=service.secrets.union(*(file.secrets for file in generated)),
+    )
+    digest = sha256(lowered.digest + meaning).digest()
+    return with_findings(replace(lowered, service=service, digest=digest), findings)

@@ -1,0 +1,46 @@
+"""Generate the files that install packages and enable units in a guest.
+
+A small file records that such a step has succeeded. So the step is planned, approved and looked up
+like every other file. If a person deletes the file, qlop repeats the step.
+"""
+
+import shlex
+from collections.abc import Sequence
+
+from qlop.model.guest.guest_file import DesiredFile
+
+FOLDER = "/etc/qlop-guest"
+
+_APT = "apt-get -qq -y -o DPkg::Lock::Timeout=600 -o Dpkg::Options::=--force-confold"
+_INSTALL = f"""\
+export DEBIAN_FRONTEND=noninteractive
+for name in "$@"; do
+  if test "$(dpkg-query -W -f '${{db:Status-Status}}' "$name" 2> /dev/null)" != installed; then
+    {_APT} update > /dev/null
+    {_APT} --no-install-recommends --no-upgrade --no-remove install "$@" > /dev/null
+    exit
+  fi
+done"""
+"""``update`` may fail because of an unrelated source. Only the result of ``install`` counts."""
+
+
+def packages(purpose: str, names: Sequence[str], masked: Sequence[str] = ()) -> DesiredFile:
+    """Return the file that installs missing Debian packages. ``masked`` units never start."""
+    mask = f"systemctl -q mask --now {shlex.join(masked)} || exit\n" if masked else ""
+    return _record(f"{purpose}.packages", names, ("sh", "-c", mask + _INSTALL, "qlop", *names))
+
+
+def unit(name: str, text: str) -> DesiredFile:
+    """Return the file of a systemd unit. A running unit is not restarted."""
+    path = f"/etc/systemd/system/{name}"
+    return DesiredFile(path=path, content=text, apply=("systemctl", "daemon-reload"))
+
+
+def enabled(purpose: str, units: Sequence[str]) -> DesiredFile:
+    """Return the file that starts units, now and at each boot."""
+    return _record(f"{purpose}.units", units, ("systemctl", "-q", "enable", "--now", *units))
+
+
+def _record(name: str, lines: Sequence[str], command: tuple[str, ...]) -> DesiredFile:
+    content = "".join(f"{line}\n" for line in lines)
+    return DesiredFile(path=f"{FOLDER}/{name}", content=content, prepare=command)
