@@ -47,7 +47,7 @@ def contents(world: World, guest: Guest) -> dict[str, Saved]:
         volume = volumes.find(world, drive.get("file", ""), guest.node)
         if volume is not None and is_saved(guest, key, drive)[0]:
             used = volumes.data_bytes(world, volume)
-            found[key] = Saved(used_bytes=used, software=volume.software)
+            found[key] = Saved(used_bytes=used, software=world.saved(volume.software))
     return found
 
 

@@ -17,6 +17,8 @@ from pvesim.core import lock_files
 from pvesim.core.access import Access
 from pvesim.core.faults import Fault
 from pvesim.core.ha_state import HaState
+from pvesim.core.real_systems import RealSystem, RealSystems
+from pvesim.core.software import Software
 from pvesim.core.state import (
     Guest,
     JobState,
@@ -134,6 +136,7 @@ class World:
     lost: list[Worker] = field(default_factory=list)
     """Workers that died with their node. Python would close a dropped generator, and its
     ``finally`` blocks would clean up."""
+    real: RealSystems | None = None
     _events: list[tuple[float, int, str, Callable[[], None]]] = field(default_factory=list)
     _sequence: int = 0
     _log_uid: int = 0
@@ -177,6 +180,14 @@ class World:
         for name, value in self.copies.pop(viewer).items():
             setattr(self, name, value)
         self.viewer = viewer
+
+    def real_system(self, guest: Guest) -> RealSystem | None:
+        """Return the running operating system of a guest, if it is a real one."""
+        return self.real.system(guest) if self.real else None
+
+    def saved(self, software: Software) -> Software:
+        """Return the software of a disk as it is now, for a snapshot or a backup."""
+        return self.real.saved(software) if self.real and software.disk else software
 
     def stamp(self) -> int:
         """Return the time as the cluster's own clocks show it."""

@@ -84,6 +84,8 @@ class Software:
     units: tuple[Unit, ...] = (Unit(name="app.service"),)
     files: Mapping[str, bytes] = field(default_factory=dict)
     """Files that users and programs have written, by path."""
+    disk: str = ""
+    """For a real guest: the name of the disk that has its files."""
 
     @property
     def has_new_agent(self) -> bool:

@@ -133,6 +133,7 @@ class Run:
     hung: bool = False
     """The kernel hangs: nothing in the guest answers, reads, writes or sends."""
     frozen: bool = False
+    shuts_down: bool = False
     agent_busy_until: float = 0.0
     processes: dict[int, Process] = field(default_factory=dict)
     next_pid: int = 124

@@ -25,6 +25,8 @@ def read(world: World, guest: Guest, path: str) -> bytes:
     Raises:
         OSError: the file is missing or a directory.
     """
+    if system := world.real_system(guest):
+        return system.read(path)
     if path == "/dev/null":
         return b""
     made_up = _made_up(world, guest).get(path)
@@ -56,6 +58,9 @@ def write(world: World, guest: Guest, path: str, content: bytes) -> None:
     Raises:
         OSError: the path is invalid.
     """
+    if system := world.real_system(guest):
+        system.write(path, content)
+        return
     check_writable(world, guest, path)
     _change(world, guest, {path: content})
 

@@ -128,7 +128,7 @@ def restart_system(world: World, guest: Guest, *, boot_s: float) -> None:
         return
     _clean_temporary(world, guest)
     run.booted_at = world.now + boot_s
-    run.frozen = run.hung = False
+    run.frozen = run.hung = run.shuts_down = False
     run.has_agent = installed(world, guest).os is Os.AGENT
     run.units.clear()
     run.processes.clear()
@@ -238,6 +238,7 @@ def ask_down(world: World, task: Task, guest: Guest, timeout_s: float, *, force:
     needed_s = world.spec.timing.guest_shutdown_s
     listens = world.now >= run.booted_at and not run.hung and not guest.acpi_deaf
     if listens and needed_s <= timeout_s:
+        run.shuts_down = True
         yield needed_s
     else:
         yield timeout_s

@@ -194,7 +194,7 @@ def _freeze_and_copy(call: Call, task: Task, guest: Guest, name: str) -> Worker:
                 task.say("internal qemu snapshot")
         elif not world.storages[volume.storage].has_files:
             task.say(f'  Logical volume "snap_{volume.name}_{name}" created.')
-        volume.snapshots[name] = volume.software
+        volume.snapshots[name] = world.saved(volume.software)
     yield world.spec.timing.snapshot_s
 
 

@@ -159,6 +159,8 @@ class SimServer:
     async def update_ports(self) -> None:
         """Open the ports of running nodes and guests, and close the others."""
         async with self._updating:
+            if self.cluster.world.real is not None:
+                self.cluster.world.real.update()
             await self._guest_ports.update()
             for name in self.cluster.world.nodes:
                 if self.cluster.world.is_reachable(name) and name not in self._listeners:

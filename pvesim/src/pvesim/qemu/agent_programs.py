@@ -53,9 +53,14 @@ def execute(call: Call) -> Json:
     guest, run = _reach(call, "exec")
     words = [word.encode().decode("latin-1") for word in call.items("command") or [""]]
     pid, run.next_pid = run.next_pid, run.next_pid + 2
+    not_installed = ApiError("Broken pipe", status=596, delay_s=5.0, empty=True)
+    if system := call.world.real_system(guest):
+        if not system.start(pid, call.items("command") or [""], stdin):
+            raise not_installed
+        return {"pid": pid}
     session = Session(world=call.world, guest=guest, pid=pid)
     if not programs.is_installed(session, words[0]):
-        raise ApiError("Broken pipe", status=596, delay_s=5.0, empty=True)
+        raise not_installed
     streams = Streams(stdin.decode("latin-1"))
     try:
         with session.ahead():
@@ -79,6 +84,8 @@ def exec_status(call: Call) -> Json:
     """Answer ``GET …/agent/exec-status``. A finished process has a result only once."""
     guest, run = _reach(call, "exec-status")
     software, pid = power.installed(call.world, guest), call.number("pid")
+    if system := call.world.real_system(guest):
+        system.collect(pid)
     process = run.processes.get(pid)
     if process is None:
         # The message of newer agents lacks the number.

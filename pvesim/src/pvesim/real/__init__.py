@@ -1,0 +1,1 @@
+"""Real guests: simulated VMs whose programs really run, in Linux namespaces."""

@@ -1,0 +1,1 @@
+"""The programs that run inside a machine. They use only the standard library."""
