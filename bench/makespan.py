@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from pvesim.cluster import Cluster
-from pvesim.cluster_spec import ClusterSpec, NodeSpec, hospital
+from pvesim.cluster_spec import DEFAULT_TOKEN, ClusterSpec, NodeSpec, hospital
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.loop import Loop
 from qlop.controller.triggers import Triggers
@@ -60,12 +60,12 @@ class _Clock:
         await asyncio.sleep(span.total_seconds())
 
 
-def measure() -> dict[str, Any]:
+def measure(guests: int = GUESTS) -> dict[str, Any]:
     """Return the figures."""
-    return asdict(virtual_time.run(_measure()))
+    return asdict(virtual_time.run(_measure(guests)))
 
 
-async def _measure() -> Makespan:
+async def _measure(guests: int) -> Makespan:
     clock = _Clock()
     spec = _spec()
     cluster = Cluster(spec, seed=1, now=clock.now().timestamp() - 60)
@@ -79,13 +79,14 @@ async def _measure() -> Makespan:
 
     executor = Executor(api=api, ledger=ledger, clock=clock, on_event=lambda _: None, on_end=ended)
     engine = CycleRunner(
-        manifests=Manifests(_manifests),
+        manifests=Manifests(lambda: _manifests(guests)),
         observer=observer,
         executor=executor,
         history=ledger.history,
         clock=clock,
         ids=SystemIds(1),
         is_leading=lambda: True,
+        caller=DEFAULT_TOKEN.partition("=")[0],
         on_event=lambda _: None,
     )
     cycles = 0
@@ -93,8 +94,10 @@ async def _measure() -> Makespan:
     def done(result: CycleResult, _: float) -> None:
         nonlocal cycles
         cycles += 1
-        assert cycles < 10_000, [one.verdict for one in result.status.subjects if not one.is_ready]
-        if result.status.ready == GUESTS:
+        assert cycles < 20 * guests, next(
+            one for one in result.status.subjects if not one.is_ready
+        )
+        if result.status.ready == guests:
             loop.stop()
 
     def broke(error: Exception) -> None:
@@ -118,7 +121,7 @@ async def _measure() -> Makespan:
     took = asyncio.get_running_loop().time()
     bound = _bound(cluster)
     return Makespan(
-        guests=GUESTS, makespan_s=took, bound_s=bound, ratio=took / bound, cycles=cycles
+        guests=guests, makespan_s=took, bound_s=bound, ratio=took / bound, cycles=cycles
     )
 
 
@@ -152,7 +155,7 @@ def _spec() -> ClusterSpec:
     )
 
 
-def _manifests() -> SourceTree:
+def _manifests(guests: int) -> SourceTree:
     text = f"""\
 apiVersion: qlop/v1
 kind: Cluster
@@ -167,7 +170,7 @@ kind: Service
 metadata: {{name: web}}
 spec:
   type: vm
-  replicas: {GUESTS}
+  replicas: {guests}
   source: {{clone: {{template: debian-12-cloud, full: true, storage: local-lvm}}}}
   cpu: {{cores: 2}}
   memory: 2GiB
