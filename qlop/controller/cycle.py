@@ -440,6 +440,8 @@ def _warnings(observer: ObserverPort, history: History) -> tuple[Finding, ...]:
 
 def _failed_tests(source: PlanInput) -> Iterator[Finding]:
     """Yield a warning for each guest whose last restore test has failed."""
+    if not source.history.restore_tests:
+        return
     for name, want in sorted(source.desired.guests.items()):
         results = source.history.restore_tests.get((want.service, want.index), ())
         if results and results[-1].result is TestResult.FAILED:
