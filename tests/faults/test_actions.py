@@ -62,8 +62,8 @@ TIMES = {"once": 1, "twice": 2, "for-a-while": None}
 def cases() -> Iterator[tuple[ActionCase, CallFault, str]]:
     """Return all cases. A task can only fail if the action has one.
 
-    Each run tests every action with every fault. How often the fault occurs changes from run to
-    run.
+    Each run tests every action with every fault. How often the fault occurs, and whether the guest
+    is a VM or a container, changes from run to run.
     """
     for case in (*all_cases(), *ordered_cases()):
         for call_fault in CALL_FAULTS:
@@ -106,7 +106,7 @@ def test_every_action_has_a_case() -> None:
             call_fault,
             times,
             id=f"{case.id}-{call_fault.name}-{times}",
-            marks=pytest.mark.alternative(f"{case.id}-{call_fault.name}"),
+            marks=pytest.mark.alternative(f"{case.name}-{call_fault.name}"),
         )
         for case, call_fault, times in cases()
     ],

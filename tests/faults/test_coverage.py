@@ -18,7 +18,7 @@ COMPLETE = Sample(seed=None)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_run_covers_every_fault_for_every_action_and_read(seed: int) -> None:
+def test_run_covers_every_action_and_every_fault_for_every_read(seed: int) -> None:
     faults = {name for name, *_ in test_reads.READ_FAULTS}
     by_case: dict[str, set[str]] = defaultdict(set)
     by_read: dict[str, set[str]] = defaultdict(set)
@@ -28,12 +28,16 @@ def test_run_covers_every_fault_for_every_action_and_read(seed: int) -> None:
         by_case[case.id] |= covered
         by_read[read] |= covered
 
-    assert [name for name, covered in {**by_case, **by_read}.items() if covered != faults] == []
+    assert [name for name, covered in by_read.items() if covered != faults] == []
+    assert all(by_case.values())
 
 
-def test_seven_runs_cover_every_fault_for_every_read_of_an_action() -> None:
+def test_consecutive_runs_cover_every_fault_for_every_read_of_an_action() -> None:
     case, read = next(test_reads.cases())
-    runs = [test_reads.read_faults(Sample(seed=seed), case, read) for seed in range(7)]
+    runs = [
+        test_reads.read_faults(Sample(seed=seed), case, read)
+        for seed in range(len(test_reads.CASES))
+    ]
 
     assert sorted(fault for run in runs for fault in run) == sorted(test_reads.READ_FAULTS)
 
@@ -41,7 +45,7 @@ def test_seven_runs_cover_every_fault_for_every_read_of_an_action() -> None:
 def test_night_run_tests_everything() -> None:
     case, read = next(test_reads.cases())
 
-    assert test_reads.read_faults(COMPLETE, case, read) == test_reads.READ_FAULTS
+    assert test_reads.read_faults(COMPLETE, case, read) == [*test_reads.READ_FAULTS]
 
 
 def test_consecutive_runs_test_different_alternatives() -> None:

@@ -1,7 +1,7 @@
 """All laws hold for every fault of the reads that an action needs.
 
-Each run tests every action and every read with every fault, but not in all combinations. At night
-it tests all of them.
+Each run tests every read with every fault, and every action with some of these. At night it tests
+all combinations.
 """
 
 from collections import Counter
@@ -50,8 +50,6 @@ TASK_FAILS_AFTER_S = 0.3
 """The time until the task fails."""
 
 
-ONE_IN = 7
-
 CASES = all_cases()
 
 
@@ -59,8 +57,12 @@ def read_faults(
     sample: Sample, case: ActionCase, read: str
 ) -> Sequence[tuple[str, Effect, float, int | None]]:
     """Return the faults for a read of an action in this run."""
-    turn = CASES.index(case) + list(READS).index(read)
-    return sample.part(READ_FAULTS, one_in=ONE_IN, turn=turn)
+    first = list(READS).index(read) * len(READ_FAULTS)
+    return [
+        fault
+        for turn, fault in enumerate(READ_FAULTS, first)
+        if case in sample.part(CASES, one_in=len(CASES), turn=turn)
+    ]
 
 
 def cases() -> Iterator[tuple[ActionCase, str]]:
@@ -70,21 +72,19 @@ def cases() -> Iterator[tuple[ActionCase, str]]:
             yield case, read
 
 
-@pytest.mark.parametrize(
-    ("case", "read"),
-    [pytest.param(case, read, id=f"{case.id}-{read}") for case, read in cases()],
-)
+@pytest.mark.parametrize("case", [pytest.param(one, id=one.id) for one in CASES])
 def test_laws_hold_for_every_fault_of_a_read(
-    case: ActionCase, read: str, tally: Counter[str], sample: Sample
+    case: ActionCase, tally: Counter[str], sample: Sample
 ) -> None:
     errors = []
-    for name, effect, seconds, times in read_faults(sample, case, read):
-        fault = Fault(effect=effect, match=Match(route=READS[read]), times=times, seconds=seconds)
-        tally["faults of reads"] += 1
-        errors += [
-            f"{name}: {broken}"
-            for broken in run_case(case, [fault], name=f"{case.id} {read} {name}")
-        ]
+    for read, route in READS.items():
+        for name, effect, seconds, times in read_faults(sample, case, read):
+            fault = Fault(effect=effect, match=Match(route=route), times=times, seconds=seconds)
+            tally["faults of reads"] += 1
+            errors += [
+                f"{read}, {name}: {broken}"
+                for broken in run_case(case, [fault], name=f"{case.id} {read} {name}")
+            ]
 
     assert not errors, "\n".join(errors)
 
@@ -94,7 +94,8 @@ def test_laws_hold_if_the_log_of_a_failed_task_is_unreadable(
     case: ActionCase, tally: Counter[str], sample: Sample
 ) -> None:
     errors = []
-    for name, effect, seconds, _ in read_faults(sample, case, "task-status"):
+    faults = sample.part(READ_FAULTS, one_in=len(READ_FAULTS), turn=CASES.index(case))
+    for name, effect, seconds, _ in faults:
         failure = Fault(
             effect=Effect.TASK, match=Match(task=case.task), seconds=TASK_FAILS_AFTER_S
         )
