@@ -535,6 +535,25 @@ groups:
             {{ $labels.dump }}` shows how much is missing. qlop never deletes the newest verified
             dump.
 
+  - name: qlop-gateways
+    rules:
+      - alert: QlopGatewayFailing
+        expr: qlop_gateway_working == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The {{ $labels.kind }} in guest {{ $labels.guest }} does not work, or does not report.
+          description: Run `qlop status` for the reason.
+
+      - alert: QlopVpnPeerNotRemoved
+        expr: qlop_vpn_unwanted_peers > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: A removed or expired peer still has access to the VPN {{ $labels.guest }}.
+          description: >-
+            Run `qlop explain {{ $labels.guest }}`. A freeze or a missing approval may hold the change.
+
   - name: qlop-exporters
     rules:
       - alert: QlopExporterDown

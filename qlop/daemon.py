@@ -399,6 +399,9 @@ class Daemon:
         findings += self._notifier.findings()
         findings += self._parts.lease_findings() if self._parts is not None else ()
         status = replace(result.status, findings=findings, dumps=self._dumps())
+        if self._parts is not None:
+            desired = result.source.desired if result.source is not None else None
+            status = self._parts.gateways.added_to(status, desired)
         result = replace(result, status=status)
         self._last = result
         if self._act:

@@ -23,6 +23,8 @@ from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.manifests.reader_process import COMMAND_DEADLINE_S, ManifestProcess
 from qlop.controller.order_watch import OrderWatch
 from qlop.controller.pull_requests import PullRequestComments
+from qlop.controller.traffic.gateway_trail import GatewayTrail
+from qlop.controller.traffic.gateway_watch import GatewayWatch
 from qlop.controller.triggers import Triggers
 from qlop.executor.executor import Executor, GuestShells
 from qlop.journal import sqlite
@@ -83,6 +85,7 @@ class Components:
     shell: SshShell | None
     prober: NetworkProber
     health_monitor: HealthMonitor
+    gateways: GatewayWatch
     book: SqliteOrderBook
     secrets: SecretStore
     executor: Executor | None = None
@@ -120,6 +123,7 @@ class Components:
                     self.executor.resume(group)
                 group.create_task(self.observer.refresh_forever(), name="audit")
                 group.create_task(self.observer.usage.run(), name="usage")
+                group.create_task(self.gateways.run(), name="gateways")
                 group.create_task(self.health_monitor.run(), name="rounds")
                 watching = self.engine.ordering.watch(self.triggers.request_cycle, self.clock)
                 group.create_task(watching, name="orders")
@@ -248,6 +252,7 @@ def read_write_components(
             parts.records, parts.tidy = journal.records, tidy
             trail = trail or Trail(settings.log.audit_socket)
             parts.engine.trail = DecisionTrail(trail, ledger.history)
+            parts.gateways.trail = GatewayTrail(trail, settings.journal.with_name("gateways.json"))
             recorded = RecordedApi(api=api, trail=trail, token_id=settings.api.token_id)
             _add_executor(parts, recorded, ledger, metrics, lease, settings=settings)
             parts.dumps = _dumps(settings, parts, api)
@@ -318,6 +323,7 @@ def _assemble(
         shell=shell,
         prober=prober,
         health_monitor=health_monitor,
+        gateways=GatewayWatch(api, clock, settings.interval),
         book=book,
         secrets=secrets,
     )

@@ -20,6 +20,8 @@ from qlop.observer.health.checked_guest import CheckedGuest
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.observer import Observer
 from qlop.ports import Clock, Journal, Prober, PveApi, RemoteShell
+from qlop.secrets.secret_file import FoundSecret
+from qlop.secrets.store import SecretStore
 from qlop.telemetry.clock import SystemIds
 from tests.journal.memory_order_book import MemoryOrderBook
 
@@ -67,7 +69,10 @@ class WholeDaemon:
             on_change=self.triggers.request_cycle,
             copy_prober=self.copy_prober,
         )
+        secrets = SecretStore()
+        secrets.local = {"vpn-key": FoundSecret(text="simulated guests accept any key")}
         self.executor = Executor(
+            secrets=secrets,
             api=self.api,
             ledger=ledger,
             clock=self.clock,

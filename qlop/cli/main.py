@@ -54,6 +54,7 @@ COMMANDS: Final[Mapping[str, str]] = {
     "undrain": "nodes.drain.undrain",
     "maintain": "nodes.maintain.maintain",
     "rebalance": "nodes.rebalance.rebalance",
+    "vpn": "traffic.vpn.application",
     "backups": "recovery.backups.backups",
     "restore": "recovery.restore.restore",
     "restore-test": "recovery.restore_test.restore_test",
@@ -70,7 +71,7 @@ COMMANDS: Final[Mapping[str, str]] = {
 
 The folder of a command is its heading in the help text.
 Only the module of the command that runs is imported. To import all takes over a second."""
-_GROUPS: Final = frozenset({"heal", "notify", "secret", "sim"})
+_GROUPS: Final = frozenset({"heal", "notify", "secret", "sim", "vpn"})
 """Commands with subcommands. Their functions return a ``typer.Typer``."""
 
 

@@ -13,6 +13,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import NO_GUEST_ANSWERS, Condition, Health
 from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import CycleId, GuestName, NodeName, ObjectId, Revision, ServiceName, VmId
+from qlop.model.observed.gateway import GatewayStatus
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.usage import Usage
 from qlop.model.orders import Order
@@ -148,6 +149,7 @@ class Status:
     node_failures: tuple[NodeFailure, ...] = ()
     """What would happen if each node failed. Empty if this is unknown."""
     balance: str = ""
+    gateways: tuple[GatewayStatus, ...] = ()
     dumps: tuple[DumpStatus, ...] = ()
     backups: tuple[BackupStatus, ...] = ()
     """The backups of each guest. Empty if no manifest declares any."""

@@ -24,6 +24,7 @@ from qlop.model.text import sentence
 from qlop.render.action import action_text
 from qlop.render.order import order_text
 from qlop.render.recovery.backups import HARMLESS
+from qlop.render.traffic.gateways import findings_of
 from qlop.settings import Topic
 
 SLOW: Final = 10
@@ -64,6 +65,8 @@ class Proof(Enum):
     BACKUP = "backup"
     DUMP = "dump"
     """A newer dump was verified."""
+    GATEWAY = "gateway"
+    """The VPN or WAF has reported that it works."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -82,7 +85,7 @@ def find(status: Status, delay: timedelta) -> Iterator[tuple[Problem, timedelta]
     """Yield each problem, with the time that it must last before it is reported."""
     for problem in _emergencies(status):
         yield problem, timedelta()
-    for problem in (*_outages(status), *_decisions(status), *_errors(status)):
+    for problem in (*_outages(status), *_decisions(status), *_gateways(status), *_errors(status)):
         yield problem, delay
     for problem in (*_holds(status), *_dumps(status), *_warnings(status)):
         yield problem, SLOW * delay
@@ -107,6 +110,7 @@ class Evidence:
         self._subjects = {str(one.name): one for one in status.everything}
         self._bad_backups = {str(one.guest) for one in status.backups if one.state not in HARMLESS}
         self._verified_at = {one.name: one.verified_at for one in status.dumps}
+        self._silent_gateways = {str(one.guest) for one in status.gateways if not one.is_working}
 
     def has_ended(self, problem: Problem, since: datetime) -> bool:
         """Return whether a problem that began at ``since`` has certainly ended."""
@@ -126,6 +130,8 @@ class Evidence:
                 return not is_hidden and not isinstance(subject.verdict, Act)
             case Proof.BACKUP:
                 return problem.subject not in self._bad_backups
+            case Proof.GATEWAY:
+                return problem.subject not in self._silent_gateways
             case Proof.DUMP:
                 verified_at = self._verified_at.get(problem.subject, since)
                 return verified_at is not None and verified_at >= since
@@ -154,6 +160,20 @@ def _outages(status: Status) -> Iterator[Problem]:
             subject=found.subject,
             proof=Proof.WORKING,
         )
+
+
+def _gateways(status: Status) -> Iterator[Problem]:
+    for gateway in status.gateways:
+        for found in findings_of(gateway, status.at):
+            title, _, reason = found.message.partition(": ")
+            yield Problem(
+                key=f"{found.code}/{gateway.guest}",
+                topic=Topic.OUTAGES,
+                title=f"{title}.",
+                details=(reason, found.hint),
+                subject=gateway.guest,
+                proof=Proof.GATEWAY,
+            )
 
 
 def _decisions(status: Status) -> Iterator[Problem]:

@@ -32,6 +32,7 @@ from qlop.render.plan import (
 )
 from qlop.render.recovery.backups import backup_document, problem_rows
 from qlop.render.recovery.dumps import summary_document, summary_rows
+from qlop.render.traffic import gateways
 
 GIB = 1024**3
 CONDITION_WORDS = {
@@ -76,6 +77,7 @@ def status_lines(status: Status, *, now: datetime, stale_after: timedelta) -> li
         "Rebalancing": [line("  ", status.balance)] if status.balance else [],
         "Cluster": table(objects, indent="  "),
         "Database dumps": table(summary_rows(status.dumps, now), indent="  "),
+        "VPN and WAF": table(gateways.summary_rows(status), indent="  "),
         "Backups": _named_lines(problem_rows(status)),
         "Waiting for deletion": _named_lines(deletion_rows(status.subjects, now)),
         "What you can do": _named_lines(remedy_rows(status.everything)),
@@ -336,6 +338,7 @@ def status_document(status: Status) -> Document:
         "objects": [_object_document(item) for item in status.objects],
         "dumps": [summary_document(dump) for dump in status.dumps],
         "unmanaged": json_value(status.unmanaged),
+        "gateways": [gateways.summary_document(one) for one in status.gateways],
         "unknown": json_value(status.unknown),
         "findings": [finding_document(finding) for finding in status.findings],
         "gaps": [*status.gaps],

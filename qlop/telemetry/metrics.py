@@ -25,7 +25,16 @@ from qlop.model.action.action import Verb
 from qlop.model.event import EventKind
 from qlop.model.history.records import Outcome
 from qlop.model.status import BEFORE_FIRST_CYCLE, Status
-from qlop.telemetry.gauges import cluster, gauge, guests, maintenance, operation, recovery, usage
+from qlop.telemetry.gauges import (
+    cluster,
+    gateways,
+    gauge,
+    guests,
+    maintenance,
+    operation,
+    recovery,
+    usage,
+)
 
 M = TypeVar("M", Counter, Gauge, Histogram)
 
@@ -34,6 +43,7 @@ GAUGES = (
     *guests.GAUGES,
     *cluster.GAUGES,
     *usage.GAUGES,
+    *gateways.GAUGES,
     *recovery.GAUGES,
     *maintenance.GAUGES,
 )

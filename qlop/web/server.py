@@ -30,6 +30,7 @@ from qlop.render.formats.json_value import Plain
 from qlop.render.formats.line import Line
 from qlop.render.formats.time_zone import in_zone
 from qlop.render.recovery import backups, dumps, healing, restore_report
+from qlop.render.traffic import vpn, waf
 from qlop.settings import Address
 from qlop.sources import transfer
 from qlop.web import (
@@ -131,6 +132,7 @@ def _application(
             web.get("/history/{name}", pages.history),
             web.get("/commits/{id}", pages.commit),
             web.get("/restore-tests", pages.restore_tests),
+            web.get("/{kind:vpn|waf}", pages.gateways),
             web.get("/healing", pages.healing),
             assistant.route(control, find_caller),
             web.post("/trigger", pages.post_trigger),
@@ -300,6 +302,16 @@ class _Pages:
         found = restore_report.report(view.records(), view.dumps)
         document = restore_report.report_document(found)
         return _answer(request, document, restore_report.report_lines(found))
+
+    async def gateways(self, request: web.Request) -> web.Response:
+        view, kind = self.control.view(), request.match_info["kind"]
+        if view.status is None:
+            return _text(health.why_not_ready(view), 503)
+        found = [one for one in view.status.gateways if one.kind.value == kind]
+        if kind == "waf":
+            return _answer(request, waf.document(found), [*waf.lines(found, view.status.zone)])
+        lines = vpn.lines(found, view.now, view.status.zone)
+        return _answer(request, vpn.document(found, view.now), [*lines])
 
     async def healing(self, request: web.Request) -> web.Response:
         found = healing.reports(self.control.view().records())

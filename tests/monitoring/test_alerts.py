@@ -14,6 +14,7 @@ from qlop.model.plan.verdict import Held, Hold
 from qlop.model.status import Status
 from qlop.ports import Method, PveCall
 from qlop.telemetry.metrics import Metrics
+from tests.gateways.examples import FAILING, WITH_REMOVED_PEER
 from tests.monitoring.promtool import EVER, EXPORTER, RULES, USED, case, check, expect
 from tests.monitoring.small_site import DB, LAB, WEB, Scrape, scrape, small_site
 from tests.render import worlds
@@ -198,6 +199,8 @@ def bad_statuses(good: Status) -> dict[str, Status]:
         "DrainBlocked node=pve3": replace(
             good, drains=(NodeDrain(node=NodeName("pve3"), state=DrainState.BLOCKED),)
         ),
+        "GatewayFailing guest=vpn": replace(good, gateways=(FAILING,)),
+        "VpnPeerNotRemoved guest=vpn": replace(good, gateways=(WITH_REMOVED_PEER,)),
         "ApprovalWaiting subject=db": replace(good, awaiting_approval=(worlds.REBOOT,) * 2),
     }
 

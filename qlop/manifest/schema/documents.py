@@ -21,6 +21,7 @@ from qlop.manifest.schema.exporters import Exporter
 from qlop.manifest.schema.inventory import NodeHardware
 from qlop.manifest.schema.rebalance import RebalancePart
 from qlop.manifest.schema.traffic.access import NamedNetwork
+from qlop.manifest.schema.traffic.vpn import VpnSettings
 from qlop.manifest.schema.windows import Blackout, Window, WindowOrName
 
 API_VERSION = "qlop/v1"
@@ -439,6 +440,21 @@ class Service(ManifestModel):
     spec: ServiceSpec = Field(description="Description of the guests.")
 
 
+class VpnSpec(VpnSettings):
+    """The gateway, and who may connect to it."""
+
+    guest: ServiceSpec = Field(description="The VM of the gateway, with Debian 12 or newer.")
+
+
+class Vpn(ManifestModel):
+    """A WireGuard gateway. See [VPN](vpn.md)."""
+
+    api_version: Literal["qlop/v1"] = Field(description="Always `qlop/v1`.")
+    kind: Literal["Vpn"] = Field(description="`Vpn`.")
+    metadata: Metadata = Field(description="Name of the VPN and of its guest.")
+    spec: VpnSpec = Field(description="The gateway and its peers.")
+
+
 class RestoreTest(ManifestModel):
     """Regular tests whether guests can be restored. See [restore](restore.md)."""
 
@@ -457,10 +473,11 @@ class DatabaseDump(ManifestModel):
     spec: database_dump.DatabaseDumpSpec = Field(description="What is dumped, when and where to.")
 
 
-KINDS: dict[str, type[Cluster | Profile | Service | DatabaseDump | RestoreTest]] = {
+KINDS: dict[str, type[ManifestModel]] = {
     "Cluster": Cluster,
     "Profile": Profile,
     "Service": Service,
     "DatabaseDump": DatabaseDump,
     "RestoreTest": RestoreTest,
+    "Vpn": Vpn,
 }

@@ -6,6 +6,9 @@ like every other file. If a person deletes the file, qlop repeats the step.
 
 import shlex
 from collections.abc import Sequence
+from dataclasses import replace
+from functools import cache
+from importlib import resources
 
 from qlop.model.guest.guest_file import DesiredFile
 
@@ -39,6 +42,27 @@ def unit(name: str, text: str) -> DesiredFile:
 def enabled(purpose: str, units: Sequence[str]) -> DesiredFile:
     """Return the file that starts units, now and at each boot."""
     return _record(f"{purpose}.units", units, ("systemctl", "-q", "enable", "--now", *units))
+
+
+@cache
+def program(name: str) -> tuple[DesiredFile, ...]:
+    """Return the files of a program in ``qlop.guest_programs``."""
+    folder = resources.files("qlop") / "guest_programs"
+    paths = {"report": f"{FOLDER}/qlop/guest_programs", name: FOLDER}
+    return tuple(
+        DesiredFile(path=f"{to}/{module}.py", content=(folder / f"{module}.py").read_text("utf-8"))
+        for module, to in paths.items()
+    )
+
+
+def command_of(name: str, *arguments: str) -> tuple[str, ...]:
+    """Return the command that runs such a program, with only the standard library."""
+    return "/usr/bin/python3", "-BS", f"{FOLDER}/{name}.py", *arguments
+
+
+def started(name: str) -> DesiredFile:
+    """Return the file that enables the unit of such a program, and waits until it works."""
+    return replace(enabled(name, [f"qlop-{name}.service"]), apply=command_of(name, "await-start"))
 
 
 def _record(name: str, lines: Sequence[str], command: tuple[str, ...]) -> DesiredFile:

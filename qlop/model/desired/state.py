@@ -18,6 +18,7 @@ from qlop.model.desired.rollout import Rollback, Update
 from qlop.model.desired.schedule import Schedule
 from qlop.model.desired.site_policy import Policy
 from qlop.model.desired.traffic.access import Network
+from qlop.model.desired.traffic.vpn import Vpn
 from qlop.model.finding import Origin
 from qlop.model.guest.guest import GuestKind, OptionValue, Power, Properties
 from qlop.model.guest.guest_file import DesiredFile
@@ -263,6 +264,10 @@ class DesiredService:
     files: tuple[DesiredFile, ...] = ()
     fingerprint: str = ""
     secrets: frozenset[SecretRef] = frozenset()
+    vpn: Vpn | None = None
+    """Set if the guest of this service is a VPN gateway."""
+    waf_modes: tuple[tuple[str, str], ...] = ()
+    """For a load balancer: each service that has a web application firewall, with its mode."""
     labels: Mapping[str, str]
     annotations: Mapping[str, str]
     profiles: tuple[str, ...]

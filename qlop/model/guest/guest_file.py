@@ -14,6 +14,8 @@ from dataclasses import dataclass, field
 from hashlib import sha256
 
 from qlop.model import secret
+from qlop.model.guest import vpn_peer
+from qlop.model.guest.vpn_peer import PeerList
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.secret import SecretRef
 from qlop.model.subject import Subject, SubjectKind
@@ -67,6 +69,8 @@ class ObservedFile:
     """Equal to ``version_of`` the desired file, if nobody has changed the file."""
     marked_path: str
     """The path in the mark, empty if the file has no mark."""
+    peers: PeerList | None = None
+    """The peers of a VPN, if this is their list exactly as qlop has written it."""
 
 
 def file_subject(guest: GuestName, path: str) -> Subject:
@@ -104,9 +108,15 @@ def observed_file(data: bytes) -> ObservedFile:
         start, end = found.span("sum")
         if sha256(data[:start] + data[end:]).hexdigest().encode() == found["sum"]:
             version = found["version"].decode()
-    return ObservedFile(
-        digest=digest, version=version, marked_path=mark["path"].decode() if mark else ""
-    )
+    path = mark["path"].decode() if mark else ""
+    peers = _peers_in(data) if path == vpn_peer.LIST_PATH else None
+    return ObservedFile(digest=digest, version=version, marked_path=path, peers=peers)
+
+
+def _peers_in(data: bytes) -> PeerList | None:
+    content = data.decode(errors="replace").partition("\n")[2]
+    written = DesiredFile(path=vpn_peer.LIST_PATH, content=content, mode=vpn_peer.LIST_MODE)
+    return vpn_peer.parse_list(content) if with_mark(written) == data else None
 
 
 def is_ours(found: ObservedFile, want: DesiredFile) -> bool:

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from qlop.model.action.action import WriteFile
 from qlop.model.finding import Finding
+from qlop.model.guest import vpn_peer
 from qlop.model.guest.guest_file import FileLocation, is_ours
 from qlop.model.observed.reading import Absent, Known
 from qlop.model.plan.plan import Plan, PlanInput
@@ -27,3 +28,13 @@ def check_files(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             yield refused(planned, "not-ours", "overwrites a file that qlop does not manage")
         elif action.digest != (found.value.digest if isinstance(found, Known) else ""):
             yield refused(planned, "premise", "expects another content of the file")
+
+
+def cuts_off_many(source: PlanInput, action: WriteFile) -> bool:
+    """Return whether a write ends the access of so many peers of a VPN that a person must agree."""
+    location = FileLocation(vmid=action.vmid, node=action.node, path=action.file.path)
+    found = source.observed.guest_files.get(location)
+    if not isinstance(found, Known) or found.value.peers is None:
+        return False
+    new = vpn_peer.parse_list(action.file.content)
+    return vpn_peer.needs_approval(found.value.peers, new, source.cluster_now)

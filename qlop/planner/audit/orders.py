@@ -26,6 +26,7 @@ from qlop.model.orders import Orders, in_force
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
 from qlop.planner.audit import restores
 from qlop.planner.audit.finding import broken, refused
+from qlop.planner.audit.guest_files import cuts_off_many
 from qlop.planner.audit.managed_guests import known_config, managed_guests
 from qlop.planner.builder import maintenance_windows
 
@@ -95,7 +96,7 @@ def _is_allowed(
     if config is not None and (mark is None or mark.hardware_id != config.hardware_id):
         return True
     is_replaced = guest.vmid in marked or (mark is not None and bool(mark.next_build))
-    mode = _mode(want, planned, is_replaced=is_replaced)
+    mode = _mode(source, want, planned, is_replaced=is_replaced)
     if isinstance(planned.action, ShutdownGuest) and _was_shut_down(source, planned):
         mode = want.change_policy.of_field(POWER) or ChangeMode.DO
     if mode is ChangeMode.DO:
@@ -151,7 +152,9 @@ def _has_failed_trial(source: PlanInput, planned: PlannedAction) -> bool:
     )
 
 
-def _mode(want: DesiredGuest, planned: PlannedAction, *, is_replaced: bool) -> ChangeMode:
+def _mode(
+    source: PlanInput, want: DesiredGuest, planned: PlannedAction, *, is_replaced: bool
+) -> ChangeMode:
     """Return what the manifest requires for an action: nothing, a window, or an approval."""
     policy, action = want.change_policy, planned.action
     match action:
@@ -161,7 +164,7 @@ def _mode(want: DesiredGuest, planned: PlannedAction, *, is_replaced: bool) -> C
             modes |= {policy.of(change.field, change.impact) for change in planned.changes}
             return strictest(ChangeMode.DO, *(modes - {ChangeMode.WARN, ChangeMode.IGNORE}))
         case WriteFile():
-            return policy.hot
+            return ChangeMode.ASK if cuts_off_many(source, action) else policy.hot
         case MigrateGuest():
             return policy.of(PLACEMENT, planned.impact)
         case ShutdownGuest() if is_replaced:  # Its replacement was approved before.

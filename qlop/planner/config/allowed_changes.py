@@ -245,5 +245,5 @@ def _approval_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedActio
 def _action_text(step: ProposedAction) -> str:
     """Return an action for messages: ``to reboot the guest (impact: reboot): …``."""
     verb, impact = verb_of(step.action), step.impact.name.lower().replace("_", " ")
-    what = "shut down" if verb is Verb.SHUTDOWN else verb.value
+    what = {Verb.SHUTDOWN: "shut down", Verb.WRITE_FILE: "write a file in"}.get(verb, verb.value)
     return f"to {what} the guest (impact: {impact}): {step.reason}"

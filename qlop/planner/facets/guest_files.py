@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from qlop.model.action.action import WriteFile
+from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_file import (
@@ -29,6 +30,7 @@ from qlop.model.text import sentence
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of, replica_of
 from qlop.planner.config import allowed_changes
+from qlop.planner.facets import vpn_peers
 from qlop.planner.ownership.ownership import config_of
 
 
@@ -55,10 +57,7 @@ def plan_files(builder: PlanBuilder) -> Mapping[ObjectId, GuestName]:
                 differing[subject] = want.name
             else:
                 builder.set_object_verdict(subject, result)
-        # Other changes of the guest come first.
-        if writes and isinstance(builder.verdicts[want.name].verdict, Converged):
-            proposal = _allowed(builder, want, guest, writes)
-            builder.add_actions(want.name, guest.vmid, replica_of(want), proposal)
+        _add_writes(builder, want, guest, writes)
     builder.ask(Questions(guest_files=frozenset(asked)))
     return differing
 
@@ -120,6 +119,25 @@ def _obstacle(builder: PlanBuilder, file: DesiredFile, earlier: Held | None) -> 
     return earlier if file.is_generated else None
 
 
+def _add_writes(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, writes: list[WriteFile]
+) -> None:
+    """Add the writes, unless other changes of the guest come first.
+
+    Generated files don't wait for people: a pending reboot must not keep a removed peer in a VPN.
+    """
+    verdict = builder.verdicts[want.name].verdict
+    held = verdict if isinstance(verdict, Held) else None
+    if held is not None and held.reason in {Hold.APPROVAL, Hold.WINDOW}:
+        writes = [write for write in writes if write.file.is_generated]
+    elif not isinstance(verdict, Converged):
+        return
+    if writes:
+        proposal = _allowed(builder, want, guest, writes)
+        proposal = replace(proposal, held=proposal.held or held)
+        builder.add_actions(want.name, guest.vmid, replica_of(want), proposal)
+
+
 def _allowed(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, writes: Iterable[WriteFile]
 ) -> Proposal:
@@ -139,7 +157,10 @@ def _allowed(
                 Change(field="sha256", old=write.digest[:12], new=digest[:12], impact=Impact.HOT),
             ),
         )
+        step, needs_approval = vpn_peers.with_peers(builder.source, write, step)
         allowed = allowed_changes.apply_policy(builder, want, step, want.change_policy.hot)
+        if needs_approval and allowed.steps:
+            allowed = allowed_changes.apply_policy(builder, want, step, ChangeMode.ASK)
         steps, warnings = steps + allowed.steps, warnings + allowed.warnings
         if allowed.held is not None:
             return Proposal(steps=steps, held=allowed.held, warnings=warnings)

@@ -2,7 +2,9 @@
 
 from collections.abc import Iterator
 
+from qlop.model.desired.state import DesiredService
 from qlop.model.guest.guest import GuestKind, Nic, Properties
+from qlop.model.local_time import local_text
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.render.handbook import cells
@@ -29,9 +31,28 @@ def page(facts: Facts) -> Iterator[str]:
     if unread := [cells.guest(have) for have in guests if not isinstance(have.config, Known)]:
         yield "## Unknown networks"
         yield f"The configuration of these guests could not be read: {', '.join(unread)}."
+    for service in facts.desired.services.values():
+        yield from _gateway(service, facts.desired.cluster.policy.timezone)
     if (test := facts.desired.cluster.test_network) is not None:
         yield "## Test network"
         yield f"The manifests reserve bridge {cells.text(test.bridge)} for copies of guests."
+
+
+def _gateway(service: DesiredService, zone: str) -> Iterator[str]:
+    if (vpn := service.vpn) is not None:
+        yield f"## VPN {service.name}"
+        yield (
+            f"The manifests let these peers connect to {vpn.endpoint}, UDP port {vpn.port}, and reach"
+            f" {', '.join(vpn.routes)}. `qlop vpn peers` shows who has access now."
+        )
+        rows = [
+            [peer.name, peer.address, local_text(peer.ends_at, zone) if peer.ends_at else "never"]
+            for peer in vpn.peers
+        ]
+        yield cells.table(("Peer", "Address", "Access ends"), rows)
+    if service.waf_modes:
+        yield f"## Web application firewall in {service.name}"
+        yield cells.table(("Service", "Mode in the manifests"), service.waf_modes)
 
 
 def connections(have: ObservedGuest) -> str:

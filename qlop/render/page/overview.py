@@ -17,6 +17,7 @@ from qlop.render.page.guests import Filter, RatedGuest, by_urgency, guest_list
 from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation, first_rows
 from qlop.render.recovery.dumps import summary_rows
 from qlop.render.status import short_revision
+from qlop.render.traffic import gateways
 
 NAMES_ON_NODE_MAX = 24
 """A node with more guests only counts them."""
@@ -68,6 +69,7 @@ def overview(situation: Situation, wanted: Filter) -> Fields:
         "guests": guest_list(situation, guests, wanted),
         "storages": first_rows(storages, _storage, STORAGES_SHOWN),
         "dumps": first_rows(line.document(summary_rows(status.dumps, situation.now))),
+        "gateways": first_rows(line.document(gateways.summary_rows(status))),
         "unmanaged": first_rows(unmanaged),
     }
 

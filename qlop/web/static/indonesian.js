@@ -69,6 +69,7 @@ export default {
   "Guests": "Guest",
   "Guest": "Guest",
   "Storage": "Penyimpanan",
+  "VPN and WAF": "VPN dan WAF",
   "Database dumps": "Dump basis data",
   "Not managed by qlop": "Tidak dikelola qlop",
   "Fuse": "Pengaman",

@@ -7,7 +7,7 @@ import { Approvals, OrderButton, Orders } from "./orders.js";
 import { isCurrent } from "./state.js";
 import { Summary } from "./summary.js";
 
-export function Overview({ outages, totals, approvals, warnings, orders, nodes, storages, guests, dumps, unmanaged }) {
+export function Overview({ outages, totals, approvals, warnings, orders, nodes, storages, guests, dumps, gateways, unmanaged }) {
   const tone = outages.total ? "bad" : "warn";
   return html`
     <${Summary} outages=${outages} open=${warnings.total + approvals.total} />
@@ -28,6 +28,7 @@ export function Overview({ outages, totals, approvals, warnings, orders, nodes, 
         ${storages.total > storages.rows.length && html`<p class="minor">${moreText(storages)}</p>`}
       </div>
     <//>`}
+    <${ListSection} title=${t("VPN and WAF")} list=${gateways} row=${(spans) => html`<${Spans} of=${spans} />`} />
     <${ListSection} title=${t("Database dumps")} list=${dumps} row=${(spans) => html`<${Spans} of=${spans} />`} />
     <${ListSection} title=${t("Not managed by qlop")} list=${unmanaged} row=${unmanagedRow} />
   `;

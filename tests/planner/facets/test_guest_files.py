@@ -39,7 +39,7 @@ def site(
     desired = b.desired(replace(b.desired_guest("web"), change_policy=ChangePolicy(hot=hot)))
     services = {name: replace(one, files=(file,)) for name, one in desired.services.items()}
     guest = b.guest(10000, name="web", config=b.config(b.mark("web", 1, 10000)))
-    location = FileLocation(vmid=guest.vmid, node=guest.node, path=FILE.path)
+    location = FileLocation(vmid=guest.vmid, node=guest.node, path=file.path)
     observed = replace(b.observed(guest), guest_files={location: found})
     return b.plan_input(replace(desired, services=services), observed)
 

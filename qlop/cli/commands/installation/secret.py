@@ -116,6 +116,23 @@ def reload(*, config: options.Config = None, overrides: options.Overrides = None
     return 0
 
 
+def store_new(root: Path, name: str, value: str) -> Path:
+    """Encrypt a value that a command has created, and return its file."""
+    file = root / secret.file_of(name)
+    if re.fullmatch(secret.NAME_PATTERN, name) is None:
+        raise CommandError(f"{name!r} is not a valid name of a secret", "choose a shorter name")
+    if file.exists():
+        raise CommandError(f"{file} already exists", "delete it if nobody uses this key")
+    _write(file, value, _recipients(root))
+    return file
+
+
+def decrypted(name: str, content: bytes, key_file: Path | None, config: Path | None) -> str:
+    """Return the value of a secret. The default key is that of the daemon."""
+    private = _private_key(key_file or _file_of(secrets.AGE_KEY, config, None).path)
+    return _text(store.decrypt(name, content, private))
+
+
 def _file_of(one: secrets.Secret, config: Path | None, overrides: list[str] | None) -> SecretFile:
     own = options.path_of(f"{one.path}_file", config, overrides)
     return one.file(own or (config or paths.SETTINGS).with_name(one.credential))

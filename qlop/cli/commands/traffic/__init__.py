@@ -1,0 +1,1 @@
+"""Commands about who reaches the services."""

@@ -1,0 +1,1 @@
+"""Watch the traffic of the site, beside the cycles."""

@@ -1,0 +1,51 @@
+"""Copy the events of gateways to the audit trail: each one once, also after a restart."""
+
+import json
+from collections.abc import Iterable
+from pathlib import Path
+
+import structlog
+
+from qlop.model.ids import GuestName
+from qlop.model.observed.gateway import GatewayEvent
+from qlop.notify import outbox
+from qlop.render.formats.json_value import Document, json_value
+from qlop.trail.writer import Trail
+
+RUNS_KEPT = 2000
+"""Old runs are remembered, because a restored gateway reports their events again."""
+
+log = structlog.get_logger(__name__)
+
+
+class GatewayTrail:
+    """Remembers the last copied event of each run in ``file``. Without it, events are repeated."""
+
+    def __init__(self, trail: Trail, file: Path) -> None:
+        self._trail, self._file = trail, file
+        try:
+            self._copied = {run: int(last) for run, last in json.loads(file.read_bytes()).items()}
+        except (OSError, ValueError, TypeError, AttributeError):
+            self._copied = {}
+
+    def copy(self, guest: GuestName, events: Iterable[GatewayEvent]) -> None:
+        """Write the new events, and the number of those that the guest no longer reports."""
+        new = [one for one in events if one.number > self._copied.get(one.run, 0)]
+        for one in new:
+            if (missed := one.number - self._copied.pop(one.run, 0) - 1) > 0:
+                self._trail.write("gateway-events-missed", {"subject": guest, "count": missed})
+            head: Document = {"subject": guest, "id": f"{one.run}-{one.number}"}
+            facts = {"happened_at": one.at, **one.facts}
+            self._trail.write(
+                one.event, head | {name: json_value(fact) for name, fact in facts.items()}
+            )
+            self._copied[one.run] = one.number
+        if new:
+            self._save()
+
+    def _save(self) -> None:
+        self._copied = dict([*self._copied.items()][-RUNS_KEPT:])
+        try:
+            outbox.save(self._file, json.dumps(self._copied))
+        except OSError as error:
+            log.warning("copied events not saved", error=str(error))

@@ -1,0 +1,52 @@
+"""Show which peers a write to a VPN gateway changes, and ask before it cuts off many.
+
+A list that was edited, or that comes from a backup, protects nobody: its extra peers must go.
+"""
+
+from dataclasses import replace
+
+from qlop.model.action.action import WriteFile
+from qlop.model.guest import vpn_peer
+from qlop.model.guest.guest_file import FileLocation
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.vpn_peer import Peer
+from qlop.model.observed.reading import Known
+from qlop.model.plan.plan import Change, PlanInput
+from qlop.model.units import counted
+from qlop.planner.builder.maintenance_windows import instant_text
+from qlop.planner.builder.proposal import ProposedAction
+
+
+def with_peers(
+    source: PlanInput, write: WriteFile, step: ProposedAction
+) -> tuple[ProposedAction, bool]:
+    """Return the step with its changes of peers, and whether it needs an approval."""
+    location = FileLocation(vmid=write.vmid, node=write.node, path=write.file.path)
+    found = source.observed.guest_files[location]
+    if not isinstance(found, Known) or (old := found.value.peers) is None:
+        return step, False
+    new = vpn_peer.parse_list(write.file.content)
+    before, after = ({peer.name: _text(peer) for peer in one.peers} for one in (old, new))
+    changes = tuple(
+        Change(
+            field=f"peer {name}",
+            old=before.get(name, ""),
+            new=after.get(name, ""),
+            impact=Impact.HOT,
+        )
+        for name in sorted(before | after)
+        if before.get(name) != after.get(name)
+    )
+    reason = step.reason
+    if names := vpn_peer.cut_off(old, new, source.cluster_now):
+        who = (
+            ", ".join(names) if len(names) <= vpn_peer.CUT_OFF_MAX else counted(len(names), "peer")
+        )
+        reason = f"the manifest ends the VPN access of {who}"
+    step = replace(step, reason=reason, changes=changes or step.changes)
+    return step, vpn_peer.needs_approval(old, new, source.cluster_now)
+
+
+def _text(peer: Peer) -> str:
+    end = f", until {instant_text(peer.ends_at)}" if peer.ends_at is not None else ""
+    return f"{peer.address}, key {peer.public_key[:8]}{end}"

@@ -1,0 +1,1 @@
+"""Show the traffic of the site."""
