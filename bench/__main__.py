@@ -23,6 +23,8 @@ WIDTH = 160
 PARTS = {
     "adoption": "adopting guests: `qlop adopt --all`",
     "api": "the simulated API over HTTPS",
+    "balancer": "requests through our HAProxy, against a configuration written by hand",
+    "balancer_drain": "a server leaves and joins the load balancer",
     "dispatch": "save of a manifest to first mutation sent",
     "doctor": "`qlop doctor`, against one read of the cluster",
     "dumps": "dumping a database, against the bare pipe",

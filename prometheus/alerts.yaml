@@ -554,6 +554,24 @@ groups:
           description: >-
             Run `qlop explain {{ $labels.guest }}`. A freeze or a missing approval may hold the change.
 
+  - name: qlop-load-balancers
+    rules:
+      - alert: QlopBalancerHasNoServer
+        expr: haproxy_backend_active_servers{guest!="", proxy!~".*[.].*"} == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: No guest of {{ $labels.proxy }} passes the check of {{ $labels.guest }}.
+          description: Users probably can't reach the service. Run `qlop status`.
+
+      - alert: QlopRouteHeld
+        expr: qlop_objects{kind="route", state="held"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: A load balancer has a problem with a server or a certificate.
+          description: Run `qlop status`, and read the lines that begin with route.
+
   - name: qlop-exporters
     rules:
       - alert: QlopExporterDown

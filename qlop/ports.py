@@ -48,6 +48,8 @@ class PveCall:
     params: Mapping[str, Scalar] = field(default_factory=dict)
     arrays: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """Parameters that are sent once for each of their values."""
+    only_reads: bool = False
+    """The call runs a program in a guest that changes nothing."""
 
     @property
     def path(self) -> str:
@@ -59,7 +61,7 @@ class PveCall:
     @property
     def is_mutation(self) -> bool:
         """Return whether the call may change the cluster."""
-        return self.method is not Method.GET
+        return self.method is not Method.GET and not self.only_reads
 
 
 class ErrorKind(Enum):

@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 
 from qlop.controller import predicted_effect
 from qlop.executor.intent import intended_for
+from qlop.model.action.action import SetServers
 from qlop.model.history.fold import HistoryFold
 from qlop.model.history.records import Finished, JournalRecord, Outcome
 from qlop.model.ids import ActionId, CycleId
@@ -104,7 +105,8 @@ def _advance(future: _Prediction, plan: Plan, *, until: datetime) -> bool:
     ready = [
         planned
         for planned in plan.actions
-        if planned.id not in future.done and not planned_ids & set(planned.after)
+        if (planned.id not in future.done or isinstance(planned.action, SetServers))
+        and not planned_ids & set(planned.after)
     ]
     for planned in ready:
         future.carry_out(planned)

@@ -38,6 +38,7 @@ from qlop.model.action.action import (
     RestoreGuest,
     ResumeGuest,
     RollbackSnapshot,
+    SetServers,
     ShutdownGuest,
     StartGuest,
     StopCopy,
@@ -118,6 +119,9 @@ def _after(
             location = guest_file.FileLocation(vmid=vmid, node=node, path=file.path)
             written = Known(guest_file.observed_file(guest_file.with_mark(file)))
             return replace(observed, guest_files={**observed.guest_files, location: written})
+        case SetServers(vmid=vmid) if isinstance(found := observed.load_balancers[vmid], Known):
+            balancer = Known(found.value.with_servers(action.servers))
+            return replace(observed, load_balancers={**observed.load_balancers, vmid: balancer})
         case ReassignDisk():
             return _with_moved_disk(observed, action, at)
         case BackUpGuest() | DeleteBackup() | ProtectBackup():
@@ -225,6 +229,7 @@ def _changed(  # noqa: C901 - one case for each action
             | DeleteBackup()
             | ProtectBackup()
             | RestoreGuest()
+            | SetServers()
             | DeleteCopy()
         ):
             return None  # See `_after`: these do not change exactly one existing guest.

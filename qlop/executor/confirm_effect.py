@@ -133,6 +133,7 @@ async def _missing(  # noqa: C901 - one case for each effect
             | Verb.PROTECT_BACKUP
             | Verb.RESTART_UNIT
             | Verb.WRITE_FILE
+            | Verb.SET_SERVERS
         ):
             return ""  # PVE's answer, or the end of its task, is the only sign.
         case Verb.ADD | Verb.EDIT | Verb.REMOVE:

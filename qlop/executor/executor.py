@@ -18,10 +18,11 @@ from qlop.executor import confirm_effect, guard, ha_mode, intent, ready_actions
 from qlop.executor.guest_agent import CommandRunner, GuestAgent
 from qlop.executor.quorum import QuorumCheck
 from qlop.executor.restart_unit import restart_unit
+from qlop.executor.set_servers import set_servers
 from qlop.executor.tasks import TaskWatch
 from qlop.executor.write_file import write_file
 from qlop.journal.ledger import Ledger
-from qlop.model.action.action import EditObject, RestartUnit, WriteFile
+from qlop.model.action.action import EditObject, RestartUnit, SetServers, WriteFile
 from qlop.model.desired.site_policy import Limits
 from qlop.model.event import Event, EventKind
 from qlop.model.history.drains import HA_MODE
@@ -286,7 +287,7 @@ class Executor:
             return self._not_sent(intended, "qlop is stopping")
         if not self._may_dispatch():
             return self._not_sent(intended, "this qlop no longer holds the lease")
-        if isinstance(planned.action, RestartUnit | WriteFile):
+        if isinstance(planned.action, RestartUnit | WriteFile | SetServers):
             return await self._run_in_guest(running, planned.action)
         if isinstance(planned.action, EditObject) and HA_MODE in planned.action.options:
             return await self._switch_ha_mode(running, planned.action)
@@ -323,7 +324,7 @@ class Executor:
         return self._finished(running.intended, Outcome.SUCCEEDED)
 
     async def _run_in_guest(
-        self, running: _RunningAction, action: RestartUnit | WriteFile
+        self, running: _RunningAction, action: RestartUnit | WriteFile | SetServers
     ) -> Finished:
         """Carry out an action in a guest. If the guest does not react, the action has failed."""
         intended = running.intended
@@ -331,6 +332,8 @@ class Executor:
         try:
             if isinstance(action, WriteFile):
                 await write_file(GuestAgent(self._api, self._clock, action), action, self._secrets)
+            elif isinstance(action, SetServers):
+                await set_servers(GuestAgent(self._api, self._clock, action), action)
             else:
                 async with self._commands_in(action) as runner:
                     await restart_unit(runner, self._clock, action)
@@ -485,5 +488,5 @@ class Executor:
         )
 
 
-def _uses_ssh(action: RestartUnit | WriteFile) -> bool:
+def _uses_ssh(action: RestartUnit | WriteFile | SetServers) -> bool:
     return isinstance(action, RestartUnit) and action.over_ssh

@@ -58,7 +58,13 @@ _KINDS: Mapping[type[JournalRecord], tuple[str, int]] = {
 }
 """The name of each kind in the journal, and the oldest format that supports it."""
 
-_NEW_VERBS = {Verb.RESTART_UNIT: 5, Verb.RESTART: 5, Verb.RESET: 5, Verb.WRITE_FILE: 5}
+_NEW_VERBS = {
+    Verb.RESTART_UNIT: 5,
+    Verb.RESTART: 5,
+    Verb.RESET: 5,
+    Verb.WRITE_FILE: 5,
+    Verb.SET_SERVERS: 5,
+}
 """Actions that older versions don't know, and the oldest format that supports them."""
 
 _KINDS_BY_NAME = {name: kind for kind, (name, _) in _KINDS.items()}

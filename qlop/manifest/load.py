@@ -14,6 +14,7 @@ from qlop.manifest.schema import windows
 from qlop.manifest.schema.documents import Cluster, ClusterSpec
 from qlop.manifest.schema.validate import Entry, check_document
 from qlop.manifest.traffic import kinds
+from qlop.manifest.traffic.balancer_checks import check_references
 from qlop.manifest.traffic.equipment import Site
 from qlop.manifest.yaml.document import digest_of, parse_file
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
@@ -101,6 +102,7 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
     for lowered in services.values():
         findings.extend(lowered.findings)
     findings.extend(crosscheck.check_services(list(services.values()), known))
+    findings.extend(check_references(entries, services.values()))
     tests = lower_restore_tests(entries, spec, known, _zone_of(spec))
     findings.extend(tests.findings)
     dumps = lower_dumps(entries, services, known, _zone_of(spec))

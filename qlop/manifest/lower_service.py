@@ -16,6 +16,7 @@ from qlop.manifest.lower.exporters import with_exporters
 from qlop.manifest.schema import windows
 from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE, ClusterSpec, PolicyPart, ServiceSpec
 from qlop.manifest.schema.lifecycle import Changes, Placement, Shutdown
+from qlop.manifest.schema.traffic.balancer import Publish
 from qlop.manifest.yaml.positions import Path
 from qlop.model.desired import state
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
@@ -54,6 +55,7 @@ class Lowered:
     service: DesiredService
     guests: tuple[DesiredGuest, ...]
     placement: state.Placement
+    publish: Publish | None
     template: int | str | None
     unique_values: tuple[UniqueValue, ...]
     findings: tuple[Finding, ...]
@@ -91,6 +93,7 @@ def lower_service(
         ),
         guests=guests,
         placement=placement,
+        publish=spec.publish,
         template=None if clone is None else clone.template,
         unique_values=tuple(_unique_values(spec, names, guests)),
         findings=findings,

@@ -21,6 +21,7 @@ class SubjectKind(Enum):
     POOL = "pool"
     BACKUP_JOB = "backup-job"
     FILE = "file"
+    ROUTE = "route"
 
 
 OBJECT_KINDS = frozenset({SubjectKind.POOL, SubjectKind.BACKUP_JOB})

@@ -83,6 +83,7 @@ class Observer:
     def touch(self, vmid: VmId) -> None:
         """Read this guest again in the next observation, including its power and its files."""
         self._reader.touch(vmid)
+        self._answers.balancers.forget(vmid)
         self._answers.forget_files(vmid)
 
     def note_end(self, intended: AnyIntended) -> None:
@@ -95,6 +96,9 @@ class Observer:
             return
         if intended.verb is Verb.CONFIGURE and intended.impact is Impact.NONE:
             self._reader.memory.mark_due(intended.vmid)
+            return
+        if intended.verb is Verb.SET_SERVERS:
+            self._answers.balancers.forget(intended.vmid)
             return
         if intended.verb in _ON_BACKUPS:
             self._answers.forget_archives()

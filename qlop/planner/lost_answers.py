@@ -24,6 +24,7 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.ids import NodeName, Upid, VmId
+from qlop.model.observed.balancer import digest_of
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.subject import SubjectKind, parse_subject
@@ -86,6 +87,7 @@ def settle(in_flight: Inflight, observed: Observed, now: datetime) -> FollowTask
         return FollowTask(upid=running[0].upid)
     if (
         _is_effect_seen(intended, guest)
+        or _has_servers(intended, observed)
         or _is_disk_moved(intended, observed)
         or _is_file_written(intended, observed)
     ):
@@ -133,6 +135,13 @@ def settle_object(
     if min(now, objects.read_at) - lost_at < SETTLE:
         return None
     return Settled(ending=Outcome.FAILED, message=_NOT_ARRIVED)
+
+
+def _has_servers(intended: Intended, observed: Observed) -> bool:
+    found = observed.load_balancers.get(intended.vmid)
+    if intended.verb is not Verb.SET_SERVERS or not isinstance(found, Known):
+        return False
+    return digest_of(found.value.servers) == intended.expects.get(EXPECTS_FILE)
 
 
 def _failed_creation(guest: ObservedGuest, observed: Observed) -> Settled | None:
@@ -198,6 +207,7 @@ def _is_effect_seen(intended: Intended, guest: ObservedGuest | None) -> bool:
             | Effect.NOTHING
             | Effect.FILE
             | Effect.OPTIONS
+            | Effect.SERVERS
             | Effect.DELETED
             | Effect.DISK_MOVED
         ):

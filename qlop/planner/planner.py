@@ -17,6 +17,7 @@
    rollouts, then budgets. The fuse comes last, because it counts the remaining actions.
 10. *Drains* are planned just before the budgets. So a guest whose changes have to wait can still
     leave its node. *Rebalancing* comes last, and only if nothing else is being changed.
+11. *Load balancers*: a guest leaves its balancer only for a change that has passed all gates.
 """
 
 from dataclasses import replace
@@ -54,9 +55,10 @@ from qlop.planner.removal import rename_check
 from qlop.planner.replacement import predecessor
 from qlop.planner.restore import missing as restore_missing
 from qlop.planner.rollback import bad_revision
+from qlop.planner.traffic import balancers
 
 
-def plan(source: PlanInput) -> Plan:
+def plan(source: PlanInput) -> Plan:  # noqa: PLR0915 - one statement for each rule
     """Return the plan that changes the observed cluster to the desired one.
 
     This never raises an error, and the same input always gives the same plan, in any order of
@@ -117,6 +119,7 @@ def plan(source: PlanInput) -> Plan:
     fuse.trip(builder, disruptions)
     move_order.hold_later_moves(builder, moves)
     drains, balance = progress.drains(builder, moves), rebalance.plan_move(builder)
+    balancers.plan_servers(builder)
     guest_files.set_verdicts(builder, differing_files)
     builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
     return replace(_built(builder), drains=drains, balance=balance)

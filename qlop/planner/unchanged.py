@@ -51,6 +51,7 @@ def _is_same(before: Observed, now: Observed) -> bool:
         and now.archives == before.archives
         and now.guest_files == before.guest_files
         and now.pruned == before.pruned
+        and now.load_balancers == before.load_balancers
         and now.backup_contents == before.backup_contents
         and _objects(now) == _objects(before)
         and _running(now) == _running(before)

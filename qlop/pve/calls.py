@@ -38,6 +38,7 @@ from qlop.model.action.action import (
     RestoreGuest,
     ResumeGuest,
     RollbackSnapshot,
+    SetServers,
     ShutdownGuest,
     StartGuest,
     StopCopy,
@@ -50,6 +51,7 @@ from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.archive import PruneRequest
 from qlop.ports import Method, PveCall, Scalar
 from qlop.pve import file_script, object_calls
+from qlop.pve.traffic import haproxy_socket
 
 LOG_LINES = 200
 """The number of lines in one read of the cluster's log. PVE keeps a few thousand."""
@@ -115,6 +117,8 @@ def call_for(action: Action) -> PveCall:  # noqa: C901, PLR0912 - one case for e
             return _on_guest(action, Method.POST, "/status/reboot", {"timeout": action.grace_s})
         case ResetGuest():
             return _on_guest(action, Method.POST, "/status/reset", {})
+        case SetServers():
+            return agent_exec(action.node, action.vmid, haproxy_socket.write_command(action))
         case RestartUnit():
             return agent_exec(action.node, action.vmid, ("systemctl", "restart", action.unit))
         case WriteFile():

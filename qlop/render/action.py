@@ -34,6 +34,7 @@ from qlop.model.action.action import (
     RestoreGuest,
     ResumeGuest,
     RollbackSnapshot,
+    SetServers,
     ShutdownGuest,
     StartGuest,
     StopCopy,
@@ -85,6 +86,8 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
             return f"replace {guest} by a guest built from {source_text(action.build)}"
         case ReassignDisk():
             return f"move {action.slot} of {guest} to {action.successor}"
+        case SetServers():
+            return f"set the servers of {guest}"
         case WriteFile():
             return f"write {action.file.path} in {guest}"
         case RestartUnit():

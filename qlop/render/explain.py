@@ -59,7 +59,7 @@ def explain(
     journal, subject = tuple(records), parse_subject(name)
     if subject is not None and subject.kind in OBJECT_KINDS:
         return _explain_object(subject.object_id, given=given, plan=plan, records=journal)
-    if subject is not None and subject.kind is SubjectKind.FILE:
+    if subject is not None and subject.kind in {SubjectKind.FILE, SubjectKind.ROUTE}:
         return _explain_file(subject, given=given, plan=plan)
     name = subject.name if subject is not None else name
     return tuple(

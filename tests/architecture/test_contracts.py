@@ -23,6 +23,7 @@ ROOT = Path(__file__).parents[2]
 POOL = Subject(SubjectKind.POOL, "web")
 SHARED = {
     Verb.WRITE_FILE,
+    Verb.SET_SERVERS,
     Verb.REPLACE,
     Verb.ASSIGN_POOL,
     Verb.RESTART,

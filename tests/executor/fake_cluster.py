@@ -221,6 +221,8 @@ class FakeCluster:
     def _exec(self, call: PveCall) -> Json:
         """Run a program in the guest at once. A restart makes the unit new."""
         match call.arrays["command"]:
+            case "sh", *words if "show stat -1 4 -1" in words:
+                output = "# pxname,svname\n\n"
             case "systemctl", "restart", unit:
                 self.units[unit] = now_s()
                 output = ""

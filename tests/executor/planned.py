@@ -153,6 +153,10 @@ def _restart_unit(name: GuestName, vmid: VmId) -> GuestAction:
     )
 
 
+def _set_servers(name: GuestName, vmid: VmId) -> GuestAction:
+    return act.SetServers(subject=name, vmid=vmid, kind=GuestKind.VM, node=NODE, servers=())
+
+
 def _write_file(name: GuestName, vmid: VmId) -> GuestAction:
     file = DesiredFile(path="/etc/app.conf", content="port 80\n")
     return act.WriteFile(
@@ -279,6 +283,7 @@ _MAKERS = {
     Verb.RESTART_UNIT: _restart_unit,
     Verb.WRITE_FILE: _write_file,
     Verb.RESTART: _restart,
+    Verb.SET_SERVERS: _set_servers,
     Verb.RESET: _reset,
     Verb.MIGRATE: _migrate,
     Verb.SNAPSHOT: _snapshot,
@@ -303,6 +308,7 @@ POWERS: Mapping[Verb, Power] = {
     Verb.RESTART_UNIT: Power.RUNNING,
     Verb.WRITE_FILE: Power.RUNNING,
     Verb.RESTART: Power.RUNNING,
+    Verb.SET_SERVERS: Power.RUNNING,
     Verb.RESET: Power.RUNNING,
     Verb.MIGRATE: Power.RUNNING,
     Verb.HAND_OVER: Power.STOPPED,
@@ -319,6 +325,7 @@ WITHOUT_TASK = frozenset(
         Verb.REPLACE,
         Verb.REGENERATE,
         Verb.ASSIGN_POOL,
+        Verb.SET_SERVERS,
         Verb.RESTART_UNIT,
         Verb.WRITE_FILE,
         Verb.PROTECT_BACKUP,

@@ -75,6 +75,7 @@ CASES = [
     pytest.param(kind, verb, id=f"{kind.value}-{verb.value}")
     for kind in GuestKind
     for verb in GUEST_VERBS
+    if verb is not Verb.SET_SERVERS  # It needs HAProxy: see the story balancer-rollout.
     if kind is VM or verb not in NOT_OF_CONTAINERS
 ]
 

@@ -76,7 +76,7 @@ def cases() -> Iterator[tuple[ActionCase, CallFault, str]]:
 NOT_OF_CONTAINERS = frozenset({Verb.REGENERATE, Verb.RESUME, Verb.RESET})
 """Containers have no cloud-init drive, and PVE can't pause or reset them."""
 
-IN_GUESTS = frozenset({Verb.RESTART_UNIT, Verb.WRITE_FILE})
+IN_GUESTS = frozenset({Verb.RESTART_UNIT, Verb.WRITE_FILE, Verb.SET_SERVERS})
 """These are no calls that change PVE. ``tests/executor/test_restart_unit.py`` and the story
 ``file-written-once`` test their faults."""
 

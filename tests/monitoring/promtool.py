@@ -42,7 +42,12 @@ def expect(minute: int, alerts: Iterable[str], which: str = FIRING) -> dict[str,
 def case(scrapes: Sequence[Scrape], *checks: Mapping[str, Any], step: int = 1) -> dict[str, Any]:
     """Return a test with a scrape every ``step`` minutes. By default the exporter answers."""
     scrapes = [{EXPORTER: 1, **found} for found in scrapes]
-    names = {name for found in scrapes for name in found if name.partition("{")[0] in USED}
+    names = {
+        name
+        for found in scrapes
+        for name in found
+        if name.partition("{")[0] in USED or name.startswith("haproxy_")
+    }
     series = [
         {
             "series": name.replace('node="",', ""),

@@ -56,6 +56,18 @@ async def test_planned_reboot_and_backup_cause_no_alert(tmp_path: Path) -> None:
     check(tmp_path, case(site.scrapes, expect(len(site.scrapes), [], EVER)))
 
 
+def test_problems_of_a_load_balancer_cause_alerts(tmp_path: Path) -> None:
+    found = {
+        'haproxy_backend_active_servers{guest="lb-1",proxy="web"}': 0.0,
+        'haproxy_backend_active_servers{guest="lb-2",proxy="web"}': 1.0,
+        'qlop_objects{kind="route",state="held"}': 1.0,
+    }
+    which = 'ALERTS{alertstate="firing",alertname=~"Qlop(Balancer|Route).*"}'
+    alerts = ["BalancerHasNoServer guest=lb-1", "RouteHeld"]
+
+    check(tmp_path, case([found] * 32, expect(4, [], which), expect(31, alerts, which)))
+
+
 async def test_lock_of_a_backup_does_not_hide_an_outage_for_long(tmp_path: Path) -> None:
     async with small_site() as site:
         await site.after(8, f"guest {DB} agent hang", f"guest {WEB} stop", f"lock {WEB} backup")

@@ -9,6 +9,11 @@ import pytest
 SETUP = Path(__file__).parents[2] / "scripts" / "setup"
 NEEDED = {
     "chromium": "chromium",
+    "haproxy": "haproxy",
+    "keepalived": "keepalived",
+    "socat": "socat",
+    "lego": "lego",
+    "pebble": "pebble",
     "curl": "curl",
     "git": "git",
     "sshd": "openssh-server",
@@ -27,7 +32,7 @@ NEEDED = {
     "age": "age",
     "fakeroot": "fakeroot",
 }
-IN_SBIN = {"ip", "mariadbd", "sshd"}
+IN_SBIN = {"haproxy", "keepalived", "ip", "mariadbd", "sshd"}
 """These are also looked for in /usr/sbin, where this machine may have them."""
 
 
@@ -79,7 +84,8 @@ def test_all_missing_packages_are_in_one_command(machine: Path) -> None:
     program(machine / "bin" / "sshd")
 
     assert set_up(machine, "--test").stderr.endswith(
-        "apt-get install chromium curl git openssh-client prometheus prometheus-alertmanager"
+        "apt-get install chromium socat lego pebble"
+        " curl git openssh-client prometheus prometheus-alertmanager"
         " man-db procps openssl systemd postgresql mariadb-client zstd"
         " age fakeroot\n"
     )

@@ -73,6 +73,7 @@ WITHOUT_VISIBLE_EFFECT = {
     Verb.PROTECT_BACKUP,
     Verb.RESTART_UNIT,
     Verb.WRITE_FILE,
+    Verb.SET_SERVERS,
 }
 MOVED = replace(GUEST, node=b.PVE2)
 

@@ -33,6 +33,7 @@ from qlop.model.action.action import (
     RestoreGuest,
     ResumeGuest,
     RollbackSnapshot,
+    SetServers,
     ShutdownGuest,
     StartGuest,
     StopCopy,
@@ -46,6 +47,7 @@ from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import Scalar
 from qlop.pve import file_script
 from qlop.pve.calls import call_for
+from qlop.pve.traffic import haproxy_socket
 
 GIB = 1024**3
 VM = GuestKind.VM
@@ -54,6 +56,7 @@ NAME = GuestName("web-1")
 VMID = VmId(110)
 ARCHIVE = "local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst"
 NODE = NodeName("pve1")
+SERVERS = SetServers(subject=NAME, vmid=VMID, kind=VM, node=NODE, servers=())
 WRITE = WriteFile(
     subject=NAME, vmid=VMID, kind=VM, node=NODE, file=DesiredFile(path="/a", content=""), digest=""
 )
@@ -206,6 +209,8 @@ ACTIONS: list[tuple[str, Action, str, str, dict[str, Scalar | tuple[str, ...]]]]
      "/nodes/pve1/qemu/110/status/reset", {}),
     ("restart-unit", RestartUnit(subject=NAME, vmid=VMID, kind=VM, node=NODE, unit="a.service"),
      "POST", "/nodes/pve1/qemu/110/agent/exec", {"command": ("systemctl", "restart", "a.service")}),
+    ("set-servers", SERVERS, "POST", "/nodes/pve1/qemu/110/agent/exec",
+     {"command": haproxy_socket.write_command(SERVERS)}),
     ("write-file", WRITE, "POST", "/nodes/pve1/qemu/110/agent/exec",
      {"command": file_script.command_for(WRITE)}),
     ("migrate-live", migrate(VM, MigrationMode.ONLINE), "POST", "/nodes/pve1/qemu/110/migrate",

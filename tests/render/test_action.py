@@ -36,6 +36,7 @@ TEXTS = {
     Verb.WRITE_FILE: "write /etc/app.conf in web (110)",
     Verb.RESTART_UNIT: "restart app.service in web (110)",
     Verb.RESTART: "restart web (110) on pve1",
+    Verb.SET_SERVERS: "set the servers of web (110)",
     Verb.RESET: "reset web (110) on pve1",
     Verb.MIGRATE: "migrate web (110) from pve1 to pve2, live",
     Verb.SNAPSHOT: "take snapshot weekly of web (110)",

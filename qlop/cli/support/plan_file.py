@@ -15,7 +15,7 @@ from qlop.cli.support.agreed_actions import (
     placement_in,
 )
 from qlop.cli.support.terminal import CommandError
-from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
+from qlop.model.action.action import CreateSnapshot, DeleteSnapshot, SetServers
 from qlop.model.ids import ActionId, GuestName, NodeName
 from qlop.model.plan.plan import Plan, Planned, PlannedAction, PlannedObject
 from qlop.render.action import action_text
@@ -44,8 +44,10 @@ class SavedPlan:
         """Return whether the file contains an action of a later plan.
 
         The action may do less than the one in the file. If qlop undoes a change from the file,
-        that is allowed too.
+        that is allowed too. So are changes of servers, because they follow the health of guests.
         """
+        if isinstance(planned.action, SetServers):
+            return True
         if isinstance(planned, PlannedAction) and planned.undoes:
             return any(action.subject == planned.action.subject for action in self.agreed)
         if isinstance(planned, PlannedObject) and is_step_of_agreed_job(self.agreed, planned):

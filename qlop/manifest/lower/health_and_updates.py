@@ -22,6 +22,7 @@ _NOT_IN_FINGERPRINT = {
     "description",
     "placement",
     "on_boot",
+    "publish",
     "startup",
     "changes",
     "windows",

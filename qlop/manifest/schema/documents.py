@@ -1,4 +1,4 @@
-"""Define the kinds of document: Cluster, Profile, Service, DatabaseDump and RestoreTest."""
+"""Define the kinds of document."""
 
 from typing import Annotated, Literal
 
@@ -21,6 +21,7 @@ from qlop.manifest.schema.exporters import Exporter
 from qlop.manifest.schema.inventory import NodeHardware
 from qlop.manifest.schema.rebalance import RebalancePart
 from qlop.manifest.schema.traffic.access import NamedNetwork
+from qlop.manifest.schema.traffic.balancer import BalancerSettings, Publish
 from qlop.manifest.schema.traffic.vpn import VpnSettings
 from qlop.manifest.schema.windows import Blackout, Window, WindowOrName
 
@@ -197,6 +198,7 @@ class ServiceSpec(GuestSpec):
         description="VMID; with `replicas` that of the first guest, the others follow. By"
         " default the lowest free one of the range.",
     )
+    publish: Publish | None = Field(None, description="Offer the service through a load balancer.")
     guest_name: field_types.GuestName | None = Field(
         None,
         description="Name in PVE, if it differs from the service (`Web01.example.org`)."
@@ -455,6 +457,21 @@ class Vpn(ManifestModel):
     spec: VpnSpec = Field(description="The gateway and its peers.")
 
 
+class LoadBalancerSpec(BalancerSettings):
+    """The guests of a load balancer, and what they share."""
+
+    guest: ServiceSpec = Field(description="The Debian VMs, with the keys of a service.")
+
+
+class LoadBalancer(ManifestModel):
+    """HAProxy in front of published services. See [load balancer](load-balancer.md)."""
+
+    api_version: Literal["qlop/v1"] = Field(description="Always `qlop/v1`.")
+    kind: Literal["LoadBalancer"] = Field(description="`LoadBalancer`.")
+    metadata: Metadata = Field(description="Name of the balancer and of its guests.")
+    spec: LoadBalancerSpec = Field(description="Its guests, address and certificates.")
+
+
 class RestoreTest(ManifestModel):
     """Regular tests whether guests can be restored. See [restore](restore.md)."""
 
@@ -480,4 +497,5 @@ KINDS: dict[str, type[ManifestModel]] = {
     "DatabaseDump": DatabaseDump,
     "RestoreTest": RestoreTest,
     "Vpn": Vpn,
+    "LoadBalancer": LoadBalancer,
 }

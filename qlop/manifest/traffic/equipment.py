@@ -52,6 +52,7 @@ def with_files(lowered: Lowered, files: Iterable[DesiredFile]) -> Lowered:
     service = replace(
         service,
         files=(*generated, *service.files),
+        fingerprint=sha256(service.fingerprint.encode() + meaning).hexdigest()[:8],
         secrets=service.secrets.union(*(file.secrets for file in generated)),
     )
     digest = sha256(lowered.digest + meaning).digest()

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from qlop.manifest.inherit import merge
 from qlop.manifest.lower_service import Lowered
 from qlop.manifest.schema.validate import Entry
-from qlop.manifest.traffic import vpn
+from qlop.manifest.traffic import load_balancer, vpn
 from qlop.manifest.traffic.equipment import Site, with_findings
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.finding import Finding
@@ -24,6 +24,7 @@ class Kind:
 
 KINDS: Mapping[str, Kind] = {
     "Vpn": Kind(defaults=lambda _: {"onBoot": True}, equip=vpn.equip),
+    "LoadBalancer": Kind(defaults=load_balancer.defaults, equip=load_balancer.equip),
 }
 
 _REQUIRED: Mapping[str, Yaml] = {"type": "vm", "agent": {"enabled": True}}

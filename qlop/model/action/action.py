@@ -10,9 +10,19 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from qlop.model.desired.backup import BackupMode
+from qlop.model.guest.balancer_server import Server
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.guest_file import DesiredFile
-from qlop.model.ids import GuestName, NodeName, ObjectId, OrderId, PoolId, StorageId, VmId
+from qlop.model.ids import (
+    GuestName,
+    NodeName,
+    ObjectId,
+    OrderId,
+    PoolId,
+    ReplicaId,
+    StorageId,
+    VmId,
+)
 from qlop.model.subject import Subject
 
 
@@ -185,6 +195,14 @@ class ResetGuest(_OnGuest):
     order: OrderId | None = None
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SetServers(_OnGuest):
+    """Set all servers of the HAProxy in a VM, without a reload. ``removed`` are former servers."""
+
+    servers: tuple[Server, ...]
+    removed: tuple[ReplicaId, ...] = ()
+
+
 class MigrationMode(Enum):
     """How a guest moves."""
 
@@ -306,6 +324,7 @@ GuestAction = (
     | WriteFile
     | RestartGuest
     | ResetGuest
+    | SetServers
     | MigrateGuest
     | CreateSnapshot
     | DeleteSnapshot
@@ -373,6 +392,7 @@ class Verb(Enum):
     WRITE_FILE = "write-file"
     RESTART = "restart"
     RESET = "reset"
+    SET_SERVERS = "set-servers"
     MIGRATE = "migrate"
     SNAPSHOT = "snapshot"
     DELETE_SNAPSHOT = "delete-snapshot"
@@ -406,6 +426,7 @@ _VERBS: Mapping[type, Verb] = {
     WriteFile: Verb.WRITE_FILE,
     RestartGuest: Verb.RESTART,
     ResetGuest: Verb.RESET,
+    SetServers: Verb.SET_SERVERS,
     MigrateGuest: Verb.MIGRATE,
     CreateSnapshot: Verb.SNAPSHOT,
     DeleteSnapshot: Verb.DELETE_SNAPSHOT,

@@ -46,6 +46,8 @@ class Effect(Enum):
     """The object has the options that were written."""
     FILE = "file"
     """The file in the guest has the digest of what was written."""
+    SERVERS = "servers"
+    """The load balancer has the servers that were set."""
     TASK = "task"
     """Only the task in PVE's task list shows the result."""
     NOTHING = "nothing"
@@ -190,6 +192,7 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         fuse=Disruption.REBOOT,
         brings_up=True,
     ),
+    Verb.SET_SERVERS: ActionTraits(effect=Effect.SERVERS, queues=(), channel=Channel.GUEST),
     Verb.MIGRATE: ActionTraits(
         effect=Effect.MOVED,
         tasks=("qmigrate", "vzmigrate", "hamigrate"),

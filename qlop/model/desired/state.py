@@ -18,6 +18,7 @@ from qlop.model.desired.rollout import Rollback, Update
 from qlop.model.desired.schedule import Schedule
 from qlop.model.desired.site_policy import Policy
 from qlop.model.desired.traffic.access import Network
+from qlop.model.desired.traffic.balancer import Balancer
 from qlop.model.desired.traffic.vpn import Vpn
 from qlop.model.finding import Origin
 from qlop.model.guest.guest import GuestKind, OptionValue, Power, Properties
@@ -260,6 +261,8 @@ class DesiredService:
     """What to do if one of the checks has failed."""
     rollback: Rollback = field(default_factory=Rollback)
     depends_on: frozenset[ServiceName] = frozenset()
+    balancer: Balancer | None = None
+    """Set if the guests of this service are a load balancer."""
     backup: BackupPolicy | None = None
     files: tuple[DesiredFile, ...] = ()
     fingerprint: str = ""

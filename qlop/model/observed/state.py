@@ -10,6 +10,7 @@ from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import NodeName, PoolId, StorageId, Upid, VmId
 from qlop.model.observed.archive import Archives, PruneRequest
+from qlop.model.observed.balancer import ObservedBalancer
 from qlop.model.observed.cluster_object import ObservedObjects
 from qlop.model.observed.last_known import ArchivedGuest
 from qlop.model.observed.migration import MigrationCheck
@@ -196,6 +197,8 @@ class Observed:
     """The files in guests that were read."""
     migrations: Mapping[VmId, Reading[MigrationCheck]] = field(default_factory=dict)
     """The preconditions of migrations, for the guests that were asked for."""
+    load_balancers: Mapping[VmId, Reading[ObservedBalancer]] = field(default_factory=dict)
+    """HAProxy in the guests that were asked for. ``Absent``: it does not run."""
     has_balancer: Reading[bool] | None = None
     """Whether the balancer of PVE HA is enabled. None if not read."""
     archives: Archives | None = None

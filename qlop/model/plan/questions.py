@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from qlop.model.guest.guest_file import FileLocation
 from qlop.model.ids import VmId
 from qlop.model.observed.archive import PruneRequest
+from qlop.model.observed.balancer import BalancerQuestion
 from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.subject import OBJECT_KINDS, SubjectKind
 
@@ -38,6 +39,8 @@ class Questions:
     """Read these files in guests."""
     migrations: frozenset[MigrationQuestion] = frozenset()
     """Read whether PVE can migrate these guests."""
+    load_balancers: frozenset[BalancerQuestion] = frozenset()
+    """Read the servers of HAProxy in these guests."""
     balancer: bool = False
     """Read whether the balancer of PVE HA is enabled."""
     archives: bool = False
@@ -60,6 +63,7 @@ class Questions:
             objects=self.objects | other.objects,
             guest_files=self.guest_files | other.guest_files,
             migrations=self.migrations | other.migrations,
+            load_balancers=self.load_balancers | other.load_balancers,
             balancer=self.balancer or other.balancer,
             archives=self.archives or other.archives,
             previews=self.previews | other.previews,
@@ -80,6 +84,7 @@ class Questions:
             and self.objects <= other.objects
             and self.guest_files <= other.guest_files
             and self.migrations <= other.migrations
+            and self.load_balancers <= other.load_balancers
             and self.balancer <= other.balancer
             and self.archives <= other.archives
             and self.previews <= other.previews

@@ -60,6 +60,7 @@ class Hold(Enum):
     BUDGET = "budget"
     ROLLOUT = "rollout"
     ROLLOUT_STALLED = "rollout-stalled"
+    LOAD_BALANCER = "load-balancer"
     DEPENDENCY = "dependency"
     HEALTH_UNKNOWN = "health-unknown"
     NO_SNAPSHOT = "no-snapshot"

@@ -9,6 +9,7 @@ from qlop.observer.assemble import Overview
 from qlop.observer.limits import WantedReads
 from qlop.observer.plan_questions.archives import ArchiveReader
 from qlop.observer.plan_questions.backup_contents import BackupContentReader
+from qlop.observer.plan_questions.balancers import BalancerReader
 from qlop.observer.plan_questions.cluster_objects import ObjectReader
 from qlop.observer.plan_questions.earlier_qlop import PastReader
 from qlop.observer.plan_questions.guest_files import GuestFileReader
@@ -27,6 +28,7 @@ class AnswerReader:
         self._vmid_uses = VmidUseReader(api)
         self._past = PastReader(api)
         self._migrations = MigrationReader(api)
+        self.balancers = BalancerReader(api)
         self._site = SiteReader(api)
         self._objects = ObjectReader(api)
         self._archives = ArchiveReader(api)
@@ -82,6 +84,7 @@ class AnswerReader:
         await self._backup_contents.read_due(now, asked.backup_contents, overview)
         await self._guest_files.read_due(now, asked.guest_files)
         await self._migrations.read_due(now, asked.migrations)
+        await self.balancers.read_due(now, asked.load_balancers)
         await self._migrations.read_balancer(wanted=asked.balancer)
         if asked.past_of:
             await self._past.read_tasks(asked.past_of, online)
@@ -97,6 +100,7 @@ class AnswerReader:
             past_tasks=self._past.tasks,
             archived=self._past.archived,
             migrations=self._migrations.found,
+            load_balancers=self.balancers.found,
             has_balancer=self._migrations.has_balancer,
             site=self._site.found,
             objects=self._objects.found,

@@ -26,6 +26,7 @@ from qlop.model.orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, Precondition
 from qlop.model.plan.verdict import Act, Held, Hold, SubjectVerdict
 from qlop.planner.audit.addresses import check_addresses
+from qlop.planner.audit.balancers import check_balancers
 from qlop.planner.audit.budgets import check_budgets, check_rollbacks
 from qlop.planner.audit.copies import check_copies, removes_remains
 from qlop.planner.audit.creations import check_creations
@@ -81,6 +82,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_creations(source, plan),
         *check_copies(source, plan),
         *check_healing(source, plan),
+        *check_balancers(source, plan),
         *check_drains(source, plan),
         *_check_order(plan),
         *check_orders(source, plan),

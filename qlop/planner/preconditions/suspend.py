@@ -19,12 +19,18 @@ def hold_suspended(builder: PlanBuilder) -> None:
     orders = builder.orders
     freeze = max(orders.freezes, key=lambda order: order.until, default=None)
     for subject, chain in list(builder.actions.items()):
-        order = freeze or _suspension_of(orders, chain)
-        if order is not None:
-            builder.hold(subject, _held(order))
+        if held := hold_of(builder, chain):
+            builder.hold(subject, held)
     if freeze is not None:
         for name in list(builder.object_actions):
             builder.set_object_verdict(name, _held(freeze))
+
+
+def hold_of(builder: PlanBuilder, chain: Iterable[PlannedAction]) -> Held | None:
+    """Return the hold if a freeze or a suspension forbids these actions on a guest."""
+    freeze = max(builder.orders.freezes, key=lambda order: order.until, default=None)
+    order = freeze or _suspension_of(builder.orders, chain)
+    return _held(order) if order is not None else None
 
 
 def _suspension_of(orders: Orders, chain: Iterable[PlannedAction]) -> Suspend | None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import DesiredService
 from qlop.model.guest.guest import GuestKind, Nic, Properties
 from qlop.model.local_time import local_text
@@ -28,6 +29,10 @@ def page(facts: Facts) -> Iterator[str]:
     for name in sorted(rows, key=lambda name: (name.partition(",")[0], len(name), name)):
         yield f"## {name}"
         yield cells.table(("Guest", "Interface", "Address", "Gateway", "MAC"), rows[name])
+    if published := list(_published(facts)):
+        yield "## Published services"
+        yield "The manifests declare these addresses for clients."
+        yield cells.table(("Service", "Name", "Address", "TLS", "Load balancer"), published)
     if unread := [cells.guest(have) for have in guests if not isinstance(have.config, Known)]:
         yield "## Unknown networks"
         yield f"The configuration of these guests could not be read: {', '.join(unread)}."
@@ -53,6 +58,17 @@ def _gateway(service: DesiredService, zone: str) -> Iterator[str]:
     if service.waf_modes:
         yield f"## Web application firewall in {service.name}"
         yield cells.table(("Service", "Mode in the manifests"), service.waf_modes)
+
+
+def _published(facts: Facts) -> Iterator[list[str]]:
+    for name, service in sorted(facts.desired.services.items()):
+        if service.balancer is None:
+            continue
+        shared = service.balancer.address.partition("/")[0]
+        address = shared or static_address(facts.desired.guests[service.guests[0]])
+        for route in service.balancer.routes:
+            tls = "yes" if route.certificate else "no"
+            yield [route.service, route.host or "any", f"{address}:{route.listen}", tls, name]
 
 
 def connections(have: ObservedGuest) -> str:

@@ -210,6 +210,7 @@ export default {
   "data-loss": "Data dapat hilang",
   "unsupported-change": "Perubahan tidak didukung",
   "budget": "Terlalu banyak guest yang tidak aktif",
+  "load-balancer": "Ada masalah pada load balancer",
   "rollout": "Menunggu giliran pembaruan",
   "rollout-stalled": "Pembaruan terhenti",
   "dependency": "Menunggu layanan lain",

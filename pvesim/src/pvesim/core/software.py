@@ -100,3 +100,22 @@ class Software:
 
 NOTHING = Software()
 """The software of an empty disk."""
+
+
+@dataclass(slots=True, kw_only=True)
+class HaproxyServer:
+    """A server in HAProxy. ``status`` was first shown at the time ``since``."""
+
+    address: str = ""
+    port: int = 0
+    is_enabled: bool = False
+    status: str = ""
+    since: float = 0.0
+
+
+@dataclass(slots=True, kw_only=True)
+class Haproxy:
+    """A running HAProxy with its servers, by ``backend/name``."""
+
+    pid: int
+    servers: dict[str, HaproxyServer]

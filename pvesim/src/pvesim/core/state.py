@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 
 from pvesim.core import conffile
-from pvesim.core.software import NOTHING, Software, UnitState
+from pvesim.core.software import NOTHING, Haproxy, Software, UnitState
 
 
 class Kind(Enum):
@@ -134,6 +134,7 @@ class Run:
     """The kernel hangs: nothing in the guest answers, reads, writes or sends."""
     frozen: bool = False
     shuts_down: bool = False
+    haproxy: Haproxy | None = None
     agent_busy_until: float = 0.0
     processes: dict[int, Process] = field(default_factory=dict)
     next_pid: int = 124

@@ -4,7 +4,7 @@ import datetime as dt
 from collections.abc import Callable, Mapping
 
 from pvesim.guests import files, power
-from pvesim.shell import curl, effects, file_programs, packages, systemctl, text_programs
+from pvesim.shell import curl, effects, file_programs, haproxy, packages, systemctl, text_programs
 from pvesim.shell.session import Killed, Session, Streams
 
 Program = Callable[[Session, list[str], Streams], int]
@@ -127,6 +127,7 @@ ALL: Mapping[str, Program] = {
     "false": _false,
     "grep": text_programs.grep,
     "halt": _power,
+    "haproxy": haproxy.haproxy,
     "head": text_programs.head,
     "hostname": _hostname,
     "ip": _true,  # Simulated guests reach each other without addresses or routes of their own.
@@ -143,6 +144,7 @@ ALL: Mapping[str, Program] = {
     "sha256sum": text_programs.sha256sum,
     "shutdown": _power,
     "sleep": _sleep,
+    "socat": haproxy.socat,
     "sync": _true,
     "systemctl": systemctl.systemctl,
     "tail": text_programs.tail,

@@ -81,6 +81,8 @@ class Session:
         run = self.guest.run
         assert run is not None
         _set_unit(run, name, state)
+        if name == "haproxy.service":
+            run.haproxy = None
         self.changes.append((self.seconds, name, state))
 
     def count_step(self) -> None:

@@ -88,6 +88,8 @@ class Service:
                 return
             self.pid = _pid_in(Path(unit.value("PIDFile")))
         else:
+            if self.name == "keepalived.service":
+                kind = "simple"  # It reports that it is ready only as a child of process 1.
             if kind.startswith("notify") and not self._notify_socket:
                 self._listen()
             process = self._spawn(unit, unit.value("ExecStart"))

@@ -1,0 +1,104 @@
+"""Simulate the administration of HAProxy: the check of its keywords, and servers on its socket.
+
+No requests pass through it. A server is up if its guest answers on the port.
+"""
+
+import re
+
+from pvesim.core.software import Haproxy, HaproxyServer, UnitState
+from pvesim.guests import applications, files, units
+from pvesim.shell import text_programs
+from pvesim.shell.session import Session, Streams
+
+_CONFIG = "/etc/haproxy/haproxy.cfg"
+_KEYWORD = re.compile(
+    r"#.*|global|defaults|frontend|backend|listen|acl|balance|bind|chroot|compression|cookie|group"
+    r"|maxconn|mode|no|option|retries|server|stats|timeout|user|log|\w+[-_].+"
+)
+_SET = re.compile(r"set server (\S+) (?:addr (\S+) port (\d+)|state (\w+))")
+
+
+def haproxy(session: Session, words: list[str], streams: Streams) -> int:
+    """Check a configuration: ``haproxy -c -f FILE``."""
+    text, status = text_programs.inputs(session, words[-1:], streams, "haproxy")
+    for number, line in enumerate(text.splitlines(), start=1):
+        if line.strip() and not _KEYWORD.fullmatch(word := line.split()[0]):
+            place = f"parsing [{words[-1]}:{number}]"
+            streams.complain(f"[ALERT]    (1) : config : {place} : unknown keyword '{word}'")
+            status = 1
+    return status
+
+
+def socat(session: Session, _: list[str], streams: Streams) -> int:
+    """Send the input to the socket of HAProxy."""
+    process = _process(session)
+    if process is None:
+        streams.complain("socat: E connect(): Connection refused")
+        return 1
+    for command in re.split("[;\n]", streams.stdin):
+        if command == "show info":
+            streams.write(f"Pid: {process.pid}\n\n")
+        elif command.startswith("show stat"):
+            rows = "".join(_row(session, *item) for item in process.servers.items())
+            streams.write(f"# pxname,svname,scur,status,lastchg,addr\n{rows}\n")
+        elif command.startswith("show ssl cert "):
+            dates = "notBefore: Jan  1 00:00:00 2020 GMT\nnotAfter: Jan  1 00:00:00 2099 GMT"
+            streams.write(f"Filename: {command.split()[-1]}\n{dates}\n\n")
+        elif (change := _SET.fullmatch(command)) and (server := process.servers.get(change[1])):
+            if change[4]:
+                server.is_enabled = change[4] == "ready"
+            else:
+                server.address, server.port = change[2], int(change[3])
+    return 0
+
+
+def _process(session: Session) -> Haproxy | None:
+    """Return the running HAProxy. After each start, it reads its files."""
+    run, unit = session.guest.run, units.find(session.world, session.guest, "haproxy")
+    if run is None or unit is None or units.state(session.guest, unit) is not UnitState.ACTIVE:
+        return None
+    config = _text(session, _CONFIG)
+    if run.haproxy is None and "stats socket" in config:
+        run.haproxy = Haproxy(pid=run.next_pid, servers=_servers(session, config))
+        run.next_pid += 1
+    return run.haproxy
+
+
+def _servers(session: Session, config: str) -> dict[str, HaproxyServer]:
+    servers: dict[str, HaproxyServer] = {}
+    backend = state = ""
+    for line in config.splitlines():
+        match line.split():
+            case ["backend", name]:
+                backend = name
+            case ["server-state-file", path]:
+                state = _text(session, path)
+            case ["server-template", prefix, count, *_]:
+                servers |= {
+                    f"{backend}/{prefix}{i + 1}": HaproxyServer() for i in range(int(count))
+                }
+            case _:
+                pass
+    for row in map(str.split, state.splitlines()[1:]):
+        if server := servers.get(f"{row[1]}/{row[3]}"):
+            server.address, server.port, server.is_enabled = row[4], int(row[18]), True
+    return servers
+
+
+def _row(session: Session, name: str, server: HaproxyServer) -> str:
+    world, status = session.world, "MAINT"
+    if server.is_enabled:
+        guest = applications.reached_from(world, session.guest, server.address)
+        answer = applications.serves(world, guest, server.port) if guest is not None else None
+        status = "UP" if answer == applications.Served(status=200) else "DOWN"
+    if status != server.status:
+        server.status, server.since = status, world.now
+    age = int(world.now - server.since)
+    return f"{name.replace('/', ',')},0,{status},{age},{server.address}:{server.port}\n"
+
+
+def _text(session: Session, path: str) -> str:
+    try:
+        return files.read(session.world, session.guest, path).decode("latin-1")
+    except OSError:
+        return ""

@@ -1,0 +1,74 @@
+"""Convert a LoadBalancer to a service with HAProxy."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from qlop.manifest.lower_service import Lowered, UniqueValue
+from qlop.manifest.schema.traffic.balancer import BalancerSettings
+from qlop.manifest.schema.validate import Entry
+from qlop.manifest.traffic import (
+    balancer_checks,
+    certificates,
+    equipment,
+    generated,
+    haproxy,
+    keepalived,
+    published,
+)
+from qlop.manifest.traffic.equipment import Site
+from qlop.manifest.yaml.positions import Yaml
+from qlop.model.desired.contact_address import static_address
+from qlop.model.desired.traffic.balancer import STATUS_PORT, Balancer
+from qlop.model.ids import GuestName
+
+
+def defaults(_: Entry) -> Mapping[str, Yaml]:
+    """Return the settings that the guests have unless the document has others."""
+    return {
+        "health": [{"http": {"port": STATUS_PORT, "path": "/healthz"}, "interval": "5s"}],
+        "exporters": [{"port": STATUS_PORT, "job": "haproxy"}],
+        "onBoot": True,
+    }
+
+
+def equip(entry: Entry, lowered: Lowered, site: Site) -> Lowered:
+    """Return the service of a load balancer with its files, or with findings."""
+    settings = {key: value for key, value in entry.spec.items() if key != "guest"}
+    spec = BalancerSettings.model_validate(settings)
+    services = published.published_by(entry.name, site)
+    findings = [
+        *balancer_checks.check_balancer(equipment.origins_of(entry), spec, lowered, site.secrets),
+        *balancer_checks.check_published(spec, services, site.secrets),
+    ]
+    if findings:
+        return equipment.with_findings(lowered, findings)
+    addresses = [static_address(guest) for guest in lowered.guests]
+    challenged = addresses if spec.acme is not None and spec.acme.dns is None else []
+    packages, units = ["haproxy", "socat", "openssl"], ["haproxy"]
+    files = [*certificates.secret_files(services, site.secrets)]
+    files.append(haproxy.config_file(services, challenged))
+    if spec.address is not None:
+        packages += ["keepalived", "curl"]
+        units.append("keepalived")
+        files += keepalived.config_files(spec.address, spec.interface or "eth0", addresses)
+        lowered = _with_shared_address(lowered, spec.address)
+    if spec.acme is not None:
+        packages.append("lego")
+        units.append(certificates.ACME_UNIT)
+        files += certificates.acme_files(spec.acme, services, site.secrets)
+    balancer = Balancer(
+        address=spec.address or "",
+        ports=haproxy.ports(services, challenged),
+        routes=tuple(one.route for one in services),
+    )
+    return equipment.with_files(
+        replace(lowered, service=replace(lowered.service, balancer=balancer)),
+        (generated.packages("balancer", packages), *files, generated.enabled("balancer", units)),
+    )
+
+
+def _with_shared_address(lowered: Lowered, address: str) -> Lowered:
+    """Return the service with one more address that no other guest may have."""
+    name, value = GuestName(lowered.service.name), address.partition("/")[0]
+    shared = UniqueValue(kind="address", value=value, guest=name, path=())
+    return replace(lowered, unique_values=(*lowered.unique_values, shared))

@@ -1,0 +1,78 @@
+"""Read the servers of load balancers, through the guest agent."""
+
+import asyncio
+from collections.abc import Collection, Mapping
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from qlop.model.ids import VmId
+from qlop.model.observed.balancer import BalancerQuestion, ObservedBalancer
+from qlop.model.observed.reading import Known, Reading, Unknown
+from qlop.ports import PortError, PveApi
+from qlop.pve import calls
+from qlop.pve.parse_agent import parse_process_id, parse_program_result
+from qlop.pve.traffic import haproxy_socket
+
+PERIOD = timedelta(seconds=30)
+"""After this time a change by hand is noticed."""
+
+RETRY = timedelta(seconds=10)
+"""The pause after a failed read. A silent agent blocks a worker of PVE for three seconds."""
+
+DEADLINE_S = 5.0
+POLL_S = 0.1
+
+
+class BalancerReader:
+    """Reads load balancers, and keeps the results as long as a plan asks for them."""
+
+    def __init__(self, api: PveApi) -> None:
+        self._api = api
+        self._read_at: dict[VmId, datetime] = {}
+        self.found: Mapping[VmId, Reading[ObservedBalancer]] = {}
+
+    def forget(self, vmid: VmId) -> None:
+        """Read this guest again in the next observation."""
+        self._read_at.pop(vmid, None)
+
+    async def read_due(self, now: datetime, wanted: Collection[BalancerQuestion]) -> None:
+        """Read the wanted balancers that are new, old or urgent, and forget the others."""
+        found = {one.vmid: self.found[one.vmid] for one in wanted if one.vmid in self.found}
+        due = {one.vmid: one for one in sorted(wanted) if self._is_due(one, now)}
+        if due:
+            self._read_at |= dict.fromkeys(due, now)
+            found |= zip(due, await asyncio.gather(*map(self._read, due.values())), strict=True)
+        self.found = found
+
+    def _is_due(self, question: BalancerQuestion, now: datetime) -> bool:
+        found, read_at = self.found.get(question.vmid), self._read_at.get(question.vmid)
+        if found is None or read_at is None:
+            return True
+        if isinstance(found, Unknown):
+            return abs(now - read_at) >= RETRY
+        pause = PERIOD if isinstance(found, Known) else RETRY
+        return question.is_urgent or abs(now - read_at) >= pause
+
+    async def _read(self, question: BalancerQuestion) -> Reading[ObservedBalancer]:
+        try:
+            async with asyncio.timeout(DEADLINE_S):
+                return await self._run(question)
+        except PortError as error:
+            return Unknown(str(error))
+        except TimeoutError:
+            return Unknown(f"no answer in {DEADLINE_S:.0f} s")
+
+    async def _run(self, question: BalancerQuestion) -> Reading[ObservedBalancer]:
+        node, vmid = question.node, question.vmid
+        call = calls.agent_exec(node, vmid, haproxy_socket.read_command(question.certificates))
+        pid = parse_process_id(await self._api.call(replace(call, only_reads=True)))
+        if not isinstance(pid, Known):
+            return pid
+        while True:
+            answer = await self._api.call(calls.agent_exec_status(node, vmid, pid.value))
+            result = parse_program_result(answer)
+            if not isinstance(result, Known):
+                return result
+            if result.value is not None:
+                return haproxy_socket.parse_balancer(result.value)
+            await asyncio.sleep(POLL_S)

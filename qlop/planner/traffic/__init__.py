@@ -1,0 +1,1 @@
+"""The traffic to services: who reaches them, and on which way."""

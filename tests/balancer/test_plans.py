@@ -1,0 +1,159 @@
+"""A guest leaves its balancer before a change, and a broken balancer does not stop repairs."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from qlop.model.action.action import SetServers, verb_of
+from qlop.model.desired.state import DesiredNic
+from qlop.model.desired.traffic.balancer import CONFIG_FILE, Balancer, Route
+from qlop.model.guest.balancer_server import Server
+from qlop.model.guest.guest import Nic
+from qlop.model.guest.guest_file import DesiredFile, FileLocation
+from qlop.model.guest.health import Condition, Health, TcpCheck
+from qlop.model.ids import GuestName, ObjectId, OrderId, ServiceName, VmId
+from qlop.model.observed.balancer import ObservedBalancer, Slot
+from qlop.model.observed.reading import Absent, Known, Reading, Unknown
+from qlop.model.orders import Freeze, Order
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.verdict import Hold, held_in
+from qlop.planner import planner
+from qlop.planner.audit.audit import audit
+from tests import builders as b
+from tests.planner.healing.test_ordered_restarts import ORDER
+
+WEB, LB = ServiceName("web"), ServiceName("lb")
+FIRST, SECOND, BALANCER = VmId(10000), VmId(10001), VmId(10002)
+ROUTE = Route(service=WEB, port=80, check_port=80, listen=80, host="web.example")
+ONE, TWO = (Server(service=WEB, index=i, address=f"10.0.0.{i}", port=80) for i in (1, 2))
+UP, DRAINED = Slot(server=ONE, is_up=True), Slot(server=replace(ONE, is_drained=True))
+OTHER = Slot(server=TWO, is_up=True)
+RESTART = [replace(ORDER, vmid=FIRST)]
+FREEZE = [Freeze(id=OrderId("f"), at=b.NOW, by="ani", reason="", until=b.NOW + timedelta(hours=1))]
+SILENT = Unknown("no agent")
+
+
+def haproxy(first: Slot = UP, second: Slot = OTHER) -> Known[ObservedBalancer]:
+    return Known(ObservedBalancer(slots={(WEB, 1): first, (WEB, 2): second, (WEB, 3): Slot()}))
+
+
+def site(
+    found: Reading[ObservedBalancer],
+    orders: Iterable[Order] = (),
+    sick: VmId | None = None,
+    routes: tuple[Route, ...] = (ROUTE,),
+) -> PlanInput:
+    wants, guests, health = [], [], {}
+    for vmid, service, index in ((FIRST, WEB, 1), (SECOND, WEB, 2), (BALANCER, LB, 1)):
+        name, want = GuestName(f"{service}-{index}"), b.desired_guest(service)
+        options = {**want.options, "ipconfig0": {"ip": f"10.0.0.{vmid - 9999}/24"}}
+        nics = (DesiredNic(slot="net0", mac=None, properties={}),)
+        wants.append(replace(want, name=name, index=index, options=options, nics=nics))
+        nic = Nic(slot="net0", mac=f"BC:24:11:00:00:0{vmid % 10}", properties={})
+        config = b.config(b.mark(service, index, vmid), options=options, nics=[nic])
+        guests.append(b.guest(vmid, name=name, config=config))
+        condition = Condition.UNHEALTHY if vmid == sick else Condition.HEALTHY
+        health[vmid] = Health(condition=condition, since=b.NOW)
+    desired = b.desired(*wants)
+    services = {n: replace(s, checks=(TcpCheck(port=80),)) for n, s in desired.services.items()}
+    services[LB] = replace(services[LB], balancer=Balancer(routes=routes))
+    observed = replace(b.observed(*guests), health=health, load_balancers={BALANCER: found})
+    return b.plan_input(replace(desired, services=services), observed, orders=orders)
+
+
+BUSY = replace(DRAINED, requests=1, age_s=59)
+DRAINS = "web-1 is drained (next: restart)"
+CASES: dict[str, tuple[PlanInput, list[object]]] = {
+    "nothing-to-do": (site(haproxy()), []),
+    "drained-first": (site(haproxy(), RESTART), [DRAINS, Hold.ROLLOUT]),
+    "requests-finish": (site(haproxy(BUSY), RESTART), [Hold.ROLLOUT]),
+    "drain-times-out": (site(haproxy(replace(BUSY, age_s=60)), RESTART), ["restart"]),
+    "hung-requests-do-not-count": (site(haproxy(BUSY), RESTART, FIRST), ["restart"]),
+    "changed-when-drained": (site(haproxy(DRAINED), RESTART), ["restart"]),
+    "joins-without-a-change": (site(haproxy(DRAINED)), ["web-1 joins"]),
+    "unhealthy-stays-drained": (site(haproxy(DRAINED), sick=FIRST), []),
+    "unhealthy-is-left-to-haproxy": (site(haproxy(), sick=FIRST), []),
+    "frozen": (site(haproxy(DRAINED), FREEZE), []),
+    "other-joins-first": (site(haproxy(UP, Slot()), RESTART), ["web-2 joins", Hold.ROLLOUT]),
+    "last-server-stays": (site(haproxy(UP, Slot(server=TWO)), RESTART), [Hold.LOAD_BALANCER]),
+    "unknown-is-not-drained": (site(SILENT, RESTART), [Hold.LOAD_BALANCER]),
+    "repair-does-not-wait": (site(SILENT, RESTART, FIRST), ["restart"]),
+    "dead-balancer": (site(SILENT, RESTART, BALANCER), ["restart"]),
+    "haproxy-is-stopped": (site(Absent(), RESTART), ["restart"]),
+    "state-file-was-deleted": (
+        site(Known(replace(haproxy().value, is_saved=False))),
+        ["the saved list of servers differs from the running one"],
+    ),
+}
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_next_step_follows_from_the_observation(name: str) -> None:
+    source, expected = CASES[name]
+    plan = planner.plan(source)
+    held = held_in(plan.verdicts[GuestName("web-1")].verdict)
+    steps = [
+        one.reason if isinstance(one.action, SetServers) else verb_of(one.action).value
+        for one in plan.actions
+    ]
+
+    assert [*steps, *([held.reason] if held else [])] == expected
+    assert audit(source, plan) == ()
+
+
+def test_audit_refuses_a_restart_without_a_drain() -> None:
+    plan = planner.plan(site(haproxy(DRAINED), RESTART))
+
+    (finding,) = audit(site(haproxy(), RESTART), plan)
+    assert "still gets requests" in finding.message
+
+
+@pytest.mark.parametrize(
+    ("servers", "text"),
+    [((ONE,), "removes a server"), ((replace(ONE, address="10.9.9.9"), TWO), "adds a server")],
+)
+def test_audit_refuses_wrong_servers(servers: tuple[Server, ...], text: str) -> None:
+    source = site(haproxy(DRAINED))
+    plan = planner.plan(source)
+    (planned,) = plan.on_guests
+    assert isinstance(planned.action, SetServers)
+    wrong = replace(planned, action=replace(planned.action, servers=servers))
+
+    (finding,) = audit(source, replace(plan, actions=(wrong,)))
+    assert text in finding.message
+
+
+@pytest.mark.parametrize(("routes", "counts"), [((ROUTE,), (1, 0)), ((), (0, 1))])
+def test_working_service_leaves_the_configuration_only_with_an_approval(
+    routes: tuple[Route, ...], counts: tuple[int, int]
+) -> None:
+    source = site(haproxy(), routes=routes)
+    services = dict(source.desired.services)
+    services[LB] = replace(services[LB], files=(DesiredFile(path=CONFIG_FILE, content=""),))
+    files = {FileLocation(vmid=BALANCER, node=b.PVE1, path=CONFIG_FILE): Absent()}
+    desired = replace(source.desired, services=services)
+    plan = planner.plan(b.plan_input(desired, replace(source.observed, guest_files=files)))
+
+    assert (len(plan.actions), len(plan.awaiting_approval)) == counts
+
+
+def with_certificate(age_days: int, left_days: int, file: str = "/a.pem") -> PlanInput:
+    times = b.NOW - timedelta(days=age_days), b.NOW + timedelta(days=left_days)
+    found = Known(replace(haproxy().value, certificates={file: times}))
+    return site(found, routes=(replace(ROUTE, certificate="/a.pem"),))
+
+
+@pytest.mark.parametrize(
+    ("source", "text"),
+    [
+        (site(haproxy(Slot(server=ONE, age_s=60))), "web-1 is healthy, but fails the check"),
+        (site(Absent()), "HAProxy in lb-1 is not running"),
+        (with_certificate(80, 10), "The certificate of web.example expires on"),
+        (with_certificate(1, 5), "web-1 up, web-2 up"),
+        (with_certificate(1, 89, "/other.pem"), "is missing"),
+    ],
+)
+def test_route_shows_its_problem(source: PlanInput, text: str) -> None:
+    assert text in repr(planner.plan(source).object_verdicts[ObjectId("route/lb-1/web")])
