@@ -148,6 +148,14 @@ ACTS: Mapping[str, Mapping[int, tuple[str, ...]]] = {
         45_187: (_CLOUD_INIT,),
         45_196: ("guest 3501 agent hang",),
     },
+    "firewall": {
+        43_000: (_TEMPLATE_9000, _TEMPLATE_9100),
+        # The calls that made this alias and this rule are not in the recording.
+        43_188: (
+            "call POST /nodes/pve1/qemu/3301/firewall/aliases name=me&cidr=192.0.2.9",
+            "call POST /nodes/pve1/qemu/3301/firewall/rules type=out&action=ACCEPT&source=guest/me",
+        ),
+    },
     "missing guests": {
         46_000: (
             _TEMPLATE_9000,

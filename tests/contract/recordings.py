@@ -206,6 +206,11 @@ STORIES = (
         guests=frozenset({*range(3401, 3500), 3998, 10007, *_TEMPLATES}),
     ),
     Story(
+        name="firewall",
+        files=("43-firewall.jsonl",),
+        guests=frozenset({3301, 3302, 3998, *_TEMPLATES}),
+    ),
+    Story(
         name="agent",
         files=("45-agent-and-files.jsonl",),
         guests=frozenset({3501, 3998, 10008, *_TEMPLATES}),

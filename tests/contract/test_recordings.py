@@ -32,11 +32,13 @@ GUEST_FLOORS = {"status": 99.8, "texts": 99.4, "config": 97.9, "outcome": 99.3, 
 
 FLOORS = {"status": 98.8, "texts": 99.2, "config": 97.9, "outcome": 99.3, "answer": 96.3}
 
+OWN_FLOORS = ("node maintenance", "firewall")
+
 
 @functools.cache
 def report(carrier: str) -> Report:
-    """Play the recordings of the floors above once. Node maintenance has its own floors."""
-    names = [story.name for story in recordings.STORIES if story.name != "node maintenance"]
+    """Play the recordings of the floors above once."""
+    names = [story.name for story in recordings.STORIES if story.name not in OWN_FLOORS]
     return play_all(CARRIERS[carrier], names)
 
 
@@ -71,8 +73,9 @@ def test_every_missing_endpoint_is_listed_with_a_reason(carrier: str) -> None:
 
 
 @pytest.mark.slow  # plays 370 exchanges
-def test_node_maintenance_agrees_with_its_recording() -> None:
-    shares = play_all(InProcess, ["node maintenance"]).all
+@pytest.mark.parametrize("story", OWN_FLOORS)
+def test_story_with_own_floors_agrees_with_its_recording(story: str) -> None:
+    shares = play_all(InProcess, [story]).all
 
     assert shares["status"].percent >= 98
     assert min(shares["texts"].percent, shares["outcome"].percent) >= 95

@@ -104,6 +104,8 @@ class World:
     replications: dict[str, Replication] = field(default_factory=dict)
     firewall: dict[str, dict[str, str]] = field(default_factory=dict)
     """Firewall options by scope (``cluster``, ``node/pve1``, ``guest/100``)."""
+    firewall_logs: dict[str, deque[tuple[float, str]]] = field(default_factory=dict)
+    """The lines of each node's firewall log, with their times."""
     rules: dict[str, list[dict[str, str]]] = field(default_factory=dict)
     locks: dict[str, dict[str, bool]] = field(default_factory=dict)
     """Held lock files: the holders by key, and whether each holds it as a shared lock."""

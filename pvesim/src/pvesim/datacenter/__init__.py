@@ -1,1 +1,1 @@
-"""API methods of the whole cluster: options, pools, firewall, networks, mappings."""
+"""API methods of the whole cluster: options, pools, networks, mappings."""

@@ -3,6 +3,7 @@
 import re
 from itertools import pairwise
 
+from pvesim.firewall import incoming
 from pvesim.guests import applications
 from pvesim.shell.session import Session, Streams
 
@@ -22,6 +23,14 @@ def curl(session: Session, words: list[str], streams: Streams) -> int:
         applications.reached_from(world, guest, host) if _OTHER_ADDRESS.fullmatch(host) else guest
     )
     served = applications.serves(world, target, port) if target is not None else None
+    own = next((ip for _, ip, _ in applications.addresses(guest) if ip), "")
+    if (
+        own
+        and target
+        and target is not guest
+        and not incoming.connect(world, target, own, host, port)
+    ):
+        served = applications.Served(status=None, connects=False)
     status = served.status if served is not None and served.delay_s <= limit else None
     connected = "0.001000" if served is not None and served.connects else "0.000000"
     report = next((word for word in words if "%{" in word), "").replace("\\n", "\n")
