@@ -147,6 +147,14 @@ groups:
           summary: Guest {{ $labels.guest }} has differed from its manifest for 30 minutes.
           description: Run `qlop explain {{ $labels.guest }}` for the reason.
 
+      - alert: QlopAccessWrong
+        expr: qlop_access_paths{result="wrong"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The access to {{ $labels.service }} differs from its allowFrom.
+          description: A declared path is shut, or another one is open. `qlop access` shows which.
+
       - alert: QlopDrainBlocked
         expr: qlop_drain_state{state="blocked"} == 1
         for: 30m

@@ -17,6 +17,7 @@ from typing_extensions import override
 
 from qlop.model.guest.health import Answer, NetworkCheck
 from qlop.model.history.records import JournalRecord
+from qlop.model.plan.access import ProbePath
 
 Json = bool | int | float | str | list["Json"] | dict[str, "Json"] | None
 """Any value in a JSON document, for example an answer of PVE before it is parsed."""
@@ -363,6 +364,18 @@ class Prober(Protocol):
 
         The caller sets the time limit.
         """
+        ...
+
+
+class PathProber(Protocol):
+    """Tries connections from several places."""
+
+    async def probe(self, path: ProbePath) -> Answer:
+        """Return whether a connection is accepted. ``UNASKED``: the place could not try."""
+        ...
+
+    def own_address(self, target: str) -> str:
+        """Return the address from which qlop connects to ``target``, empty without a route."""
         ...
 
 

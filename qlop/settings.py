@@ -291,6 +291,17 @@ class GuestSshSettings(_Section):
     """File with the host keys of the guests. qlop does not log in to guests without a key here."""
 
 
+class ProbeSshSettings(_Section):
+    """How to log in to the SSH servers from which firewall rules are probed."""
+
+    user: str = "qlop"
+    """User on these servers. It needs port forwarding, but no shell."""
+    key_file: Path
+    """The private key, without a passphrase."""
+    known_hosts: Path
+    """File with the host keys of these servers."""
+
+
 class DumpSettings(_Section):
     """How to test database dumps, and how to reach them on other machines."""
 
@@ -436,6 +447,8 @@ class Settings(_Section):
     api: ApiSettings
     ssh: SshSettings | None = None
     node_ssh: NodeSshSettings | None = None
+    probe_ssh: ProbeSshSettings | None = None
+    """For [probes](access.md#probes) from SSH servers."""
     guest_ssh: GuestSshSettings | None = None
     dumps: DumpSettings | None = None
     desired_state: Path = paths.DESIRED_STATE

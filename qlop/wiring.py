@@ -23,6 +23,7 @@ from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.manifests.reader_process import COMMAND_DEADLINE_S, ManifestProcess
 from qlop.controller.order_watch import OrderWatch
 from qlop.controller.pull_requests import PullRequestComments
+from qlop.controller.traffic import access_proofs
 from qlop.controller.traffic.gateway_trail import GatewayTrail
 from qlop.controller.traffic.gateway_watch import GatewayWatch
 from qlop.controller.triggers import Triggers
@@ -38,6 +39,7 @@ from qlop.model.finding import Finding
 from qlop.model.history.records import AnyIntended, Finished, JournalRecord
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.health.network import NetworkProber
+from qlop.observer.health.path_prober import SiteProber
 from qlop.observer.observer import Observer
 from qlop.ports import ErrorKind, Method, PortError, PveApi
 from qlop.pve.http.client import ProxmoxerApi
@@ -89,6 +91,7 @@ class Components:
     book: SqliteOrderBook
     secrets: SecretStore
     executor: Executor | None = None
+    path_prober: SiteProber | None = None
     dumps: DumpRunner | None = None
     """None if qlop must not change anything."""
     git: GitWatch | None = None
@@ -127,6 +130,11 @@ class Components:
                 group.create_task(self.health_monitor.run(), name="rounds")
                 watching = self.engine.ordering.watch(self.triggers.request_cycle, self.clock)
                 group.create_task(watching, name="orders")
+                if self.path_prober is not None:
+                    proofs = access_proofs.run(
+                        self.engine, self.path_prober, self.triggers.request_cycle
+                    )
+                    group.create_task(proofs, name="probes")
                 if self.dumps is not None:
                     group.create_task(self.dumps.run(), name="dumps")
                 if self.git is not None:
@@ -349,12 +357,16 @@ def _add_executor(
         parts.health_monitor.note_end(intended)
         parts.triggers.request_cycle()
 
+    parts.path_prober = SiteProber(
+        api=api, clock=parts.clock, own=parts.prober, ssh=settings.probe_ssh
+    )
     parts.executor = parts.engine.executor = Executor(
         api=api,
         ledger=ledger,
         clock=parts.clock,
         on_event=parts.engine.on_event,
         on_end=on_end,
+        path_prober=parts.path_prober,
         secrets=parts.secrets,
         guest_shells=_guest_shells(parts, api, settings.guest_ssh),
         node_shell=node_shell(settings),

@@ -10,6 +10,7 @@ from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.loop import Loop
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
+from qlop.controller.traffic import access_proofs
 from qlop.controller.triggers import Triggers
 from qlop.executor.executor import Executor
 from qlop.journal.ledger import Ledger
@@ -24,6 +25,7 @@ from qlop.secrets.secret_file import FoundSecret
 from qlop.secrets.store import SecretStore
 from qlop.telemetry.clock import SystemIds
 from tests.journal.memory_order_book import MemoryOrderBook
+from tests.simulated.prober import SimSiteProber
 
 
 class _Stopped(Exception):  # noqa: N818 - no error: ends the task group
@@ -57,6 +59,7 @@ class WholeDaemon:
     engine: CycleRunner = field(init=False)
     loop: Loop = field(init=False)
     _observer: Observer = field(init=False)
+    _paths: SimSiteProber = field(init=False)
     _monitor: HealthMonitor = field(init=False)
 
     def __post_init__(self) -> None:
@@ -71,6 +74,7 @@ class WholeDaemon:
         )
         secrets = SecretStore()
         secrets.local = {"vpn-key": FoundSecret(text="simulated guests accept any key")}
+        self._paths = SimSiteProber(api=self.api, clock=self.clock, own=self.prober)
         self.executor = Executor(
             secrets=secrets,
             api=self.api,
@@ -78,6 +82,7 @@ class WholeDaemon:
             clock=self.clock,
             on_event=self.on_event,
             on_end=self._note_end,
+            path_prober=self._paths,
             may_dispatch=self.is_leading,
             node_shell=self.node_shell,
             confirm_lease=self.lease.confirm if self.lease is not None else None,
@@ -113,6 +118,9 @@ class WholeDaemon:
                 self.executor.resume(group)
                 group.create_task(self._observer.refresh_forever())
                 group.create_task(self._monitor.run())
+                group.create_task(
+                    access_proofs.run(self.engine, self._paths, self.triggers.request_cycle)
+                )
                 if self.reads_usage:
                     group.create_task(self._observer.usage.run())
                 await self.loop.run()

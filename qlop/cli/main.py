@@ -55,6 +55,7 @@ COMMANDS: Final[Mapping[str, str]] = {
     "maintain": "nodes.maintain.maintain",
     "rebalance": "nodes.rebalance.rebalance",
     "vpn": "traffic.vpn.application",
+    "access": "traffic.access.access",
     "backups": "recovery.backups.backups",
     "restore": "recovery.restore.restore",
     "restore-test": "recovery.restore_test.restore_test",

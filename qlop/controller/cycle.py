@@ -341,6 +341,7 @@ class CycleRunner:
             orders=status.orders(source),
             awaiting_approval=plan.awaiting_approval,
             fuses=plan.fuses,
+            access=plan.access,
             drains=plan.drains,
             node_failures=self.failure_check.current(source),
             balance=plan.balance,

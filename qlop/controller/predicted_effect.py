@@ -11,6 +11,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import assert_never
 
+from qlop.controller.traffic.predicted_rules import with_rules
 from qlop.model.action.action import (
     AssignPool,
     BackUpGuest,
@@ -89,6 +90,8 @@ def after(observed: Observed, planned: Planned, at: datetime) -> Observed:
 
 
 def _with_object(observed: Observed, planned: PlannedObject) -> Observed:
+    if planned.access is not None:
+        return with_rules(observed, planned.action, planned.access)
     action = planned.action
     known = observed.objects.get(action.about.kind)
     if known is None or not isinstance(known.found, Known):

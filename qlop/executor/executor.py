@@ -15,6 +15,7 @@ from functools import partial
 import structlog
 
 from qlop.executor import confirm_effect, guard, ha_mode, intent, ready_actions
+from qlop.executor.access.trial import AccessTrials
 from qlop.executor.guest_agent import CommandRunner, GuestAgent
 from qlop.executor.quorum import QuorumCheck
 from qlop.executor.restart_unit import restart_unit
@@ -22,7 +23,7 @@ from qlop.executor.set_servers import set_servers
 from qlop.executor.tasks import TaskWatch
 from qlop.executor.write_file import write_file
 from qlop.journal.ledger import Ledger
-from qlop.model.action.action import EditObject, RestartUnit, SetServers, WriteFile
+from qlop.model.action.action import EditObject, ObjectAction, RestartUnit, SetServers, WriteFile
 from qlop.model.desired.site_policy import Limits
 from qlop.model.event import Event, EventKind
 from qlop.model.history.drains import HA_MODE
@@ -40,8 +41,18 @@ from qlop.model.history.records import (
 )
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, CycleId, GuestName, SubjectId, Upid
-from qlop.model.plan.plan import Plan, Planned
-from qlop.ports import Clock, ErrorKind, GuestShell, PortError, PveApi, PveCall, RemoteShell
+from qlop.model.plan.access import AccessChange
+from qlop.model.plan.plan import Plan, Planned, PlannedObject
+from qlop.ports import (
+    Clock,
+    ErrorKind,
+    GuestShell,
+    PathProber,
+    PortError,
+    PveApi,
+    PveCall,
+    RemoteShell,
+)
 from qlop.pve import calls
 from qlop.pve.parse import parse_dispatched
 from qlop.render.action import ending_text, started_text
@@ -93,6 +104,7 @@ class Executor:
         may_dispatch: Callable[[], bool] = lambda: True,
         confirm_lease: Callable[[], Awaitable[str]] | None = None,
         guest_shells: GuestShells | None = None,
+        path_prober: PathProber | None = None,
         secrets: SecretStore | None = None,
         node_shell: RemoteShell | None = None,
     ) -> None:
@@ -111,6 +123,17 @@ class Executor:
         self._guest_shells = guest_shells
         self._secrets = secrets or SecretStore()
         self._node_shell = node_shell
+        self._trials = (
+            None
+            if path_prober is None
+            else AccessTrials(
+                api=api,
+                clock=clock,
+                prober=path_prober,
+                has_lease=may_dispatch,
+                is_stopping=lambda: self._is_stopped,
+            )
+        )
         self._watch = TaskWatch(api, clock)
         self._quorum = QuorumCheck(api, clock)
         self._group: asyncio.TaskGroup | None = None
@@ -291,6 +314,8 @@ class Executor:
             return await self._run_in_guest(running, planned.action)
         if isinstance(planned.action, EditObject) and HA_MODE in planned.action.options:
             return await self._switch_ha_mode(running, planned.action)
+        if isinstance(planned, PlannedObject) and planned.access is not None:
+            return await self._change_access(running, planned.action, planned.access)
         return await self._call_api(running, planned)
 
     async def _call_api(self, running: _RunningAction, planned: Planned) -> Finished:
@@ -312,6 +337,18 @@ class Executor:
         if upid is None:
             return self._finished(intended, Outcome.SUCCEEDED)
         return await self._follow(intended, upid)
+
+    async def _change_access(
+        self, running: _RunningAction, action: ObjectAction, change: AccessChange
+    ) -> Finished:
+        assert self._trials is not None, "firewall changes need a prober"
+        running.was_sent = running.is_sending = True
+        try:
+            message = await self._trials.run(action, change)
+            await self._record(self._dispatched(running.intended, None))
+        finally:
+            running.is_sending = False
+        return self._finished(running.intended, Outcome.SUCCEEDED, message)
 
     async def _switch_ha_mode(self, running: _RunningAction, action: EditObject) -> Finished:
         running.was_sent = running.is_sending = True

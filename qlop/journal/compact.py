@@ -11,6 +11,7 @@ from datetime import datetime
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
+from qlop.model.history.access_proof import AccessProbed
 from qlop.model.history.drains import HA_MODE, Home
 from qlop.model.history.fold import fold
 from qlop.model.history.healing import Recovered, StepDue
@@ -37,6 +38,7 @@ from qlop.model.history.records import (
 from qlop.model.history.trial import TrialRole, is_visible
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, ServiceName, VmId
+from qlop.model.observed.firewall import service_of
 
 
 @dataclass(slots=True, eq=False)
@@ -95,6 +97,11 @@ def _outdated_notices(
             isinstance(record, Home)
             and record.at < keep_after
             and history.drains.homes.get(record.vmid) is not record
+        )
+        or (
+            isinstance(record, AccessProbed)
+            and record.at < keep_after
+            and history.access_proofs.get(record.service) is not record
         )
         or (isinstance(record, StepDue | Recovered) and record.at < keep_after)
     )
@@ -185,6 +192,8 @@ def _entries(attempt: _Attempt) -> Iterator[tuple[object, ...]]:
         yield ("in flight", intended.subject)
     if isinstance(intended, Intended):
         yield from _guest_entries(attempt, intended)
+    elif service_of(intended.subject):
+        yield ("security group", intended.subject)
     elif HA_MODE in intended.options and attempt.was_sent:
         yield (HA_MODE, intended.subject, intended.options[HA_MODE], attempt.ending)
 

@@ -18,6 +18,7 @@ from qlop.journal.json_values import (
 )
 from qlop.model.action.action import Verb
 from qlop.model.guest.impact import Impact
+from qlop.model.history.access_proof import AccessProbed
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.drains import Home
 from qlop.model.history.healing import Recovered, StepDue
@@ -48,6 +49,7 @@ _KINDS: Mapping[type[JournalRecord], tuple[str, int]] = {
     GuestsSeen: ("guests-seen", 3),
     Heartbeat: ("heartbeat", 3),
     ObjectIntended: ("object-intended", 4),
+    AccessProbed: ("access-probed", 5),
     CopyChecked: ("copy-checked", 5),
     RestoreTested: ("restore-tested", 5),
     StepDue: ("step-due", 5),

@@ -1,7 +1,7 @@
 """Load manifests: files in, desired state and findings out."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from hashlib import sha256
 
 from qlop.manifest import crosscheck
@@ -13,7 +13,7 @@ from qlop.manifest.lower_service import Lowered, lower_service
 from qlop.manifest.schema import windows
 from qlop.manifest.schema.documents import Cluster, ClusterSpec
 from qlop.manifest.schema.validate import Entry, check_document
-from qlop.manifest.traffic import kinds
+from qlop.manifest.traffic import access, kinds
 from qlop.manifest.traffic.balancer_checks import check_references
 from qlop.manifest.traffic.equipment import Site
 from qlop.manifest.yaml.document import digest_of, parse_file
@@ -96,7 +96,9 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
         findings.extend(crosscheck.check_pruned_services(cluster, spec, known))
     secrets = _secrets(tree, memory)
     plain = _services(entries, cluster, spec, memory, secrets)
-    services = kinds.equip(Site(cluster=spec, entries=entries, services=plain, secrets=secrets))
+    site = Site(cluster=spec, entries=entries, services=plain, secrets=secrets)
+    services = access.with_addresses(replace(site, services=kinds.equip(site)))
+    findings.extend(access.check_probes(site))
     if sum(len(lowered.guests) for lowered in services.values()) > MAX_GUESTS:
         findings.append(_too_much(f"more than {MAX_GUESTS} guests in all manifests"))
     for lowered in services.values():

@@ -13,6 +13,7 @@ from qlop.manifest.checks.service import check_service
 from qlop.manifest.inherit.resolve import Resolved, ValueOrigins
 from qlop.manifest.lower import copies, devices, guest_files, health_and_updates, options, secrets
 from qlop.manifest.lower.exporters import with_exporters
+from qlop.manifest.lower.traffic.access import declared_access
 from qlop.manifest.schema import windows
 from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE, ClusterSpec, PolicyPart, ServiceSpec
 from qlop.manifest.schema.lifecycle import Changes, Placement, Shutdown
@@ -116,6 +117,7 @@ def _service(
         name=ServiceName(entry.name),
         guests=names,
         update=health_and_updates.update(spec),
+        access=declared_access(spec),
         checks=health_and_updates.checks(spec),
         healing=health_and_updates.healing(spec, *_cluster_windows(cluster)),
         rollback=health_and_updates.rollback(spec),

@@ -19,6 +19,7 @@ class Feature(Enum):
     FILE_SYSTEMS = "read the free space in VMs"
     AGENT_COMMANDS = "restart units in guests"
     LEASE = "hold the lease"
+    FIREWALL = "manage and probe firewall rules"
     POOLS = "manage pools"
     SYSTEM_OPTIONS = "set startup, or create privileged containers"
     TEST_NETWORK = "check copies on the test network"
@@ -188,6 +189,21 @@ GRANTS: Final = (
         role="QlopSysModify",
         use="set `startup` of a VM; create privileged containers",
         propagates=False,
+    ),
+    Grant(
+        feature=Feature.FIREWALL,
+        privileges=("Sys.Modify",),
+        path="/",
+        role="QlopSysModify",
+        use="write security groups and IP sets, for [`allowFrom`](access.md)",
+        propagates=False,
+    ),
+    Grant(
+        feature=Feature.FIREWALL,
+        privileges=("VM.GuestAgent.Unrestricted",),
+        path="/vms",
+        role="QlopAgents",
+        use="run [probes](access.md#probes) in VMs",
     ),
     Grant(
         feature=Feature.TEST_NETWORK,

@@ -17,6 +17,7 @@ from qlop.model.observed.gateway import GatewayStatus
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.usage import Usage
 from qlop.model.orders import Order
+from qlop.model.plan.access import AccessStatus
 from qlop.model.plan.drain import NodeDrain
 from qlop.model.plan.node_failure import NodeFailure
 from qlop.model.plan.plan import Planned, TrippedFuse
@@ -145,6 +146,7 @@ class Status:
     objects: tuple[ObjectStatus, ...] = ()
     unhealthy: frozenset[GuestName] = frozenset()
     """Guests that were reported as unhealthy, and have not been healthy since."""
+    access: tuple[AccessStatus, ...] = ()
     drains: tuple[NodeDrain, ...] = ()
     node_failures: tuple[NodeFailure, ...] = ()
     """What would happen if each node failed. Empty if this is unknown."""

@@ -15,6 +15,7 @@ from qlop.model.action.action import Verb
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import AnyIntended, ObjectIntended
 from qlop.model.ids import VmId
+from qlop.model.observed.firewall import service_of
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import UsageSeries
@@ -92,6 +93,8 @@ class Observer:
         Writing a configuration without impact does not change the power, so it is not read.
         """
         if isinstance(intended, ObjectIntended):
+            if service := service_of(intended.subject):
+                self._answers.firewalls.forget(service)
             self._answers.forget_objects()
             return
         if intended.verb is Verb.CONFIGURE and intended.impact is Impact.NONE:

@@ -25,8 +25,10 @@ from qlop.model.history.records import (
 )
 from qlop.model.ids import NodeName, Upid, VmId
 from qlop.model.observed.balancer import digest_of
+from qlop.model.observed.firewall import FirewallReading, service_of
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
+from qlop.model.plan.access import RULES
 from qlop.model.subject import SubjectKind, parse_subject
 
 SETTLE = timedelta(seconds=60)
@@ -115,6 +117,8 @@ def settle_object(
     """Return the result of an action on an object, None if it is not known yet."""
     intended = in_flight.intended
     lost_at = in_flight.doubtful_since or intended.at
+    if service := service_of(intended.subject):
+        return _settle_rules(intended, observed.firewalls.get(service), lost_at)
     subject = parse_subject(intended.subject)
     if subject is not None and subject.kind is SubjectKind.NODE:
         node = observed.nodes.get(NodeName(subject.name))
@@ -142,6 +146,24 @@ def _has_servers(intended: Intended, observed: Observed) -> bool:
     if intended.verb is not Verb.SET_SERVERS or not isinstance(found, Known):
         return False
     return digest_of(found.value.servers) == intended.expects.get(EXPECTS_FILE)
+
+
+def _settle_rules(
+    intended: ObjectIntended, reading: FirewallReading | None, lost_at: datetime
+) -> Settled | None:
+    """Return the result of a firewall change. This does not wait, because a trial may need its undo."""
+    if reading is None or not isinstance(reading.found, Known) or reading.read_at < lost_at:
+        return None
+    found = reading.found.value
+    if TRAITS[intended.verb].effect is Effect.DELETED:
+        is_done = found.group is None
+    elif RULES in intended.options:
+        is_done = found.version is not None and found.version.digest == intended.options[RULES]
+    else:
+        is_done = not found.has_leftovers
+    if is_done:
+        return Settled(ending=Outcome.SUCCEEDED, message=_SEEN)
+    return Settled(ending=Outcome.FAILED, message="the change was interrupted before its end")
 
 
 def _failed_creation(guest: ObservedGuest, observed: Observed) -> Settled | None:

@@ -2,7 +2,8 @@
 
 1. *Quorum*: without a quorum or a complete list of guests, nothing is certain, and PVE refuses
    changes. All subjects are held.
-2. *Objects of the cluster*: pools come first, because guests are put into them.
+2. *Objects of the cluster*: pools come first, because guests are put into them. Then firewall
+   rules, so that a new guest gets them as soon as it exists.
 3. *Actions in flight*: a guest with a running action is not changed. Its resources are reserved.
 4. *Existing guests*: they come before new guests, so that their resources are reserved. For each
    guest: configuration, migration, power, snapshots, and the approvals that its manifest requires.
@@ -26,6 +27,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner import existing_guest, removed_guest, unmanaged_guests
+from qlop.planner.access import plan_access
 from qlop.planner.adoption import adopt_guest, claim, cluster_rename, hint, release, renaming
 from qlop.planner.balance import rebalance
 from qlop.planner.builder.plan_builder import PlanBuilder
@@ -58,7 +60,7 @@ from qlop.planner.rollback import bad_revision
 from qlop.planner.traffic import balancers
 
 
-def plan(source: PlanInput) -> Plan:  # noqa: PLR0915 - one statement for each rule
+def plan(source: PlanInput) -> Plan:
     """Return the plan that changes the observed cluster to the desired one.
 
     This never raises an error, and the same input always gives the same plan, in any order of
@@ -68,13 +70,9 @@ def plan(source: PlanInput) -> Plan:  # noqa: PLR0915 - one statement for each r
     builder.capacity.emptied_nodes = node_tasks.nodes_being_emptied(source.observed, source.now)
     held = _cluster_hold(source) or cluster_rename.hold(builder)
     if held is not None:
-        for name, want in source.desired.guests.items():
-            owned = builder.ownership.owned.get(replica_of(want))
-            builder.set_verdict(name, owned.vmid if owned is not None else None, held)
-        for subject in cluster_objects.declared(source.desired):
-            builder.set_object_verdict(subject, held)
-        return replace(_built(builder), drains=progress.unknown(builder, held))
+        return _all_held(builder, held)
     cluster_objects.plan_objects(builder)
+    plan_access.plan_access(builder)
     missing = []
     wanted = [source.desired.guests[name] for name in sorted(source.desired.guests)]
     idle = [want for want in wanted if not in_flight.hold(builder, want.name, replica_of(want))]
@@ -123,6 +121,15 @@ def plan(source: PlanInput) -> Plan:  # noqa: PLR0915 - one statement for each r
     guest_files.set_verdicts(builder, differing_files)
     builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
     return replace(_built(builder), drains=drains, balance=balance)
+
+
+def _all_held(builder: PlanBuilder, held: Held) -> Plan:
+    for name, want in builder.source.desired.guests.items():
+        owned = builder.ownership.owned.get(replica_of(want))
+        builder.set_verdict(name, owned.vmid if owned is not None else None, held)
+    for subject in cluster_objects.declared(builder.source.desired):
+        builder.set_object_verdict(subject, held)
+    return replace(_built(builder), drains=progress.unknown(builder, held))
 
 
 def _built(builder: PlanBuilder) -> Plan:

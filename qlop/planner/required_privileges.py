@@ -27,6 +27,8 @@ def required_features(desired: Desired) -> frozenset[Feature]:
         found.add(Feature.GUESTS)
     if desired.cluster.objects or any(guest.pool is not None for guest in desired.guests.values()):
         found.add(Feature.POOLS)
+    if any(service.access is not None for service in desired.services.values()):
+        found.add(Feature.FIREWALL)
     if desired.cluster.test_network is not None:
         found.add(Feature.TEST_NETWORK)
     if any(service.backup is not None for service in desired.services.values()):

@@ -47,6 +47,7 @@ def _is_same(before: Observed, now: Observed) -> bool:
         and now.backups == before.backups
         and now.guest_tasks == before.guest_tasks
         and now.vmid_uses == before.vmid_uses
+        and now.firewalls == before.firewalls
         and now.site == before.site
         and now.archives == before.archives
         and now.guest_files == before.guest_files

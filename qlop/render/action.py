@@ -45,6 +45,7 @@ from qlop.model.desired.source_name import source_text
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.drains import HA_MODE
 from qlop.model.history.records import AnyIntended, Finished, Intended, Outcome
+from qlop.model.observed.firewall import service_of
 from qlop.model.units import format_size
 from qlop.render.formats.duration import duration_text
 
@@ -60,6 +61,9 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
     """Return the effect of an action: ``start simrs-1 (10001) on pve1``."""
     if isinstance(action, EditObject) and HA_MODE in action.options:
         return f"{action.options[HA_MODE]} the maintenance mode of PVE HA on {action.about.name}"
+    if isinstance(action, EditObject) and (service := service_of(action.subject)):
+        mode = action.options.get("mode")
+        return f"set the firewall rules of {service} ({mode or 'last valid version'})"
     if isinstance(action, AddObject | EditObject | RemoveObject):
         is_edit = isinstance(action, EditObject)
         written = f": {', '.join(sorted(action.options))}" if is_edit else ""

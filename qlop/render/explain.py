@@ -14,6 +14,7 @@ from qlop.model.guest.option import render_properties
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName, ObjectId, ServiceName, SubjectId
 from qlop.model.observed.cluster_object import DesiredObject
+from qlop.model.observed.firewall import access_of
 from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput, Planned
@@ -57,7 +58,7 @@ def explain(
     ``name`` is a guest, a service, a VMID, or any subject with its kind (``pool/hospital``).
     """
     journal, subject = tuple(records), parse_subject(name)
-    if subject is not None and subject.kind in OBJECT_KINDS:
+    if subject is not None and subject.kind in {*OBJECT_KINDS, SubjectKind.ACCESS}:
         return _explain_object(subject.object_id, given=given, plan=plan, records=journal)
     if subject is not None and subject.kind in {SubjectKind.FILE, SubjectKind.ROUTE}:
         return _explain_file(subject, given=given, plan=plan)
@@ -76,7 +77,19 @@ def _explain_object(
         return ()
     cluster = given.desired.cluster
     jobs = (declared_job(service, cluster.name) for service in given.desired.services.values())
-    objects = (*cluster.objects, *(job for job in jobs if job is not None))
+    rules = (
+        DesiredObject(
+            subject=access_of(service.name),
+            options={
+                "mode": service.access.mode.value,
+                "allowFrom": ", ".join(one.title for one in service.access.allowed),
+            },
+            origin=service.origin,
+        )
+        for service in given.desired.services.values()
+        if service.access is not None
+    )
+    objects = (*cluster.objects, *rules, *(job for job in jobs if job is not None))
     declared = {item.subject.object_id: item for item in objects}
     return (
         Explanation(

@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import assert_never
 
+from qlop.model.history.access_proof import AccessProbed
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.drains import Home
 from qlop.model.history.healing import Recovered, StepDue
@@ -25,7 +26,8 @@ from qlop.model.history.records import (
 from qlop.model.history.restore_tests import CopyChecked, RestoreTested
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat
-from qlop.model.ids import ActionId, GuestName, ServiceName, Upid
+from qlop.model.ids import ActionId, ServiceName, Upid
+from qlop.model.observed.firewall import access_of
 from qlop.model.orders import Order
 from qlop.render.commit import commit_text
 from qlop.render.formats.duration import age_text, duration_text
@@ -37,6 +39,7 @@ _NOTICE_NAMES: Mapping[type[Notice], str] = {
     Tombstone: "tombstone",
     TombstoneCleared: "reprieve",
     TrialJudged: "judged",
+    AccessProbed: "access-probed",
     CopyChecked: "copy-checked",
     RestoreTested: "restore-tested",
     StepDue: "step-due",
@@ -108,7 +111,9 @@ def entries(records: Iterable[JournalRecord], name: str | None = None) -> tuple[
                 ):
                     found[ActionId(""), position] = record
             case _:
-                if name is None or name in {_subject_of(record), record.service}:
+                # The hourly probes would hide the changes, so only their own subject shows them.
+                wider = () if isinstance(record, AccessProbed) else (None, record.service)
+                if name in {_subject_of(record), *wider}:
                     found[ActionId(""), position] = record
     return tuple(found.values())
 
@@ -151,7 +156,7 @@ def commit_record_text(record: CommitRecord) -> str:
     return f"{commit_text(record.commit)} is in force"
 
 
-def notice_text(notice: Notice) -> str:
+def notice_text(notice: Notice) -> str:  # noqa: C901 - one case for each notice
     """Return a notice of the journal as a sentence."""
     match notice:
         case Tombstone(name=name, vmid=vmid):
@@ -170,6 +175,8 @@ def notice_text(notice: Notice) -> str:
             backup = f" from {notice.backup}" if notice.backup else ""
             text = f"restore test of {name}{backup}: {result.value}{took}"
             return f"{text}: {message}" if message else text
+        case AccessProbed(service=service):
+            return "; ".join((f"paths to {service}: {notice.summary}", *notice.wrong))
         case TrialJudged(subject=name, result=judgment, reason=reason):
             return f"trial of {name}: {judgment.value}{f': {reason}' if reason else ''}"
         case StepDue(subject=name, step=step, check=check):
@@ -190,7 +197,9 @@ def notice_text(notice: Notice) -> str:
             assert_never(never)
 
 
-def _subject_of(notice: Notice) -> GuestName:
+def _subject_of(notice: Notice) -> str:
+    if isinstance(notice, AccessProbed):
+        return access_of(notice.service).object_id
     if isinstance(notice, TrialJudged | StepDue | Recovered):
         return notice.subject
     return notice.name

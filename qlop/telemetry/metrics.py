@@ -26,6 +26,7 @@ from qlop.model.event import EventKind
 from qlop.model.history.records import Outcome
 from qlop.model.status import BEFORE_FIRST_CYCLE, Status
 from qlop.telemetry.gauges import (
+    access,
     cluster,
     gateways,
     gauge,
@@ -45,6 +46,7 @@ GAUGES = (
     *usage.GAUGES,
     *gateways.GAUGES,
     *recovery.GAUGES,
+    *access.GAUGES,
     *maintenance.GAUGES,
 )
 

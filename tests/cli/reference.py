@@ -20,6 +20,7 @@ from qlop.settings import (
     GuestSshSettings,
     LogSettings,
     NotifySettings,
+    ProbeSshSettings,
     SecretSettings,
     Settings,
     SshSettings,
@@ -30,6 +31,7 @@ from qlop.settings import (
 _SECTIONS: Final[tuple[tuple[str, type[BaseModel]], ...]] = (
     ("api", ApiSettings),
     ("ssh", SshSettings),
+    ("probe_ssh", ProbeSshSettings),
     ("guest_ssh", GuestSshSettings),
     ("dumps", DumpSettings),
     ("git", GitSettings),

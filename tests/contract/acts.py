@@ -150,8 +150,9 @@ ACTS: Mapping[str, Mapping[int, tuple[str, ...]]] = {
     },
     "firewall": {
         43_000: (_TEMPLATE_9000, _TEMPLATE_9100),
-        # The calls that made this alias and this rule are not in the recording.
+        # The calls that made this set, alias and rule are not in the recording.
         43_188: (
+            "call POST /nodes/pve1/qemu/3301/firewall/ipset name=ipfilter-net0",
             "call POST /nodes/pve1/qemu/3301/firewall/aliases name=me&cidr=192.0.2.9",
             "call POST /nodes/pve1/qemu/3301/firewall/rules type=out&action=ACCEPT&source=guest/me",
         ),

@@ -14,6 +14,7 @@ from qlop.journal import order_json, record_json
 from qlop.model.action.action import Verb
 from qlop.model.desired.commit import Commit
 from qlop.model.guest.impact import Impact
+from qlop.model.history.access_proof import AccessProbed
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.drains import Home
 from qlop.model.history.healing import Recovered, StepDue
@@ -115,6 +116,13 @@ NEW_IN_0_2: tuple[JournalRecord, ...] = (
     CommitActive(at=at(13), commit=COMMIT, services=(WEB,)),
     CommitDone(at=at(14), commit=COMMIT),
 )
+PROBED = AccessProbed(
+    at=at(15),
+    service=WEB,
+    setup="1a",
+    proved=("internet to 203.0.113.5:443 is shut",),
+    blocked_at=at(15),
+)
 PVE2 = NodeName("pve2")
 HOME = Home(
     at=at(15), name=GuestName("web"), service=WEB, vmid=VmId(100), hardware_id="uuid:1", node=PVE2
@@ -185,6 +193,10 @@ def test_restores_of_0_2_are_read() -> None:
     assert tuple(map(order_json.decode, orders)) == restores.ORDERS
 
 
+def test_probes_of_0_2_are_read() -> None:
+    assert record_json.decode((OLD_0_2 / "access.jsonl").read_text("utf-8")) == PROBED
+
+
 def test_drains_of_0_2_are_read() -> None:
     record, *orders = (OLD_0_2 / "drains.jsonl").read_text("utf-8").splitlines()
 
@@ -193,7 +205,7 @@ def test_drains_of_0_2_are_read() -> None:
 
 
 def test_old_files_have_every_kind_of_record_and_order() -> None:
-    assert {type(one) for one in (*RECORDS, *NEW_IN_0_2, HOME, *restores.RECORDS)} == set(
+    assert {type(one) for one in (*RECORDS, *NEW_IN_0_2, HOME, PROBED, *restores.RECORDS)} == set(
         JournalRecord.__args__
     )
     assert {kind_of(one) for one in (*ORDERS, RESTART, *DRAINS, *restores.ORDERS)} == set(

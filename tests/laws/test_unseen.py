@@ -9,6 +9,7 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from qlop.model.action.action import Verb
+from qlop.model.history.access_proof import AccessProbed
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import ActionId, GuestName, VmId
@@ -84,6 +85,7 @@ def _records(
 
 def _written(plan: Plan) -> Iterator[str | int]:
     for one in plan.journal_notes:
+        assert not isinstance(one, AccessProbed)
         yield one.subject if hasattr(one, "subject") else one.vmid
     for judged in plan.trial_results:
         yield judged.subject

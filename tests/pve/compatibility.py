@@ -12,6 +12,7 @@ import re
 import sys
 import textwrap
 from collections.abc import Iterator, Mapping
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -19,9 +20,13 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option_table import RULES
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.archive import PruneRequest
+from qlop.model.observed.firewall import GuestPlace
+from qlop.model.plan.access import group_rule
 from qlop.model.subject import SubjectKind
+from qlop.planner.access.security_group import PASSING_OPTIONS
 from qlop.ports import PveCall, Scalar
 from qlop.pve import calls, object_calls
+from qlop.pve.traffic import firewall_calls
 from qlop.pve.versions import remark_on
 from tests.pve.test_calls import ACTIONS
 
@@ -75,10 +80,34 @@ def every_call() -> Iterator[PveCall]:
     yield calls.node_certificates(NODE)
     yield calls.backup_config(NODE, "nas:backup/vzdump-qemu-110-2026_03_02-01_00_00.vma.zst")
     yield calls.user_tasks(NODE, "qlop@pve!daemon")
+    yield from _firewall_calls()
     yield calls.node_bridges(NODE)
     yield object_calls.listing(SubjectKind.POOL)
     for _, action, *_ in ACTIONS:
         yield calls.call_for(action)
+
+
+def _firewall_calls() -> Iterator[PveCall]:
+    fw, name = firewall_calls, "qlop-web"
+    rules, members = fw.group_rules(name), fw.members(name)
+    yield from (fw.CLUSTER_OPTIONS, fw.GROUPS, fw.SETS, rules, members)
+    yield fw.add(fw.GROUPS, {"group": name, "rename": name, "comment": "mark"})
+    yield fw.add(fw.SETS, {"name": name, "comment": "mark"})
+    yield fw.add(members, {"cidr": "10.0.0.0/24"})
+    yield fw.add(
+        rules,
+        {**group_rule(name), "source": "+dc/a1", "proto": "tcp", "dport": "80", "log": "info"},
+    )
+    yield from (fw.enable_rule(rules, 0, "0"), fw.delete_rule(rules, 0, "0"))
+    yield from (fw.delete_set(name), fw.delete_group(name))
+    yield fw.log(NODE, datetime(2026, 1, 1, tzinfo=UTC), 0)
+    for kind in GuestKind:
+        guest = GuestPlace(vmid=VMID, kind=kind, node=NODE)
+        rules = fw.guest_rules(guest)
+        yield from (rules, fw.add(rules, group_rule(name)), fw.delete_rule(rules, 0, "0"))
+        yield fw.guest_options(guest)
+        yield fw.set_guest_options(guest, {**PASSING_OPTIONS, "enable": "1"})
+        yield fw.set_guest_options(guest, {"enable": ""})
 
 
 def load(version: str) -> Schema:

@@ -38,6 +38,7 @@ from qlop.sources import files
 from tests.journal.memory_order_book import MemoryOrderBook
 from tests.local_manifests import Manifests
 from tests.scenarios.transcript import Transcript
+from tests.simulated.prober import is_probe
 from tests.virtual_time import VirtualClock
 from tests.whole_daemon import WholeDaemon
 
@@ -137,7 +138,7 @@ class DaemonRun:
     async def call(self, call: PveCall) -> Json:
         """Pass a call to the cluster. Record it if it changes something."""
         await self._block_if_dead()
-        if not call.is_mutation:
+        if not call.is_mutation or is_probe(call):
             return await self._environment.api.call(call)
         await self._block_if_killed_at("sending")
         assert self._daemon is not None

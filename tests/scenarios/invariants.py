@@ -55,14 +55,17 @@ class Invariants:
         what = f"{call.method.value} {call.path}"
         if not self._world.is_quorate():
             self._report(f"{what} was sent without quorum")
-        self._check_journal(what)
+        is_firewall = "/firewall/" in call.route
+        self._check_journal(what, has_steps=is_firewall)
+        if is_firewall and call.route.endswith("/options") and "vmid" not in call.at:
+            self._report(f"{what} changes the firewall of the cluster or of a node")
         assert desired is not None, f"{what} was sent without any manifest"
         self._check_subject(call, what, desired)
         self._check_volumes(what)
         if call.route.endswith("/status/start"):
             self._check_alone(int(call.at["vmid"]), what, desired)
             self._check_closed(int(call.at["vmid"]), what)
-        if call.method is Method.DELETE:
+        if call.method is Method.DELETE and not is_firewall:
             self._check_removal(call, what, desired)
 
     def look(self, result: CycleResult) -> None:
@@ -94,9 +97,9 @@ class Invariants:
                 )
             seen[place] = guest.vmid
 
-    def _check_journal(self, what: str) -> None:
+    def _check_journal(self, what: str, *, has_steps: bool) -> None:
         action = structlog.contextvars.get_contextvars().get("action", "")
-        self._sent[action] += 1
+        self._sent[action] = 1 if has_steps else self._sent[action] + 1
         intended = [one for one in self._records if isinstance(one, Intended | ObjectIntended)]
         if sum(one.action == action for one in intended) < self._sent[action]:
             self._report(f"{what} was sent without its own journal entry ({action or '-'})")

@@ -33,7 +33,7 @@ from tests.scenarios.node_shell import SimNodeShell
 from tests.scenarios.story import Step, Story
 from tests.scenarios.transcript import Transcript
 from tests.simulated.api import InProcessApi
-from tests.simulated.prober import SimProber
+from tests.simulated.prober import SimProber, is_probe
 from tests.virtual_time import VirtualClock, now_s
 
 CALM_S = 300.0
@@ -416,7 +416,7 @@ class _Counting:
 
     async def call(self, call: PveCall) -> Any:
         """Pass the call on."""
-        if call.is_mutation:
+        if call.is_mutation and not is_probe(call):
             self.sent.append(f"{call.method.value} {call.path}")
         return await self._api.call(call)
 

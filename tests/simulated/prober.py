@@ -6,11 +6,14 @@ from datetime import timedelta
 from typing_extensions import override
 
 from pvesim.cluster import Cluster
+from pvesim.firewall import incoming
 from pvesim.guests.applications import guest_at, is_unplugged, serves
 from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply
-from qlop.ports import Clock, Prober
+from qlop.observer.health.path_prober import SiteProber
+from qlop.ports import Clock, Prober, PveCall
 
 _CONNECT_S = 0.01
+OWN_ADDRESS = "10.10.10.10"
 
 
 class SimProber(Prober):
@@ -35,7 +38,9 @@ class SimProber(Prober):
         await self._clock.sleep(timedelta(seconds=_CONNECT_S))
         if served is None:
             return Answer(reply=Reply.SILENT, text=f"{address}:{check.port}: connection refused")
-        if not served.connects:
+        if not served.connects or (
+            guest and not incoming.connect(world, guest, OWN_ADDRESS, address, check.port)
+        ):
             await asyncio.get_running_loop().create_future()
         if not isinstance(check, HttpCheck):
             return GOOD
@@ -46,3 +51,16 @@ class SimProber(Prober):
         if check.lowest <= status <= check.highest:
             return GOOD
         return Answer(reply=Reply.WRONG, text=f"{check.path} answers {status}")
+
+
+class SimSiteProber(SiteProber):
+    """Probes firewall rules from the simulated machine of qlop."""
+
+    @override
+    def own_address(self, target: str) -> str:
+        return OWN_ADDRESS
+
+
+def is_probe(call: PveCall) -> bool:
+    """Return whether a call only tries a connection from a guest."""
+    return call.arrays.get("command", ())[:3] == ("curl", "-q", "--noproxy")

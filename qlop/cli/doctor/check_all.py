@@ -7,6 +7,7 @@ from qlop import wiring
 from qlop.cli.doctor import (
     cluster,
     connection,
+    firewall,
     guest_agents,
     lease,
     machine,
@@ -97,6 +98,7 @@ async def _cluster_areas(
         return [CheckedArea(name="the cluster", results=(failed,))], None
     with contextlib.closing(ProxmoxerApi(api_settings)) as api:
         privileges = await _privilege_results(api, settings, connected, manifests)
+        rules = await firewall.check(api, settings, manifests.desired)
         agents: list[CheckResult] = []
         if manifests.desired is not None:
             agents = await guest_agents.check(api, manifests.desired, observed)
@@ -110,6 +112,8 @@ async def _cluster_areas(
         ),
         CheckedArea(name="the API token", results=tuple(privileges)),
     ]
+    if rules:
+        areas.append(CheckedArea(name="the firewall", results=tuple(rules)))
     if agents:
         areas.append(CheckedArea(name="guest agents", results=tuple(agents)))
     return areas, observed

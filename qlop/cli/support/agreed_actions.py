@@ -14,6 +14,7 @@ from qlop.model.action.action import RemoveObject, Verb
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, NodeName
 from qlop.model.observed import backup_job
+from qlop.model.plan.access import RULES
 from qlop.model.plan.plan import Planned, PlannedObject
 from qlop.render.formats.json_value import Plain
 from qlop.render.plan import action_document
@@ -53,6 +54,20 @@ class AgreedAction:
                 for name, parts in other.details.items()
             )
         )
+
+
+def has_agreed_rules(agreed: Iterable[AgreedAction], planned: PlannedObject) -> bool:
+    """Return whether ``planned`` only gives agreed or existing firewall rules to guests.
+
+    Each new guest gets the rules of its service as soon as it exists.
+    """
+    if planned.access is None or planned.impact is not Impact.NONE:
+        return False
+    rules = f"{RULES}={planned.action.options.get(RULES)}"
+    return planned.access.content is None or any(
+        action.subject == planned.action.subject and rules in action.details.get("options", ())
+        for action in agreed
+    )
 
 
 def is_step_of_agreed_job(agreed: Iterable[AgreedAction], planned: PlannedObject) -> bool:

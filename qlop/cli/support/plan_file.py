@@ -11,6 +11,7 @@ from typing import Any
 from qlop.cli.support.agreed_actions import (
     AgreedAction,
     agreed_action,
+    has_agreed_rules,
     is_step_of_agreed_job,
     placement_in,
 )
@@ -50,7 +51,9 @@ class SavedPlan:
             return True
         if isinstance(planned, PlannedAction) and planned.undoes:
             return any(action.subject == planned.action.subject for action in self.agreed)
-        if isinstance(planned, PlannedObject) and is_step_of_agreed_job(self.agreed, planned):
+        if isinstance(planned, PlannedObject) and (
+            is_step_of_agreed_job(self.agreed, planned) or has_agreed_rules(self.agreed, planned)
+        ):
             return True
         return any(action.covers(planned) for action in self.agreed)
 

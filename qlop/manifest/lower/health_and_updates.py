@@ -14,6 +14,8 @@ from qlop.model.guest import health
 from qlop.model.guest.health import Check
 
 _NOT_IN_FINGERPRINT = {
+    "allow_from",
+    "access",
     "profiles",
     "replicas",
     "vmid",

@@ -20,7 +20,7 @@ from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.exporters import Exporter
 from qlop.manifest.schema.inventory import NodeHardware
 from qlop.manifest.schema.rebalance import RebalancePart
-from qlop.manifest.schema.traffic.access import NamedNetwork
+from qlop.manifest.schema.traffic.access import AccessPart, AllowFrom, NamedNetwork
 from qlop.manifest.schema.traffic.balancer import BalancerSettings, Publish
 from qlop.manifest.schema.traffic.vpn import VpnSettings
 from qlop.manifest.schema.windows import Blackout, Window, WindowOrName
@@ -87,6 +87,10 @@ class GuestSpec(ManifestModel):
         description="All network interfaces: others are removed. Without this key they stay"
         " unchanged.",
     )
+    allow_from: AllowFrom | None = Field(
+        None, description="Who may reach the guests. See [access](access.md)."
+    )
+    access: AccessPart | None = Field(None, description="The mode and the probes of `allowFrom`.")
     dns: hardware.Dns | None = Field(None, description="Name resolution.")
     cloud_init: hardware.CloudInit | None = Field(None, description="VM: cloud-init settings.")
     container: hardware.Container | None = Field(
@@ -392,7 +396,9 @@ class ClusterSpec(ManifestModel):
         description="Resource pools that qlop creates and keeps. Other pools are not changed."
         " See [pools](pools.md).",
     )
-    networks: list[NamedNetwork] | None = Field(None, description="Networks with a name.")
+    networks: list[NamedNetwork] | None = Field(
+        None, description="Networks with a name. See [access](access.md)."
+    )
     test_network: restore_tests.TestNetwork | None = Field(
         None,
         description="A closed network for copies of guests. See [restore](restore.md).",

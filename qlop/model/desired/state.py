@@ -17,7 +17,7 @@ from qlop.model.desired.retention import Retention
 from qlop.model.desired.rollout import Rollback, Update
 from qlop.model.desired.schedule import Schedule
 from qlop.model.desired.site_policy import Policy
-from qlop.model.desired.traffic.access import Network
+from qlop.model.desired.traffic.access import Access, Network
 from qlop.model.desired.traffic.balancer import Balancer
 from qlop.model.desired.traffic.vpn import Vpn
 from qlop.model.finding import Origin
@@ -256,6 +256,7 @@ class DesiredService:
     name: ServiceName
     guests: tuple[GuestName, ...]
     update: Update = field(default_factory=Update)
+    access: Access | None = None
     checks: tuple[Check, ...] = ()
     healing: tuple[HealingRule, ...] = ()
     """What to do if one of the checks has failed."""

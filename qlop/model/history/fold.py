@@ -14,6 +14,7 @@ from qlop.model.action.traits import TRAITS
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.guest_copy import purpose_of
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
+from qlop.model.history.access_proof import AccessProbed
 from qlop.model.history.commits import CommitActive, CommitDone, CommitFold
 from qlop.model.history.copy_fold import CopyFold
 from qlop.model.history.drain_fold import DrainFold
@@ -119,6 +120,8 @@ class HistoryFold:
                 self._finish(record)
             case CopyChecked() | RestoreTested():
                 self._copies.note(record)
+            case AccessProbed():
+                self._objects.access_proofs[record.service] = record
             case TrialJudged():
                 self._trials.judge(record)
             case StepDue() | Recovered():
@@ -173,6 +176,8 @@ class HistoryFold:
                 runs=self._runs,
                 ended=dict(self._ended),
                 objects_in_flight=dict(self._objects.in_flight),
+                security_groups=frozenset(self._objects.security_groups),
+                access_proofs=dict(self._objects.access_proofs),
                 protected_backups=dict(self._protected),
                 copies=dict(self._copies.copies),
                 restore_tests=dict(self._copies.results),

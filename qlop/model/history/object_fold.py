@@ -1,9 +1,12 @@
-"""Find the actions on objects of the cluster that are in flight."""
+"""Find the actions on objects of the cluster that are in flight, and the security groups."""
 
 from dataclasses import replace
 
+from qlop.model.action.action import Verb
+from qlop.model.history.access_proof import AccessProbed
 from qlop.model.history.records import Dispatched, Finished, Inflight, ObjectIntended, Outcome
-from qlop.model.ids import ObjectId
+from qlop.model.ids import ObjectId, ServiceName
+from qlop.model.observed.firewall import service_of
 
 
 class ObjectFold:
@@ -11,10 +14,14 @@ class ObjectFold:
 
     def __init__(self) -> None:
         self.in_flight: dict[ObjectId, Inflight[ObjectIntended]] = {}
+        self.security_groups: set[ServiceName] = set()
+        self.access_proofs: dict[ServiceName, AccessProbed] = {}
 
     def intend(self, record: ObjectIntended) -> None:
         """Add an action that is about to be sent."""
         self.in_flight[record.subject] = Inflight(intended=record)
+        if service := service_of(record.subject):
+            self.security_groups.add(service)
 
     def dispatch(self, record: Dispatched) -> None:
         """Note that PVE has accepted an action."""
@@ -33,6 +40,9 @@ class ObjectFold:
             self.in_flight[subject] = replace(found, ambiguous=True, doubtful_since=record.at)
             return None
         del self.in_flight[subject]
+        is_removed = found.intended.verb is Verb.REMOVE and record.ending is Outcome.SUCCEEDED
+        if is_removed and (service := service_of(subject)):
+            self.security_groups.discard(service)
         return found
 
     def _find(self, record: Dispatched | Finished) -> Inflight[ObjectIntended] | None:

@@ -14,6 +14,7 @@ from typing_extensions import TypeVar
 from qlop.model.action.action import Verb
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
+from qlop.model.history.access_proof import AccessProbed
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.drains import DrainHistory, Home
 from qlop.model.history.healing import HealingCase, Recovered, StepDue
@@ -211,6 +212,7 @@ ActionRecord = Intended | ObjectIntended | Dispatched | Finished
 Notice = (
     Tombstone
     | TombstoneCleared
+    | AccessProbed
     | TrialJudged
     | StepDue
     | Recovered
@@ -365,6 +367,9 @@ class History:
     ended: Mapping[GuestName, Inflight] = field(default_factory=dict)
     """The last action on each guest, if it ended recently (``OBSERVATION_TIME_MAX``)."""
     objects_in_flight: Mapping[ObjectId, Inflight[ObjectIntended]] = field(default_factory=dict)
+    security_groups: frozenset[ServiceName] = frozenset()
+    """The services for which qlop may have written firewall rules."""
+    access_proofs: Mapping[ServiceName, AccessProbed] = field(default_factory=dict)
     protected_backups: Mapping[ReplicaId, frozenset[str]] = field(default_factory=dict)
     """The backups that qlop has protected against deletion."""
     copies: Mapping[ReplicaId, CopyRun] = field(default_factory=dict)

@@ -75,6 +75,11 @@ def is_ours(found: ObservedObject, clusters: Collection[ClusterName]) -> bool:
 
 def with_mark(want: DesiredObject, cluster: ClusterName) -> Mapping[str, str]:
     """Return the options to write to PVE, with the owner mark at the end of the comment."""
-    mark = f"[qlop/v1 {cluster} {want.subject}]"
+    mark = mark_text(cluster, want.subject)
     comment = f"{want.options.get(COMMENT, '')} {mark}".strip()
     return {**want.options, COMMENT: comment}
+
+
+def mark_text(cluster: ClusterName, subject: Subject) -> str:
+    """Return the owner mark of an object."""
+    return f"[qlop/v1 {cluster} {subject}]"

@@ -8,10 +8,11 @@ from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power
 from qlop.model.guest.guest_file import FileLocation, ObservedFile
 from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.ids import NodeName, PoolId, StorageId, Upid, VmId
+from qlop.model.ids import NodeName, PoolId, ServiceName, StorageId, Upid, VmId
 from qlop.model.observed.archive import Archives, PruneRequest
 from qlop.model.observed.balancer import ObservedBalancer
 from qlop.model.observed.cluster_object import ObservedObjects
+from qlop.model.observed.firewall import FirewallReading
 from qlop.model.observed.last_known import ArchivedGuest
 from qlop.model.observed.migration import MigrationCheck
 from qlop.model.observed.node import ObservedNode, ObservedStorage
@@ -191,6 +192,7 @@ class Observed:
     """Bridges, files and pools. None if not read."""
     backup_contents: Mapping[str, Reading[BackupContent]] = field(default_factory=dict)
     """The guests in backups, by volume id, for the backups that were read."""
+    firewalls: Mapping[ServiceName, FirewallReading] = field(default_factory=dict)
     objects: Mapping[SubjectKind, ObservedObjects] = field(default_factory=dict)
     """Objects of the cluster, for the kinds that were read."""
     guest_files: Mapping[FileLocation, Reading[ObservedFile]] = field(default_factory=dict)

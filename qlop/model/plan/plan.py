@@ -31,6 +31,7 @@ from qlop.model.observed.state import Observed, ObservedBackup
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.orders import Orders
 from qlop.model.plan import questions
+from qlop.model.plan.access import AccessChange, AccessStatus
 from qlop.model.plan.drain import NodeDrain
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import SubjectVerdict
@@ -189,6 +190,8 @@ class PlannedObject:
     action: ObjectAction
     reason: str
     found: ObservedObject | None
+    access: AccessChange | None = None
+    """The writes, if the action changes firewall rules."""
     changes: tuple[Change, ...] = ()
     after: tuple[ActionId, ...] = ()
     impact: Impact = Impact.NONE
@@ -245,6 +248,7 @@ class Plan:
     """Guests that wait for a manual change in a shell on their node. PVE's task list does not show
     such changes, so every cycle reads their configurations."""
     questions: Questions = questions.NONE
+    access: tuple[AccessStatus, ...] = ()
     drains: tuple[NodeDrain, ...] = ()
     balance: str = ""
     """What the rebalancing does, or why it does nothing. Empty if nobody asks for it."""

@@ -6,6 +6,7 @@ from qlop.model.guest.guest_file import FileLocation
 from qlop.model.ids import VmId
 from qlop.model.observed.archive import PruneRequest
 from qlop.model.observed.balancer import BalancerQuestion
+from qlop.model.observed.firewall import FirewallQuestion
 from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.subject import OBJECT_KINDS, SubjectKind
 
@@ -33,6 +34,8 @@ class Questions:
     configurations: frozenset[VmId] = frozenset()
     """Read the configurations of these unmanaged guests again, to create a guest. One of them
     could be that guest, and PVE's task list does not show every change of a configuration."""
+    firewalls: frozenset[FirewallQuestion] = frozenset()
+    """Read the firewall rules of these services."""
     objects: frozenset[SubjectKind] = frozenset()
     """Read the objects of the cluster of these kinds."""
     guest_files: frozenset[FileLocation] = frozenset()
@@ -60,6 +63,7 @@ class Questions:
             files=self.files | other.files,
             backup_contents=self.backup_contents | other.backup_contents,
             configurations=self.configurations | other.configurations,
+            firewalls=self.firewalls | other.firewalls,
             objects=self.objects | other.objects,
             guest_files=self.guest_files | other.guest_files,
             migrations=self.migrations | other.migrations,
@@ -81,6 +85,7 @@ class Questions:
             and self.files <= other.files
             and self.backup_contents <= other.backup_contents
             and self.configurations <= other.configurations
+            and self.firewalls <= other.firewalls
             and self.objects <= other.objects
             and self.guest_files <= other.guest_files
             and self.migrations <= other.migrations

@@ -47,6 +47,8 @@ class Hold(Enum):
     NO_STORAGE = "no-storage"
     NO_TEMPLATE = "no-template"
     NO_BRIDGE = "no-bridge"
+    FIREWALL_OFF = "firewall-off"
+    ACCESS_WRONG = "access-wrong"
     NO_POOL = "no-pool"
     SECRET_UNUSABLE = "secret-unusable"  # noqa: S105 - not a secret
     WINDOW = "window"

@@ -52,6 +52,20 @@ class GuestProber(Prober):
             return Answer(reply=Reply.SILENT, text=f"{address}:{check.port} does not answer")
         return answer_of(address, check, ended)
 
+    async def connect(self, address: str, check: NetworkCheck) -> Answer:
+        """Return whether the VM can connect. A slow agent or a proxy never decides the result."""
+        try:
+            ended = await self._run(
+                ("curl", "-q", "--noproxy", "*", *command(address, check)), check
+            )
+        except PortError as error:
+            return Answer(
+                reply=Reply.UNASKED, text=f"guest {self._runner[1]} can't run curl: {error}"
+            )
+        if ended is None:
+            return Answer(reply=Reply.UNASKED, text=f"guest {self._runner[1]} answers too slowly")
+        return answer_of(address, check, ended)
+
     async def _run(self, command: tuple[str, ...], check: NetworkCheck) -> CommandResult | None:
         """Return the result of a program, None if it takes much longer than the check.
 

@@ -12,6 +12,7 @@ from qlop.observer.plan_questions.backup_contents import BackupContentReader
 from qlop.observer.plan_questions.balancers import BalancerReader
 from qlop.observer.plan_questions.cluster_objects import ObjectReader
 from qlop.observer.plan_questions.earlier_qlop import PastReader
+from qlop.observer.plan_questions.firewalls import FirewallReader
 from qlop.observer.plan_questions.guest_files import GuestFileReader
 from qlop.observer.plan_questions.guest_tasks import GuestTaskReader
 from qlop.observer.plan_questions.migrations import MigrationReader
@@ -30,6 +31,7 @@ class AnswerReader:
         self._migrations = MigrationReader(api)
         self.balancers = BalancerReader(api)
         self._site = SiteReader(api)
+        self.firewalls = FirewallReader(api)
         self._objects = ObjectReader(api)
         self._archives = ArchiveReader(api)
         self._backup_contents = BackupContentReader(api)
@@ -46,6 +48,7 @@ class AnswerReader:
 
     async def close(self) -> None:
         """Cancel all reads."""
+        await self.firewalls.close()
         await self._archives.close()
 
     def forget_archives(self) -> None:
@@ -73,6 +76,7 @@ class AnswerReader:
         await self._site.read_due(
             now, wanted=asked.site or bool(asked.files), files=asked.files, overview=overview
         )
+        await self.firewalls.read_due(now, asked.firewalls)
         await self._objects.read_due(now, asked.objects)
         await self._archives.read_due(
             now,
@@ -103,6 +107,7 @@ class AnswerReader:
             load_balancers=self.balancers.found,
             has_balancer=self._migrations.has_balancer,
             site=self._site.found,
+            firewalls=self.firewalls.found,
             objects=self._objects.found,
             archives=self._archives.found,
             guest_files=self._guest_files.found,

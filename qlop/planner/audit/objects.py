@@ -11,6 +11,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.orders import RenameCluster, in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
 from qlop.model.subject import Subject, SubjectKind
+from qlop.planner.audit.access import check_access
 from qlop.planner.audit.backup_jobs import check_job
 from qlop.planner.audit.finding import broken, refused
 
@@ -28,6 +29,9 @@ def check_objects(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     for planned in (
         one for one in plan.on_objects if one.action.about.kind is not SubjectKind.NODE
     ):
+        if planned.access is not None:
+            yield from check_access(source, planned, planned.access, names)
+            continue
         subject = planned.action.subject
         listing = source.observed.objects.get(planned.action.about.kind)
         if listing is None or not isinstance(listing.found, Known):

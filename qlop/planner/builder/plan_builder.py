@@ -31,6 +31,7 @@ from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.orders import NO_END, RenameCluster, ScopeKind, in_force
+from qlop.model.plan.access import AccessStatus
 from qlop.model.plan.plan import (
     Plan,
     PlanInput,
@@ -78,6 +79,7 @@ class PlanBuilder:
         self.verdicts: dict[GuestName, SubjectVerdict] = {}
         self._object_verdicts: dict[ObjectId, SubjectVerdict] = {}
         self.awaiting_approval: dict[ActionId, Planned] = {}
+        self.access: list[AccessStatus] = []
         self.fuses: list[TrippedFuse] = []
         self.trial_results: list[TrialJudged] = []
         self.journal_notes: list[Notice] = []
@@ -124,6 +126,9 @@ class PlanBuilder:
         """Guests to read in every cycle, because PVE does not report the expected change."""
         self._next_vmid: dict[int, int] = {}
         self._reconsider_at: datetime | None = None
+        self._replan_for_orders(source)
+
+    def _replan_for_orders(self, source: PlanInput) -> None:
         ends = (order.until for order in self.orders if order.until != NO_END)
         starts = (approval.since for approval in self.orders.approvals.values())
         for at in (*ends, *(start for start in starts if start and start > source.now)):
@@ -365,6 +370,7 @@ class PlanBuilder:
                 *(action for subject in sorted(self.actions) for action in self.actions[subject]),
             ),
             verdicts=self.verdicts,
+            access=tuple(self.access),
             object_verdicts=self._object_verdicts,
             unmanaged=unmanaged,
             unknown=unknown,

@@ -17,6 +17,7 @@ from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import ObjectId, ServiceName
 from qlop.model.observed.backup_job import job_of
 from qlop.model.observed.cluster_object import DesiredObject, ObservedObject, is_ours, with_mark
+from qlop.model.observed.firewall import access_of
 from qlop.model.observed.reading import Known
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Change, PlannedObject
@@ -51,7 +52,8 @@ def plan_objects(builder: PlanBuilder) -> None:
 def declared(desired: Desired) -> tuple[ObjectId, ...]:
     """Return the objects that manifests declare, also if they may not exist yet."""
     jobs = (job_of(name) for name, service in desired.services.items() if service.backup)
-    subjects = (*(want.subject for want in desired.cluster.objects), *jobs)
+    rules = (access_of(name) for name, service in desired.services.items() if service.access)
+    subjects = (*(want.subject for want in desired.cluster.objects), *jobs, *rules)
     return tuple(subject.object_id for subject in subjects)
 
 
@@ -89,7 +91,7 @@ def _plan_kind(
     for name in sorted({*wanted, *ours}):
         in_flight = builder.source.history.objects_in_flight.get(name)
         if in_flight is not None:
-            builder.set_object_verdict(name, _in_flight(in_flight))
+            builder.set_object_verdict(name, in_flight_hold(in_flight))
         elif name not in wanted:
             _plan_removal(builder, objects[name], objects)
         elif name in objects and name not in ours:
@@ -289,7 +291,8 @@ def _planned(
     )
 
 
-def _in_flight(in_flight: Inflight[ObjectIntended]) -> Held:
+def in_flight_hold(in_flight: Inflight[ObjectIntended]) -> Held:
+    """Return the hold of an object with an action in flight."""
     action = in_flight.intended.summary
     if in_flight.ambiguous:
         return Held(

@@ -3,6 +3,8 @@
 from collections.abc import Iterable
 
 from qlop.model.action.action import nodes_of
+from qlop.model.ids import GuestName, ServiceName
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Freeze, Orders, Suspend
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.plan.verdict import Held, Hold
@@ -31,6 +33,21 @@ def hold_of(builder: PlanBuilder, chain: Iterable[PlannedAction]) -> Held | None
     freeze = max(builder.orders.freezes, key=lambda order: order.until, default=None)
     order = freeze or _suspension_of(builder.orders, chain)
     return _held(order) if order is not None else None
+
+
+def service_hold(
+    builder: PlanBuilder, name: ServiceName, guests: Iterable[ObservedGuest]
+) -> Held | None:
+    """Return why a change to all guests of a service must wait: one of them is suspended."""
+    service, nodes = (
+        builder.source.desired.services.get(name),
+        frozenset(guest.node for guest in guests),
+    )
+    names = service.guests if service is not None else (GuestName(name),)
+    for order in builder.orders.suspensions:
+        if any(order.scope.covers(guest, name, nodes) for guest in names):
+            return _held(order)
+    return None
 
 
 def _suspension_of(orders: Orders, chain: Iterable[PlannedAction]) -> Suspend | None:

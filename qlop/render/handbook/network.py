@@ -17,7 +17,7 @@ _NO_ADDRESS = "*not set in PVE*"
 def page(facts: Facts) -> Iterator[str]:
     """Yield the paragraphs of the page."""
     yield (
-        "These are the settings in PVE. qlop does not see switches, routers, firewall rules, or"
+        "These are the settings in PVE. qlop does not see switches, routers, other firewalls, or"
         " addresses that were set inside a guest."
     )
     guests = [have for _, have in sorted(facts.observed.guests.items()) if not have.template]
@@ -38,6 +38,19 @@ def page(facts: Facts) -> Iterator[str]:
         yield f"The configuration of these guests could not be read: {', '.join(unread)}."
     for service in facts.desired.services.values():
         yield from _gateway(service, facts.desired.cluster.policy.timezone)
+    allowed = [
+        [
+            cells.text(text)
+            for text in (name, service.access.mode.value, one.title, ", ".join(one.addresses))
+        ]
+        for name, service in facts.desired.services.items()
+        if service.access is not None
+        for one in service.access.allowed
+    ]
+    if allowed:
+        yield "## Who may reach a service"
+        yield "The manifests declare these rules. `qlop access NAME` shows whether they are in force, and what is proved."
+        yield cells.table(("Service", "Mode", "Source", "Addresses"), allowed)
     if (test := facts.desired.cluster.test_network) is not None:
         yield "## Test network"
         yield f"The manifests reserve bridge {cells.text(test.bridge)} for copies of guests."

@@ -16,7 +16,7 @@ def _objects(status: Status) -> Series:
     counts = Counter(
         (found.name.partition("/")[0], _STATES[type(found.verdict)]) for found in status.objects
     )
-    for kind in (*OBJECT_KINDS, SubjectKind.FILE, SubjectKind.ROUTE):
+    for kind in (*OBJECT_KINDS, SubjectKind.FILE, SubjectKind.ROUTE, SubjectKind.ACCESS):
         for state in _STATES.values():
             yield (kind.value, state), counts[kind.value, state]
 

@@ -200,6 +200,8 @@ export default {
   "no-storage": "Penyimpanan tidak tersedia",
   "no-template": "Templat tidak ditemukan",
   "no-bridge": "Bridge tidak ditemukan",
+  "firewall-off": "Firewall tidak aktif",
+  "access-wrong": "Akses tidak sesuai dengan manifest",
   "no-pool": "Pool tidak ditemukan",
   "window": "Menunggu jadwal pemeliharaan",
   "approval": "Menunggu persetujuan",

@@ -38,6 +38,10 @@ class RealSystems(Protocol):
         """Return the operating system of a guest, if it is a real one."""
         ...
 
+    def write_firewall_logs(self) -> None:
+        """Add the connections to real guests to the firewall logs."""
+        ...
+
     def saved(self, software: Software) -> Software:
         """Return the software with a copy of its files."""
         ...

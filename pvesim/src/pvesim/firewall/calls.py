@@ -31,6 +31,8 @@ def set_options(call: Call) -> None:
 
 def log(call: Call) -> Json:
     """Answer ``GET …/firewall/log``. Rules of groups are only in the log of the node."""
+    if call.world.real is not None:
+        call.world.real.write_firewall_logs()
     written = call.world.firewall_logs.get(call.node)
     if written is None:
         return (

@@ -15,6 +15,7 @@ from pvesim.core.state import Guest, Kind, Process, Run
 from pvesim.guests import applications, drives, files, power
 from pvesim.qemu import options as qemu_options
 from pvesim.real import machine as machines
+from pvesim.real.firewall import GuestFirewall
 from pvesim.real.inside.channel import BYTES
 from pvesim.real.inside.systemctl import REBOOT
 from pvesim.real.machine import Machine
@@ -25,14 +26,13 @@ _SHUTDOWN_S = 3.0
 _MOMENT_S = 0.02
 """A program that takes less time has ended at the first ``exec-status``."""
 
-Hook = Callable[[World, Guest, Machine], None]
-
 
 @dataclass(slots=True, kw_only=True)
 class _System:
     """One boot of a guest, as its agent uses it (``RealSystem``)."""
 
     machine: Machine
+    firewall: GuestFirewall
     run: Run
     booted_at: float
     cards: Sequence[Card]
@@ -72,8 +72,6 @@ class RealGuests:
     def __init__(
         self, world: World, network: Network, chosen: Callable[[Guest], bool] = lambda _: True
     ) -> None:
-        self.hooks: list[Hook] = []
-        """Called for each running machine in each update."""
         self._world = world
         self._network = network
         self._chosen = chosen
@@ -92,6 +90,13 @@ class RealGuests:
         """Return the operating system of a guest, if it is a real one."""
         self.update()
         return self._systems.get(guest.vmid)
+
+    def write_firewall_logs(self) -> None:
+        """Add the connections that the machines have noted to the logs of their nodes."""
+        for vmid, system in self._systems.items():
+            if self._is_current(vmid, system):
+                with contextlib.suppress(OSError):
+                    system.firewall.write_log(self._world, self._world.guests[vmid])
 
     def saved(self, software: Software) -> Software:
         """Return the software with a copy of its files."""
@@ -154,7 +159,11 @@ class RealGuests:
         name = files.hostname(self._world, guest)
         machine = self._network.boot(name, volume.software.disk, cards, script)
         self._systems[guest.vmid] = _System(
-            machine=machine, run=run, booted_at=run.booted_at, cards=cards
+            machine=machine,
+            firewall=GuestFirewall(machine),
+            run=run,
+            booted_at=run.booted_at,
+            cards=cards,
         )
 
     def _follow(self, guest: Guest, system: _System) -> None:
@@ -172,8 +181,8 @@ class RealGuests:
             if system.links is not None or cards != system.cards:
                 self._network.connect(system.machine, cards)
             system.links = links
-        for hook in self.hooks:
-            hook(self._world, guest, system.machine)
+        with contextlib.suppress(OSError):  # The machine may just have ended.
+            system.firewall.update(self._world, guest)
 
 
 def _shutdown(system: _System) -> socket.socket | None:

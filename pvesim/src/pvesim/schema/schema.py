@@ -100,7 +100,8 @@ class Table:
             elif branch.variable is not None:
                 name, branch = branch.variable
                 at[name] = segment
-                if name == "volume" and not branch.literal and "content" in segments[:index]:
+                is_volume = name == "volume" and "content" in segments[:index]
+                if (is_volume or name == "cidr") and not branch.literal:
                     at[name] = "/".join(segments[index:])
                     break
             else:

@@ -29,6 +29,12 @@ def _network(value: object) -> str:
     return str(found.network)
 
 
+def _address(value: object) -> str:
+    if "/" in str(value):
+        raise invalid_value("malformed", f"{value} is not a single address", "write 10.10.20.11")
+    return _network(value).partition("/")[0]
+
+
 def _ports(value: object) -> tuple[str, int, int]:
     found = re.fullmatch(r"([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/(tcp|udp))?", str(value))
     if found is None or not 0 < int(found[1]) <= int(found[2] or found[1]) <= _PORT_MAX:
@@ -48,6 +54,7 @@ def _endpoint(value: object) -> tuple[str, int]:
     raise invalid_value("malformed", message, "write 203.0.113.5:443")
 
 
+Address = Annotated[str, field_types.Formatted(_address, (("type", "string"),))]
 Addresses = Annotated[str, field_types.Formatted(_network, (("type", "string"),))]
 Ports = Annotated[
     tuple[str, int, int], field_types.Formatted(_ports, (("type", ("integer", "string")),))
@@ -83,10 +90,10 @@ class NamedNetwork(ManifestModel):
 
 
 class AllowedSource(ManifestModel):
-    """A network or service that may connect. `wards` is short for `{from: wards}`."""
+    """A network or service that may connect. `wards` is short for `{source: wards}`."""
 
     source: field_types.Name = Field(
-        alias="from", description="A network of the cluster, a service, a VPN, or `internet`."
+        description="A network of the cluster, a service, a VPN, or `internet`."
     )
     ports: list[Ports] | None = Field(
         None,
@@ -110,6 +117,11 @@ class AccessPart(ManifestModel):
         description="TCP ports that probes try. By default those in `health`, `publish` and"
         " `allowFrom`, or else 22.",
     )
+    probe_addresses: list[Address] | None = Field(
+        None,
+        max_length=8,
+        description="Addresses that probes try. By default the first fixed address of each guest.",
+    )
     public_endpoints: list[Endpoint] | None = Field(
         None,
         max_length=10,
@@ -118,4 +130,4 @@ class AccessPart(ManifestModel):
     )
 
 
-AllowFrom = list[Annotated[AllowedSource, field_types.Shorthand("from")]]
+AllowFrom = list[Annotated[AllowedSource, field_types.Shorthand("source")]]

@@ -62,6 +62,7 @@ class Access:
     mode: AccessMode
     allowed: tuple[Allowed, ...]
     probe_ports: tuple[int, ...] = ()
+    probe_addresses: tuple[str, ...] = ()
     public_endpoints: tuple[tuple[str, int], ...] = ()
     """The addresses and ports that the probe in the internet tries."""
 

@@ -1,0 +1,59 @@
+"""``qlop access``: who may reach a service, and who would be cut off."""
+
+from typing import Annotated
+
+import typer
+
+from qlop.cli.support import options, terminal
+from qlop.cli.support.terminal import CommandError
+
+
+def access(
+    name: Annotated[str, typer.Argument(help="A service with allowFrom.")],
+    *,
+    days: Annotated[int, typer.Option(min=1, max=366, help="Days of the firewall logs.")] = 7,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+    as_json: options.Json = False,
+) -> int:
+    """Show who may reach a service, what probes have proved, and who would be cut off."""
+    import asyncio
+    import contextlib
+
+    from qlop.cli.support import read_cluster
+    from qlop.cli.support.traffic import undeclared_clients
+    from qlop.controller.preview import problem_of
+    from qlop.model.ids import ServiceName
+    from qlop.model.observed.firewall import access_of
+    from qlop.model.plan.verdict import held_in
+    from qlop.pve.http.client import ProxmoxerApi
+    from qlop.render.formats.time_zone import in_zone
+    from qlop.render.traffic.access import access_document, access_lines
+
+    settings = options.settings_of(config, overrides)
+    result, _ = read_cluster.read(settings)
+    if (problem := problem_of(result)) or result.source is None:
+        raise CommandError(problem)
+    status = next((one for one in result.status.access if one.service == name), None)
+    if status is None:
+        for one in result.status.objects:
+            if one.name == access_of(ServiceName(name)).object_id:
+                held = held_in(one.verdict)
+                raise CommandError(
+                    held.message if held else "The rules are being changed. See `qlop plan`."
+                )
+        known = ", ".join(
+            one.name for one in result.source.desired.services.values() if one.access
+        )
+        raise CommandError(
+            f"{name} is not a service with allowFrom. These are: {known or 'none'}."
+        )
+    with contextlib.closing(ProxmoxerApi(settings.api)) as api:
+        undeclared = asyncio.run(undeclared_clients.read(api, result.source, status, days))
+    if as_json:
+        terminal.show_json(access_document(status, undeclared))
+    else:
+        terminal.show(
+            in_zone(access_lines(status, undeclared), result.status.zone, result.status.at)
+        )
+    return options.ERROR if undeclared.unread else 0

@@ -1,0 +1,1 @@
+"""Traffic to services: load balancers, firewall rules, VPN."""

@@ -1,0 +1,1 @@
+"""Change firewall rules in a trial, and probe them."""

@@ -1,0 +1,126 @@
+"""Find the addresses for the names in ``allowFrom``, and add the sources that a service needs."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+
+from qlop.manifest.lower.traffic.networks import lower_networks
+from qlop.manifest.lower_service import Lowered
+from qlop.manifest.traffic.equipment import Site, origins_of, with_findings
+from qlop.model.desired.traffic.access import (
+    EVERY_ADDRESS,
+    INTERNET,
+    OWN_NETWORK,
+    Access,
+    AccessMode,
+    Allowed,
+    Network,
+    canonical,
+)
+from qlop.model.finding import Finding
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.health import HttpCheck, TcpCheck
+
+PROBE_PORTS_MAX = 10
+SSH_PORT = 22
+
+Networks = Mapping[str, Network]
+
+
+def with_addresses(site: Site) -> dict[str, Lowered]:
+    """Return all services, with complete rules or with findings."""
+    if site.cluster is None:
+        return dict(site.services)
+    networks = {INTERNET: Network(addresses=EVERY_ADDRESS), **lower_networks(site.cluster)}
+    return {
+        name: _complete(one, one.service.access, site, networks) if one.service.access else one
+        for name, one in site.services.items()
+    }
+
+
+def check_probes(site: Site) -> Iterator[Finding]:
+    """Yield the probes of networks that are not managed VMs."""
+    for position, network in enumerate((site.cluster and site.cluster.networks) or ()):
+        name = network.probe.guest if network.probe is not None else None
+        if name is not None and not any(
+            name in one.service.guests and all(guest.kind is GuestKind.VM for guest in one.guests)
+            for one in site.services.values()
+        ):
+            cluster = origins_of(next(entry for entry in site.entries if entry.kind == "Cluster"))
+            message, hint = (
+                f"{name} is not a VM in the manifests",
+                "write the name of a guest, such as kiosk-1",
+            )
+            yield cluster.error(
+                ("networks", position, "probe", "guest"), "unknown-guest", message, hint
+            )
+
+
+def _complete(lowered: Lowered, access: Access, site: Site, networks: Networks) -> Lowered:
+    allowed = {
+        replace(one, addresses=_addresses(one.source, site, networks))
+        for one in (*access.allowed, *_implied(lowered, networks))
+    }
+    ordered = sorted(
+        (one for one in allowed if one.addresses), key=lambda one: (one.source != OWN_NETWORK, one)
+    )
+    ports = {
+        check.port for check in lowered.service.checks if isinstance(check, TcpCheck | HttpCheck)
+    }
+    ports |= {one.ports[0] for one in ordered if one.protocol == "tcp"}
+    complete = replace(
+        access,
+        allowed=tuple(ordered),
+        probe_ports=access.probe_ports or tuple(sorted(ports or {SSH_PORT})[:PROBE_PORTS_MAX]),
+    )
+    lowered = replace(lowered, service=replace(lowered.service, access=complete))
+    return with_findings(lowered, _check(lowered, access, site, networks))
+
+
+def _implied(lowered: Lowered, networks: Networks) -> Iterator[Allowed]:
+    service = lowered.service
+    if OWN_NETWORK in networks:
+        yield Allowed(source=OWN_NETWORK)
+    if len(service.guests) > 1:
+        yield Allowed(source=service.name)
+    if service.vpn is not None:
+        yield Allowed(source=INTERNET, protocol="udp", ports=(service.vpn.port, service.vpn.port))
+
+
+def _addresses(source: str, site: Site, networks: Networks) -> tuple[str, ...]:
+    if source in networks:
+        return networks[source].addresses
+    lowered = site.services.get(source)
+    if lowered is None:
+        return ()
+    found = [one.value for one in lowered.unique_values if one.kind == "address"]
+    if (vpn := lowered.service.vpn) is not None and not vpn.has_nat:
+        found.append(vpn.subnet)
+    return canonical(found)
+
+
+def _check(lowered: Lowered, access: Access, site: Site, networks: Networks) -> Iterator[Finding]:
+    origins, path = lowered.origins, ("allowFrom",)
+    sources = {one.source for one in (*access.allowed, *_implied(lowered, networks))}
+    for source in sorted((sources - {OWN_NETWORK}) & networks.keys() & site.services.keys()):
+        yield origins.error(
+            path, "duplicate", f"{source} is a network and a service", "rename the network"
+        )
+    for source in sorted({one.source for one in access.allowed} - networks.keys()):
+        other = site.services.get(source)
+        if other is None and all(
+            (one.kind, one.name) != ("Service", source) for one in site.entries
+        ):
+            hint = f"add it to networks in the Cluster document, or write one of: {', '.join(networks)}"
+            yield origins.error(
+                path, "unknown-network", f"{source} is not a network or a service", hint
+            )
+        elif other is not None and other.guests and not _addresses(source, site, networks):
+            hint = "give it one, or write the name of its network"
+            yield origins.error(path, "missing", f"service {source} has no fixed address", hint)
+    if access.mode is AccessMode.ENFORCE and OWN_NETWORK not in networks:
+        yield origins.error(
+            ("access", "mode"),
+            "missing",
+            "enforce would lock qlop out, because its own addresses are not declared",
+            f"add {{name: {OWN_NETWORK}, addresses: [ADDRESS]}} to networks in the Cluster document",
+        )

@@ -1,0 +1,1 @@
+"""Who may reach a service, and how is that proved?"""
