@@ -56,6 +56,7 @@ COMMANDS: Final[Mapping[str, str]] = {
     "rebalance": "nodes.rebalance.rebalance",
     "vpn": "traffic.vpn.application",
     "access": "traffic.access.access",
+    "waf": "traffic.waf.waf",
     "backups": "recovery.backups.backups",
     "restore": "recovery.restore.restore",
     "restore-test": "recovery.restore_test.restore_test",

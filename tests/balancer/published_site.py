@@ -12,7 +12,7 @@ from tests.e2e.served import Daemon, run_daemon, wait_until
 from tests.real_guests.real_site import RealSite, real_site, vm
 
 ADDRESS = "10.10.20.21"
-_BALANCER = f"""\
+BALANCER = f"""\
 ---
 apiVersion: qlop/v1
 kind: LoadBalancer
@@ -89,4 +89,4 @@ def _declare(real: RealSite, files: str) -> None:
         publish="{port: 8080}",
         files=files,
     )
-    real.site.declare(web, _BALANCER)
+    real.site.declare(web, BALANCER)

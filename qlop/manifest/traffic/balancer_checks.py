@@ -9,6 +9,7 @@ from qlop.manifest.lower_service import Lowered
 from qlop.manifest.schema.traffic.balancer import BalancerSettings
 from qlop.manifest.schema.validate import Entry
 from qlop.manifest.traffic.published import HTTP_PORT, KIND, Published
+from qlop.manifest.traffic.waf_files import NGINX_PORT, RETURN_PORT
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.traffic.balancer import CHALLENGE_PORT, STATUS_PORT
 from qlop.model.finding import Finding
@@ -16,7 +17,7 @@ from qlop.model.finding import Finding
 SERVERS_MAX = 100
 """The command that sets all servers must fit into one request to PVE."""
 
-_OWN_PORTS = frozenset({22, CHALLENGE_PORT, STATUS_PORT})
+_OWN_PORTS = frozenset({22, CHALLENGE_PORT, STATUS_PORT, NGINX_PORT, RETURN_PORT})
 _FIXED = "write an address in networks, such as 10.0.20.1{index}/24"
 
 
@@ -89,6 +90,8 @@ def _problems(spec: BalancerSettings, one: Published) -> Iterator[tuple[str, str
         yield "host and tls require protocol: http", "remove them"
     elif tls and not one.spec.host:
         yield "tls requires host", "write the name in the certificate as host"
+    if one.protocol == "tcp" and one.spec.waf:
+        yield "waf requires protocol: http", "remove it"
     if tls and tls.acme and (tls.secret or tls.local_secret):
         yield "tls has both acme and a secret", "remove one of them"
     if tls and tls.acme and spec.acme is None:

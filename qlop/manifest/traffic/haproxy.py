@@ -6,6 +6,7 @@ It has empty slots instead of servers. So replicas come and go without a reload.
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
+from qlop.manifest.traffic import waf_files
 from qlop.manifest.traffic.published import HTTP_PORT, HTTPS_PORT, Published
 from qlop.model.desired.traffic.balancer import (
     CHALLENGE_PORT,
@@ -72,12 +73,15 @@ def config_file(services: Sequence[Published], challenged: Sequence[str]) -> Des
     sections = [_frontend(port, services, challenged) for port in ports(services, challenged)]
     for one in services:
         sections += [_backend(one), *(_write_path(one) if one.protocol != "tcp" else ())]
+        sections += _waf_path(one) if one.spec.waf else ()
     if challenged:
         sections.append(_challenge_backend(challenged))
     folders = [one.acme_folder for one in services if one.acme_folder]
     return DesiredFile(
         path=CONFIG_FILE,
-        content=_GLOBAL + "".join("\n" + "\n  ".join(lines) + "\n" for lines in sections),
+        content=_GLOBAL
+        + "".join(_waf_health(services))
+        + "".join("\n" + "\n  ".join(lines) + "\n" for lines in sections),
         prepare=("mkdir", "-p", *folders) if folders else (),
         check=("sh", "-c", _CHECK, "qlop", NEW_FILE),
         apply=("sh", "-c", RELOAD),
@@ -126,7 +130,8 @@ def _frontend(
 
 def _choice(one: Published) -> Iterator[str]:
     name, condition = one.route.service, _is_host(one)
-    yield f"use_backend {name} if METH_GET {condition}"  # METH_GET includes HEAD.
+    if not one.spec.waf:
+        yield f"use_backend {name} if METH_GET {condition}"  # METH_GET includes HEAD.
     yield f"use_backend {name}.writes if {condition}"
 
 
@@ -182,10 +187,36 @@ def _write_path(one: Published) -> Iterator[Iterator[str]]:
     connection gets the status 502 instead.
     """
     name, timeout = one.route.service, _timeout(one)
+    tunnel = ["timeout tunnel 1h"] if one.spec.waf else []
     socket = f"abns@qlop.{name}"
     options = ("option http-server-close", "http-reuse never", f"timeout server {timeout}")
-    yield iter((f"backend {name}.writes", *options, f"server local {socket} send-proxy-v2"))
-    yield iter((f"frontend {name}.once", f"bind {socket} accept-proxy", f"default_backend {name}"))
+    yield iter(
+        (f"backend {name}.writes", *options, *tunnel, f"server local {socket} send-proxy-v2")
+    )
+    to = f"{name}.waf" if one.spec.waf else name
+    yield iter((f"frontend {name}.once", f"bind {socket} accept-proxy", f"default_backend {to}"))
+
+
+def _waf_path(one: Published) -> Iterator[Iterator[str]]:
+    """Yield the section that sends all requests to nginx, and the one to which they return."""
+    name, address = one.route.service, waf_files.address_of(one.route.service)
+    limits = (f"timeout server {_timeout(one)}", "timeout tunnel 1h")
+    server = f"server nginx {address}:{waf_files.NGINX_PORT} check inter 1s rise 1"
+    yield iter(
+        (f"backend {name}.waf", "option http-server-close", "http-reuse never", *limits, server)
+    )
+    bind, client = (
+        f"bind {address}:{waf_files.RETURN_PORT}",
+        "http-request set-src hdr(X-Forwarded-For)",
+    )
+    yield iter((f"frontend {name}.checked", bind, client, f"default_backend {name}"))
+
+
+def _waf_health(services: Sequence[Published]) -> Iterator[str]:
+    """Yield the last lines of ``qlop.status``. A guest without nginx gives up the shared address."""
+    for one in services:
+        if one.spec.waf:
+            yield f"  monitor fail if {{ nbsrv({one.route.service}.waf) eq 0 }}\n"
 
 
 def _challenge_backend(addresses: Sequence[str]) -> Iterator[str]:

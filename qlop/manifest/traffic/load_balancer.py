@@ -14,6 +14,7 @@ from qlop.manifest.traffic import (
     haproxy,
     keepalived,
     published,
+    waf_files,
 )
 from qlop.manifest.traffic.equipment import Site
 from qlop.manifest.yaml.positions import Yaml
@@ -46,6 +47,8 @@ def equip(entry: Entry, lowered: Lowered, site: Site) -> Lowered:
     challenged = addresses if spec.acme is not None and spec.acme.dns is None else []
     packages, units = ["haproxy", "socat", "openssl"], ["haproxy"]
     files = [*certificates.secret_files(services, site.secrets)]
+    wafs = {str(one.route.service): one.spec.waf for one in services if one.spec.waf}
+    files += waf_files.files(wafs)
     files.append(haproxy.config_file(services, challenged))
     if spec.address is not None:
         packages += ["keepalived", "curl"]
@@ -61,8 +64,9 @@ def equip(entry: Entry, lowered: Lowered, site: Site) -> Lowered:
         ports=haproxy.ports(services, challenged),
         routes=tuple(one.route for one in services),
     )
+    modes = tuple((name, part.mode) for name, part in wafs.items())
     return equipment.with_files(
-        replace(lowered, service=replace(lowered.service, balancer=balancer)),
+        replace(lowered, service=replace(lowered.service, balancer=balancer, waf_modes=modes)),
         (generated.packages("balancer", packages), *files, generated.enabled("balancer", units)),
     )
 

@@ -9,6 +9,7 @@ from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.field_types import Matching
 from qlop.manifest.schema.health_and_updates import Port
 from qlop.manifest.schema.secrets import FileSecret
+from qlop.manifest.schema.traffic.waf import WafField
 
 _LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
 HostName = Annotated[str, Matching(rf"{_LABEL}(\.{_LABEL}){{0,9}}", "host name in lower case")]
@@ -45,6 +46,7 @@ class Publish(ManifestModel):
     drain_timeout: field_types.Seconds | None = Field(
         None, description="How long a change waits for running requests; `1m` by default."
     )
+    waf: WafField | None = Field(None, description="A [web application firewall](waf.md).")
     haproxy: list[ConfigLine] | None = Field(
         None, max_length=50, description="Further lines for the `backend` section of HAProxy."
     )
