@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from qlop.model.guest import option, owner_mark
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Properties
+from qlop.model.guest.hotplug import SIZE_OPTIONS
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.ids import StorageId
 from qlop.model.observed.state import GuestConfig, ObservedSnapshot
@@ -66,7 +67,7 @@ def add_pending(kind: GuestKind, config: GuestConfig, payload: Json) -> GuestCon
 
 
 def _with_pending(kind: GuestKind, config: GuestConfig, rows: Sequence[Row]) -> GuestConfig:
-    """Note which options have a pending change, and the NICs that are still in effect."""
+    """Note which options have a pending change, and the values that are still in effect."""
     changing = {
         sys.intern(text(row, "key")): row for row in rows if "pending" in row or row.get("delete")
     }
@@ -75,7 +76,18 @@ def _with_pending(kind: GuestKind, config: GuestConfig, rows: Sequence[Row]) -> 
         for key, row in changing.items()
         if _NIC.fullmatch(key) and "value" in row
     }
-    return replace(config, pending=frozenset(changing), running_nics=nics)
+    options = {
+        key: option.canonical(kind, key, text(row, "value"))
+        for key, row in changing.items()
+        if "value" in row and key in SIZE_OPTIONS
+    }
+    return replace(
+        config,
+        pending=frozenset(changing),
+        pending_new=frozenset(key for key, row in changing.items() if "value" not in row),
+        running_nics=nics,
+        running_options=options,
+    )
 
 
 @reading_of("snapshots")

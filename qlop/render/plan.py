@@ -191,7 +191,15 @@ def approval_details(planned: Planned, *, indent: str) -> list[Line]:
         lines.append(line(f"{indent}in effect then: {applied}"))
     if not isinstance(planned.action, MarkForReplacement):  # Its reason has all changes.
         lines += change_lines(planned.changes, indent=indent)
-    return lines
+    return lines + _hint_lines(planned, indent)
+
+
+def _hints(planned: Planned) -> tuple[str, ...]:
+    return planned.hints if isinstance(planned, PlannedAction) else ()
+
+
+def _hint_lines(planned: Planned, indent: str) -> list[Line]:
+    return [line(indent, Span(f"hint: {hint}", Tone.DIM)) for hint in _hints(planned)]
 
 
 def approval_document(planned: Planned) -> Document:
@@ -204,6 +212,7 @@ def approval_document(planned: Planned) -> Document:
         "reason": planned.reason,
         "impact": json_value(planned.impact),
         "changes": json_value(planned.changes),
+        **({"hints": [*hints]} if (hints := _hints(planned)) else {}),
     }
 
 
@@ -252,6 +261,7 @@ def action_lines(planned: Planned, head: Span | str, indent: str, after: str = "
         line(head, action_text(planned.action), impact_span(planned), Span(after, Tone.DIM)),
         *([line(indent, reason)] if planned.reason else []),
         *change_lines(planned.changes, indent=indent),
+        *_hint_lines(planned, indent),
     ]
 
 
@@ -370,6 +380,7 @@ def action_document(planned: Planned) -> Document:
         "reason": planned.reason,
         "impact": json_value(planned.impact),
         "changes": json_value(planned.changes),
+        **({"hints": [*hints]} if (hints := _hints(planned)) else {}),
         "after": [*planned.after],
         "details": {name: value for name, value in details.items() if name not in common},
     }

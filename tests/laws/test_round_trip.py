@@ -103,7 +103,7 @@ watchdog: {action: reset}
 hotplug: []
 hotplug: [network, disk, usb]
 hotplug: [usb, disk]
-hotplug: [disk, cpu, memory, network]
+hotplug: [disk, cpu, network]
 tablet: true
 tablet: false
 kvm: true

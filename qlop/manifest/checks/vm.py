@@ -10,6 +10,7 @@ from qlop.manifest.schema.documents import ServiceSpec
 from qlop.manifest.schema.hardware import CloudInit, Disk
 from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding
+from qlop.model.guest import hotplug
 from qlop.model.units import MIB, format_size
 
 
@@ -22,6 +23,7 @@ def check_vm(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
     yield from _check_slots(origins, spec)
     yield from _check_new_disks(origins, spec)
     yield from _check_boot_order(origins, spec)
+    yield from _check_memory_hotplug(origins, spec)
     if spec.dns is not None and spec.cloud_init is None and "dns" in origins.entry.spec:
         message = "dns of a VM requires cloudInit"
         yield origins.warning(("dns",), "no-effect", message, "add cloudInit, or remove dns")
@@ -46,6 +48,18 @@ def _check_processor(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Findi
     if cpu.vcpus is not None and cpu.vcpus > (cpu.sockets or 1) * (cpu.cores or 1):
         message = f"vcpus: {cpu.vcpus} is more than sockets times cores"
         yield origins.error(("cpu", "vcpus"), "out-of-range", message)
+
+
+def _check_memory_hotplug(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
+    if "memory" not in (spec.hotplug or ()) or spec.memory is None:
+        return
+    numa = spec.cpu.numa if spec.cpu is not None else None
+    may_have_numa = devices.comes_with_disks(spec) if numa is None else numa
+    options = {"memory": str(spec.memory // MIB), "numa": str(int(may_have_numa))}
+    if missing := hotplug.memory_requirements(options):
+        message = "PVE can't start a VM with memory hotplug and these values"
+        hint = f"write {' and '.join(missing)}"
+        yield origins.warning(("hotplug",), "memory-hotplug", message, hint)
 
 
 def _check_firmware(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:

@@ -120,7 +120,9 @@ class Cpu(ManifestModel):
     )
     numa: bool | None = Field(None, description="VM: NUMA topology.")
     vcpus: int | None = Field(
-        None, ge=1, description="VM: number of cores that are plugged in at the start."
+        None,
+        ge=1,
+        description="VM: number of cores that are plugged in. See [scaling](scaling.md).",
     )
 
 

@@ -44,6 +44,16 @@ class GuestConfig:
     hardware_id: str
     running_nics: Mapping[str, Nic] = field(default_factory=dict)
     """The current NICs of the running guest, for those with a pending change."""
+    running_options: Mapping[str, OptionValue] = field(default_factory=dict)
+    """The same for ``hotplug.SIZE_OPTIONS``."""
+    pending_new: frozenset[str] = frozenset()
+    """The pending options and devices that the running guest does not have at all."""
+
+    @property
+    def in_effect(self) -> Mapping[str, OptionValue]:
+        """Return the options of the running guest, as far as they are known."""
+        kept = {key: value for key, value in self.options.items() if key not in self.pending}
+        return {**kept, **self.running_options}
 
     @property
     def has_agent(self) -> bool:

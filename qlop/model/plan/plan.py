@@ -146,6 +146,8 @@ class ProposedAction:
     """For a trial: the previous values of the options that the action writes, without secrets."""
     prepares: bool = False
     """The action only prepares the next one, and is left out if that one is not done."""
+    hints: tuple[str, ...] = ()
+    """Advice for people who read the plan."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -96,6 +96,7 @@ def in_sequence(
                 role=step.role,
                 before=step.before,
                 prepares=step.prepares,
+                hints=step.hints,
             )
         )
     return tuple(chain)

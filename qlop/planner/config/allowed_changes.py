@@ -21,6 +21,7 @@ from qlop.planner.config import (
     config_actions,
     config_diff,
     disk_growth,
+    live_growth,
     node_check,
     password,
     root_only,
@@ -91,6 +92,7 @@ def _difference(
     diff = config_diff.config_diff(want, guest, have)
     node_check.hold_back_disks(diff, want, guest, have, builder.source.observed)
     node_check.hold_back(diff, want, guest, builder.capacity)
+    live_growth.hold_back(diff, guest, have, builder.capacity)
     disk_growth.hold_back(builder, diff, want, guest)
     root_only.hold_back(diff, want, guest, have)
     return diff
@@ -220,7 +222,9 @@ def _window_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction)
     return Held(
         reason=Hold.WINDOW,
         message=f"{message}. The next one opens at {instant_text(opens_at)}.",
-        remedy=f"No action needed. To do it now: `qlop break-glass {want.name}`.",
+        remedy=" ".join(
+            (f"No action needed. To do it now: `qlop break-glass {want.name}`.", *step.hints)
+        ),
     )
 
 

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from qlop.model.desired.state import DesiredDisk, DesiredGuest
+from qlop.model.guest import hotplug
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, disk_text, new_disk_text, nic_text
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power, Properties
 from qlop.model.guest.impact import Impact
@@ -57,10 +58,14 @@ class ConfigDiff:
 
     def hold_back(self, keys: Collection[str], held: Held) -> None:
         """Do not write these options, and add the reason."""
+        self.leave_out(keys)
+        self.holds.append(held)
+
+    def leave_out(self, keys: Collection[str]) -> None:
+        """Do not write these options."""
         self.set = {key: value for key, value in self.set.items() if key not in keys}
         self.delete = [key for key in self.delete if key not in keys]
         self.changes = [change for change in self.changes if change.field not in keys]
-        self.holds.append(held)
 
 
 def config_diff(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> ConfigDiff:
@@ -121,6 +126,7 @@ def compare_option(
     is_for_new_nic = key.startswith("ipconfig") and key.replace("ipconfig", "net") not in have.nics
     has_impact = diff.is_running and not is_for_new_nic
     impact = change_impact(kind, key, want, current) if has_impact else Impact.NONE
+    impact = _by_hotplug(kind, key, have, impact)
     if not isinstance(want, str) and current is not None and not isinstance(current, str):
         want = {**current, **want}
     change = change_of(key, _text(current), _text(want), impact)
@@ -195,7 +201,7 @@ def _add_disk(diff: ConfigDiff, kind: GuestKind, disk: DesiredDisk, have: GuestC
         if disk.format is not None:
             properties["format"] = disk.format
         value = new_disk_value(disk, properties)
-        impact = _impact(diff, kind, slot, properties, None)
+        impact = _by_hotplug(kind, slot, have, _impact(diff, kind, slot, properties, None))
         diff.write(slot, value, change_of(slot, "", value, impact))
 
 
@@ -255,6 +261,8 @@ def _compare_nics(
         elif current is not None and is_met(want.kind, nic.slot, wanted, old_properties):
             continue
         impact = _impact(diff, want.kind, nic.slot, wanted, current)
+        if current is None:
+            impact = _by_hotplug(want.kind, nic.slot, have, impact)
         _write_nic(diff, want.kind, new, current, impact)
     if want.networks_declared:
         for slot in sorted(set(have.nics) - {nic.slot for nic in want.nics}):
@@ -280,6 +288,14 @@ def _impact(
     if not diff.is_running:
         return Impact.NONE
     return change_impact(kind, slot, want, have.properties if have is not None else None)
+
+
+def _by_hotplug(kind: GuestKind, key: str, have: GuestConfig, usual: Impact) -> Impact:
+    """Return the impact of an option or a new device, with the VM's own setting of hotplug."""
+    feature = hotplug.feature_for(key)
+    if kind is not GuestKind.VM or usual is Impact.NONE or not feature:
+        return usual
+    return Impact.HOT if feature in hotplug.features(have.in_effect) else Impact.REBOOT
 
 
 def _set_hardware_id(

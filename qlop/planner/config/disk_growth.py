@@ -18,6 +18,7 @@ from qlop.model.action.action_id import action_id
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import disk_text
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_DIGEST, Failure, History
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
@@ -37,6 +38,8 @@ ALREADY_GROWN = (
 
 RETRY = timedelta(hours=1)
 """The time until the next attempt. A rollback may have made the volume smaller again."""
+
+FILE_SYSTEM = "The VM keeps running. Afterwards, grow the partition and the file system in it."
 
 
 def hold_back(
@@ -99,6 +102,9 @@ def steps(
                 precondition=precondition_of(have),
                 expects={EXPECTS_DIGEST: have.digest} if reads else {},
                 changes=(change,),
+                hints=(FILE_SYSTEM,)
+                if want.kind is GuestKind.VM and change.impact is Impact.HOT
+                else (),
             )
         )
         digest = ""

@@ -7,7 +7,8 @@ start, or the node runs out of memory. Unknown data never leads to a refusal.
 from collections.abc import Iterator, Mapping
 
 from qlop.model.desired.state import ArchiveSource, DesiredGuest, ImageSource, IsoSource
-from qlop.model.guest.guest import GuestKind, OptionValue, Power
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.hotplug import cores_of
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.node_offers import Bridge, Site
@@ -147,15 +148,6 @@ def pool_hold(want: DesiredGuest, capacity: Capacity) -> Held | None:
         remedy=f"Declare it in the Cluster document (spec.pools), create it in PVE (`pvesh create"
         f" /pools --poolid {want.pool}`), or correct pool: in the manifest.",
     )
-
-
-def cores_of(options: Mapping[str, OptionValue]) -> int:
-    """Return the number of processor cores of a VM with these options."""
-    number = 1
-    for key in ("sockets", "cores"):
-        value = options.get(key, "1")
-        number *= int(value) if isinstance(value, str) and value.isdecimal() else 1
-    return number
 
 
 def bridge_problem(nic: Mapping[str, str], bridges: Mapping[str, Bridge]) -> str:

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.hotplug import cores_of
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.reading import Known
 from qlop.model.plan.verdict import Held
@@ -130,7 +131,7 @@ class _Needs:
 def _needs(move: Move) -> _Needs:
     have = config_of(move.guest)
     return _Needs(
-        cores=node_check.cores_of(have.options) if move.guest.kind is GuestKind.VM else 0,
+        cores=cores_of(have.options) if move.guest.kind is GuestKind.VM else 0,
         storages=sorted(
             {disk.storage for disk in have.disks.values() if disk.storage is not None}
         ),

@@ -12,7 +12,7 @@ from qlop.model.ids import GuestName
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of
-from qlop.planner.config import undeclared_pending
+from qlop.planner.config import live_growth, undeclared_pending
 
 _RECOVERED_HA_STATES = frozenset(
     {
@@ -106,6 +106,7 @@ def reboot_step(
         reason=reason,
         impact=Impact.DISCONNECT if changes else Impact.REBOOT,
         changes=changes,
+        hints=live_growth.reboot_hints(want, have, pending),
         precondition=precondition_of(have, Power.RUNNING),
     )
 

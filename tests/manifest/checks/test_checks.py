@@ -395,6 +395,7 @@ WARNINGS = [
         "not-enough-nodes",
         "spec.placement.spread",
     ),
+    ("no-numa", VM + "hotplug: [memory]\ncpu: {numa: false}\n", "memory-hotplug", "spec.hotplug"),
     ("vmid-elsewhere", VM + "vmid: 110\n", "vmid-outside-range", "spec.vmid"),
 ]
 

@@ -133,6 +133,8 @@ def _need_settable(guest: Guest, option: str, value: str, on: set[str]) -> None:
         _need(before == (value != "0"))
     elif option == "vcpus":
         _need("cpu" in on)
+        if int(value) > int(guest.config.get("sockets", 1)) * int(guest.config.get("cores", 1)):
+            raise _PlugError("you can't add more vcpus than maxcpus")
     elif option == "memory":
         _need("memory" in on)
     elif option == "hotplug":
