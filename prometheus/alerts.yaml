@@ -511,6 +511,15 @@ groups:
             Run `qlop status` for the reason. Check its backups, then run `qlop restore-test
             {{ $labels.guest }}`.
 
+      - alert: QlopLoadTestFailed
+        expr: qlop_load_tests_failed > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A service has not passed its load test.
+          description: >-
+            Its changes are held. Run `qlop status` for the service and the reason.
+
       - alert: QlopDumpTooOld
         expr: time() - qlop_dump_verified_timestamp_seconds > qlop_dump_max_data_loss_seconds
         # A new dump and its test take their time.

@@ -18,6 +18,8 @@ from qlop.controller.dumps.runner import DumpAccess, DumpRunner
 from qlop.controller.git_watch import GitWatch
 from qlop.controller.guest_shells import GuestShellOpener
 from qlop.controller.lease import FileLease
+from qlop.controller.load_tests.k6 import K6
+from qlop.controller.load_tests.runner import LoadTestRunner
 from qlop.controller.loop import Loop
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.manifests.reader_process import COMMAND_DEADLINE_S, ManifestProcess
@@ -36,6 +38,7 @@ from qlop.journal.sqlite import SqliteJournal
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.event import Event
 from qlop.model.finding import Finding
+from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.records import AnyIntended, Finished, JournalRecord
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.health.network import NetworkProber
@@ -45,6 +48,7 @@ from qlop.ports import ErrorKind, Method, PortError, PveApi
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.remote.node_shell import NodeShell
 from qlop.remote.ssh import SshShell
+from qlop.render.formats.json_value import json_value
 from qlop.secrets.store import SecretStore
 from qlop.settings import GitSettings, GuestSshSettings, Settings
 from qlop.sources import git_tree
@@ -137,6 +141,8 @@ class Components:
                     group.create_task(proofs, name="probes")
                 if self.dumps is not None:
                     group.create_task(self.dumps.run(), name="dumps")
+                if self.engine.load_tests is not None:
+                    group.create_task(self.engine.load_tests.run(), name="load tests")
                 if self.git is not None:
                     group.create_task(self.git.run(), name="git")
                     await self.git.await_first()
@@ -219,6 +225,7 @@ async def read_write(
             with read_write_components(
                 settings, metrics, shared, on_event, manifests=manifests
             ) as parts:
+                parts.engine.load_tests = None  # They take too long for a command.
                 yield parts
     finally:
         lease.release()
@@ -263,6 +270,7 @@ def read_write_components(
             parts.gateways.trail = GatewayTrail(trail, settings.journal.with_name("gateways.json"))
             recorded = RecordedApi(api=api, trail=trail, token_id=settings.api.token_id)
             _add_executor(parts, recorded, ledger, metrics, lease, settings=settings)
+            parts.engine.load_tests = _load_tests(parts, api, recorded)
             parts.dumps = _dumps(settings, parts, api)
             parts.engine.guest_tasks = parts.dumps.guest_tasks
             yield parts
@@ -390,6 +398,21 @@ def _guest_shells(
         source=lambda: parts.engine.last.source if parts.engine.last is not None else None,
     )
     return opener.open
+
+
+def _load_tests(parts: Components, api: PveApi, recorded: RecordedApi) -> LoadTestRunner:
+    def note(record: LoadTested) -> None:
+        assert parts.executor is not None, "only a daemon that acts runs load tests"
+        parts.executor.note([record])
+        recorded.trail.write("load-test", {"measurement": json_value(record)})
+
+    return LoadTestRunner(
+        measure=K6(api=api, recorded=recorded, clock=parts.clock).measure,
+        note=note,
+        history=parts.engine.history,
+        clock=parts.clock,
+        request_cycle=parts.triggers.request_cycle,
+    )
 
 
 def _dumps(settings: Settings, parts: Components, api: ProxmoxerApi) -> DumpRunner:

@@ -7,6 +7,7 @@ from datetime import timedelta
 
 from qlop.controller.cluster_lease import ClusterLease
 from qlop.controller.cycle import CycleResult, CycleRunner
+from qlop.controller.load_tests.runner import LoadTestRunner, Measure
 from qlop.controller.loop import Loop
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
@@ -52,6 +53,7 @@ class WholeDaemon:
     machine: OwnMachine = field(default_factory=OwnMachine)
     copy_prober: Callable[[CheckedGuest], Prober] | None = None
     triggers: Triggers = field(default_factory=Triggers)
+    measure: Measure | None = None
     seed: int = 1
     lease: ClusterLease | None = None
     reads_usage: bool = False
@@ -102,6 +104,14 @@ class WholeDaemon:
             machine=self.machine,
             has_node_ssh=self.node_shell is not None,
         )
+        if self.measure is not None:
+            self.engine.load_tests = LoadTestRunner(
+                measure=self.measure,
+                note=lambda record: self.executor.note([record]),
+                history=ledger.history,
+                clock=self.clock,
+                request_cycle=self.triggers.request_cycle,
+            )
         self.loop = Loop(
             engine=self.engine,
             triggers=self.triggers,
@@ -121,6 +131,8 @@ class WholeDaemon:
                 group.create_task(
                     access_proofs.run(self.engine, self._paths, self.triggers.request_cycle)
                 )
+                if self.engine.load_tests is not None:
+                    group.create_task(self.engine.load_tests.run())
                 if self.reads_usage:
                     group.create_task(self._observer.usage.run())
                 await self.loop.run()

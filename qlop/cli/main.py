@@ -25,6 +25,7 @@ COMMANDS: Final[Mapping[str, str]] = {
     "validate": "manifests.validate.validate",
     "plan": "manifests.plan.plan",
     "apply": "manifests.apply.apply",
+    "load-test": "manifests.load_test.load_test",
     "report": "manifests.report.report",
     "schema": "manifests.schema.schema",
     "status": "state.status.status",

@@ -8,6 +8,7 @@ from typing import Protocol
 from qlop.controller import backup_status, commit_progress, status, status_events
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.failure_check import FailureCheck
+from qlop.controller.load_tests.runner import LoadTestRunner, failed_tests
 from qlop.controller.manifests.active import ActiveManifests, ManifestSource
 from qlop.controller.order_times import with_true_ends
 from qlop.controller.order_watch import OrderWatch
@@ -106,6 +107,8 @@ class CycleRunner:
     has_node_ssh: bool = False
     health_monitor: HealthMonitor | None = None
     """Without it, the health of all guests is unknown."""
+    load_tests: LoadTestRunner | None = None
+    """Only the daemon has it."""
     cluster_clock: ClusterClock | None = None
     """Without it, the clocks count as equal."""
     placements: Mapping[GuestName, NodeName] = field(default_factory=dict)
@@ -170,6 +173,8 @@ class CycleRunner:
                 limits = active.desired.cluster.policy.limits
                 started = executor.start(allowed, cycle=cycle, seen=finished_before, limits=limits)
                 result = replace(result, started=started, noted=noted)
+            if self.load_tests is not None:
+                self.load_tests.follow(plan.load_tests, result.status.stalled)
             if self.trail is not None:
                 self.trail.note_cycle(source, active.commit, plan, result.started)
             if not result.status.stalled:
@@ -240,6 +245,7 @@ class CycleRunner:
             has_node_ssh=self.has_node_ssh,
             placements=self.placements,
             checks_journal=self.checks_journal and executor is not None,
+            runs_load_tests=self.load_tests is not None,
             reads=active.reads,
             cluster_ahead=ahead,
             unusable_secrets=self.use_secrets(desired),
@@ -330,6 +336,7 @@ class CycleRunner:
                 *self.source_findings(),
                 *_warnings(self.observer, source.history),
                 *_failed_tests(source),
+                *failed_tests(source),
                 *_unusable_secrets(source),
                 *(self.cluster_clock.findings() if self.cluster_clock is not None else ()),
                 *plan.findings,

@@ -14,6 +14,7 @@ from qlop.model.orders import (
     Orders,
     Rebalance,
     Restart,
+    RunLoadTest,
     Suspend,
     Undelete,
     orders_of,
@@ -38,7 +39,7 @@ def _corrected(order: Order, runs: Sequence[Run], ahead: timedelta) -> Order:
     match order:
         case Freeze() | Suspend() | Undelete():
             until = protection_end(runs, order.at, order.until)
-        case Approve() | Acknowledge() | BreakGlass() | Restart() | Rebalance():
+        case Approve() | Acknowledge() | BreakGlass() | Restart() | Rebalance() | RunLoadTest():
             until = min(permission_end(runs, order.at, order.until), order.until - ahead)
         case _:
             pass

@@ -29,6 +29,7 @@ from qlop.model.orders import (
     Recreate,
     Restart,
     Restore,
+    RunLoadTest,
     UndoRestore,
     in_force,
 )
@@ -132,6 +133,9 @@ def _is_used(order: Order, source: PlanInput) -> bool:
         case MakeCopy(purpose=Purpose.RESTORE_TEST):
             results = history.restore_tests.get((order.service, order.index), ())
             return any(result.run == order.id for result in results)
+        case RunLoadTest():
+            records = history.load_tests.get(order.service, ())
+            return any(record.run == order.id and record.is_final for record in records)
         case DeleteCopy():
             copied = service_of_copy(Purpose.TEST_COPY, order.service)
             return not _marks(copied, order.index, source.observed)

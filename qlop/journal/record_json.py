@@ -22,6 +22,7 @@ from qlop.model.history.access_proof import AccessProbed
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.drains import Home
 from qlop.model.history.healing import Recovered, StepDue
+from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.records import (
     Dispatched,
     Finished,
@@ -52,6 +53,7 @@ _KINDS: Mapping[type[JournalRecord], tuple[str, int]] = {
     AccessProbed: ("access-probed", 5),
     CopyChecked: ("copy-checked", 5),
     RestoreTested: ("restore-tested", 5),
+    LoadTested: ("load-tested", 5),
     StepDue: ("step-due", 5),
     Recovered: ("recovered", 5),
     CommitActive: ("commit-active", 5),

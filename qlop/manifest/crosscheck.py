@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from qlop.manifest.load_tests.check import check_runner
 from qlop.manifest.lower_service import Lowered, UniqueValue
 from qlop.manifest.schema import suggestions
 from qlop.manifest.schema.documents import ClusterSpec
@@ -70,6 +71,9 @@ def check_services(services: Sequence[Lowered], known: frozenset[str]) -> Iterat
     yield from _check_guest_names(services)
     yield from _check_unique_values(services)
     yield from _check_templates(services)
+    for tested in (one for one in services if one.service.load_test is not None):
+        guests = (guest for one in services for guest in one.guests)
+        yield from check_runner(tested.origins, tested.service, guests)
     yield from _check_references(services, known)
     yield from _check_placement(services)
     yield from _check_dependencies(services)

@@ -11,6 +11,8 @@ from qlop.manifest.checks.exporters import check_exporters
 from qlop.manifest.checks.secrets import check_secrets
 from qlop.manifest.checks.service import check_service
 from qlop.manifest.inherit.resolve import Resolved, ValueOrigins
+from qlop.manifest.load_tests.check import check_load_test
+from qlop.manifest.load_tests.lower import load_test
 from qlop.manifest.lower import copies, devices, guest_files, health_and_updates, options, secrets
 from qlop.manifest.lower.exporters import with_exporters
 from qlop.manifest.lower.traffic.access import declared_access
@@ -83,7 +85,10 @@ def lower_service(
     guests = (
         _guests(origins, spec, cluster, placement, names, password=password) if is_valid else ()
     )
-    if errors := tuple(check_exporters(origins, guests)):
+    if errors := (
+        *check_exporters(origins, guests),
+        *check_load_test(origins, spec, cluster, guests),
+    ):
         findings, guests = (*findings, *errors), ()
     clone = spec.source.clone if spec.source is not None else None
     return Lowered(
@@ -120,6 +125,7 @@ def _service(
         access=declared_access(spec),
         checks=health_and_updates.checks(spec),
         healing=health_and_updates.healing(spec, *_cluster_windows(cluster)),
+        load_test=load_test(spec),
         rollback=health_and_updates.rollback(spec),
         depends_on=frozenset(map(ServiceName, spec.depends_on or ())),
         backup=copies.backup_policy(spec, cluster) if is_valid else None,

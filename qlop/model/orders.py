@@ -38,6 +38,7 @@ class OrderKind(Enum):
     UNDO_RESTORE = "undo-restore"
     COPY = "copy"
     DELETE_COPY = "delete-copy"
+    LOAD_TEST = "load-test"
     RESTART = "restart"
     CLAIM = "claim"
     NOT_OURS = "not-ours"
@@ -239,6 +240,13 @@ class DeleteCopy(_ReplicaOrder):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class RunLoadTest(_Order):
+    """Run the load test of a service once, even if its revision has a result."""
+
+    service: ServiceName
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Restart(_ReplicaOrder):
     """Restart the guest ``vmid`` once: shut it down and start it, or ``reset`` it."""
 
@@ -339,6 +347,7 @@ Order = (
     | UndoRestore
     | MakeCopy
     | DeleteCopy
+    | RunLoadTest
     | Restart
     | Adopt
     | Release
@@ -367,6 +376,7 @@ KINDS: Mapping[type[Order], OrderKind] = {
     UndoRestore: OrderKind.UNDO_RESTORE,
     MakeCopy: OrderKind.COPY,
     DeleteCopy: OrderKind.DELETE_COPY,
+    RunLoadTest: OrderKind.LOAD_TEST,
     Restart: OrderKind.RESTART,
     Claim: OrderKind.CLAIM,
     NotOurs: OrderKind.NOT_OURS,
@@ -406,6 +416,7 @@ class Orders:
         default_factory=dict
     )
     restore_tests: Mapping[tuple[ServiceName, int], MakeCopy] = field(default_factory=dict)
+    load_tests: Mapping[ServiceName, RunLoadTest] = field(default_factory=dict)
     restarts: Mapping[tuple[ServiceName, int], Restart] = field(default_factory=dict)
     claims: Mapping[VmId, Claim] = field(default_factory=dict)
     """A guest is in only one of ``adoptions``, ``releases`` and ``claims``: the latest counts."""
@@ -432,6 +443,7 @@ class Orders:
             self.restores.values(),
             self.test_copies.values(),
             self.restore_tests.values(),
+            self.load_tests.values(),
             self.restarts.values(),
             self.claims.values(),
             self.not_ours.values(),
@@ -512,6 +524,7 @@ def orders_of(orders: Iterable[Order]) -> Orders:
             for order in given
             if isinstance(order, MakeCopy) and order.purpose is Purpose.RESTORE_TEST
         },
+        load_tests={order.service: order for order in given if isinstance(order, RunLoadTest)},
         restarts={
             (order.service, order.index): order for order in given if isinstance(order, Restart)
         },

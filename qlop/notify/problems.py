@@ -15,6 +15,7 @@ from qlop.model.backup_status import BackupState
 from qlop.model.finding import Severity
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
+from qlop.model.history.load_tests import LOAD_TEST_FAILED
 from qlop.model.history.restore_tests import RESTORE_TEST_FAILED
 from qlop.model.orders import BreakGlass, approval_id
 from qlop.model.plan.drain import DrainState
@@ -40,6 +41,7 @@ _HIDING: Final = frozenset({
 """With these holds the planner does not look for other problems of a guest."""
 _NOT_REPORTED: Final = _HIDING | {
     Hold.APPROVAL, Hold.FUSE, Hold.MISSING, Hold.UNHEALTHY, Hold.SECRET_UNUSABLE, Hold.WINDOW,
+    Hold.LOAD_TEST, Hold.LOAD_TEST_FAILED,
     Hold.BUDGET, Hold.ROLLOUT, Hold.DEPENDENCY, Hold.VERIFYING, Hold.ORPHANED, Hold.TOMBSTONED,
     Hold.REMOVAL_UNCONFIRMED, Hold.JOURNAL_INCOMPLETE, Hold.DRAIN,
 }  # fmt: skip
@@ -269,6 +271,11 @@ def _warnings(status: Status) -> Iterator[Problem]:
         if found.code == RESTORE_TEST_FAILED:
             title, _, reason = found.message.partition(": ")
             yield Problem(key=title, topic=Topic.BACKUPS, title=f"{title}.", details=(reason,))
+        elif found.code == LOAD_TEST_FAILED:
+            title, _, reason = found.message.partition(": ")
+            yield Problem(
+                key=title, topic=Topic.HOLDS, title=f"{title}.", details=(reason, found.hint)
+            )
         elif found.code in _WARNINGS:
             title, details = _WARNINGS[found.code], (found.message, found.hint)
             yield Problem(key=found.code, topic=Topic.DAEMON, title=title, details=details)

@@ -13,7 +13,7 @@
    If a guest looks renamed, a person is asked.
 7. *Copies* on the test network: they only use resources that no other guest needs.
 8. *Files in guests*, then *unhealthy guests*: only if the guests match their manifests, because
-   other changes may repair them.
+   other changes may repair them. Changes that wait for a *load test* do not delay healing.
 9. *Gates*: suspensions and freezes, then address conflicts, dependencies and the order of
    rollouts, then budgets. The fuse comes last, because it counts the remaining actions.
 10. *Drains* are planned just before the budgets. So a guest whose changes have to wait can still
@@ -24,6 +24,7 @@
 from dataclasses import replace
 
 from qlop.model.observed.reading import Known
+from qlop.model.plan.load_tests import LoadTests
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner import existing_guest, removed_guest, unmanaged_guests
@@ -46,6 +47,7 @@ from qlop.planner.gates import (
     rollout,
 )
 from qlop.planner.healing import heal_guests, ordered_restarts
+from qlop.planner.load_tests import gate as load_tests
 from qlop.planner.preconditions import (
     guest_running_qlop,
     in_flight,
@@ -101,7 +103,7 @@ def plan(source: PlanInput) -> Plan:
     journal_gap.hold(builder)
     ordered_restarts.plan_restarts(builder)
     differing_files = guest_files.plan_files(builder)
-    heal_guests.heal_guests(builder)
+    tests = _test_and_heal(builder)
     predecessor.hold_unhealthy(builder)
     suspend.hold_suspended(builder)
     wrong_clock.hold_destructive(builder)
@@ -120,7 +122,13 @@ def plan(source: PlanInput) -> Plan:
     balancers.plan_servers(builder)
     guest_files.set_verdicts(builder, differing_files)
     builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
-    return replace(_built(builder), drains=drains, balance=balance)
+    return replace(_built(builder), load_tests=tests, drains=drains, balance=balance)
+
+
+def _test_and_heal(builder: PlanBuilder) -> LoadTests:
+    untested = load_tests.plan_tests(builder)
+    heal_guests.heal_guests(builder)
+    return load_tests.set_holds(builder, untested)
 
 
 def _all_held(builder: PlanBuilder, held: Held) -> Plan:

@@ -22,6 +22,7 @@ def is_unchanged(before: PlanInput, plan: Plan, now: PlanInput) -> bool:
         or plan.journal_notes
         or plan.trial_results
         or plan.needs_room
+        or plan.load_tests.measurement is not None
         or plan.drains
         or plan.balance
         or now.desired is not before.desired

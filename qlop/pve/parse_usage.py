@@ -36,6 +36,15 @@ def parse_load(row: Row, file_systems: tuple[FileSystem, ...] = ()) -> Load | No
     )
 
 
+def parse_guest_load(payload: Json, vmid: int) -> list[Load]:
+    """Return the load of one guest in ``/cluster/resources``, or nothing."""
+    try:
+        found = [parse_load(row) for row in rows_of(payload) if row.get("vmid") == vmid]
+    except FormatError:
+        return []
+    return [load for load in found if load is not None]
+
+
 @reading_of("file systems")
 def parse_file_systems(payload: Json) -> tuple[FileSystem, ...]:
     """Return the file systems in ``GET …/agent/get-fsinfo``, the largest ones if there are many.

@@ -9,6 +9,7 @@ from qlop.model.history.access_proof import AccessProbed
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.drains import Home
 from qlop.model.history.healing import Recovered, StepDue
+from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.records import (
     AnyIntended,
     CommitRecord,
@@ -33,6 +34,7 @@ from qlop.render.commit import commit_text
 from qlop.render.formats.duration import age_text, duration_text
 from qlop.render.formats.json_value import Document, json_value
 from qlop.render.formats.line import Line, Span, Tone, line
+from qlop.render.load_tests.report import record_text
 from qlop.render.order import order_document, order_text, subject_of
 
 _NOTICE_NAMES: Mapping[type[Notice], str] = {
@@ -42,6 +44,7 @@ _NOTICE_NAMES: Mapping[type[Notice], str] = {
     AccessProbed: "access-probed",
     CopyChecked: "copy-checked",
     RestoreTested: "restore-tested",
+    LoadTested: "load-tested",
     StepDue: "step-due",
     Recovered: "recovered",
     Home: "home",
@@ -177,6 +180,8 @@ def notice_text(notice: Notice) -> str:  # noqa: C901 - one case for each notice
             return f"{text}: {message}" if message else text
         case AccessProbed(service=service):
             return "; ".join((f"paths to {service}: {notice.summary}", *notice.wrong))
+        case LoadTested():
+            return record_text(notice)
         case TrialJudged(subject=name, result=judgment, reason=reason):
             return f"trial of {name}: {judgment.value}{f': {reason}' if reason else ''}"
         case StepDue(subject=name, step=step, check=check):

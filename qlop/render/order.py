@@ -28,6 +28,7 @@ from qlop.model.orders import (
     Restart,
     Restore,
     Revoke,
+    RunLoadTest,
     Suspend,
     Undelete,
     UndoRestore,
@@ -53,6 +54,8 @@ def subject_of(order: Order) -> str:
             return f"{order.service}-{order.index}"
         case Drain() | CancelReturn():
             return order.node
+        case RunLoadTest():
+            return order.service
         case Rename():
             return order.new
         case (
@@ -99,6 +102,8 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
             return f"{purpose.value} of {order.service}-{order.index} from {volume}{commit}"
         case DeleteCopy():
             return f"delete the test copy of {order.service}-{order.index}"
+        case RunLoadTest():
+            return f"load test of {order.service}"
         case UndoRestore(previous=previous):
             return f"return {order.service}-{order.index} to guest {previous}"
         case Restart(reset=is_reset):

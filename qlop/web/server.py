@@ -12,6 +12,7 @@ from pydantic import SecretStr
 from qlop.journal import order_json
 from qlop.journal.json_values import RecordError
 from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.ids import ServiceName
 from qlop.model.orders import Order, fold, in_force, with_proven_user
 from qlop.ports import PortError
 from qlop.render import (
@@ -29,6 +30,7 @@ from qlop.render.formats import line
 from qlop.render.formats.json_value import Plain
 from qlop.render.formats.line import Line
 from qlop.render.formats.time_zone import in_zone
+from qlop.render.load_tests import report as load_report
 from qlop.render.recovery import backups, dumps, healing, restore_report
 from qlop.render.traffic import vpn, waf
 from qlop.settings import Address
@@ -131,6 +133,7 @@ def _application(
             web.get("/history", pages.history),
             web.get("/history/{name}", pages.history),
             web.get("/commits/{id}", pages.commit),
+            web.get("/load-tests/{name}", pages.load_test),
             web.get("/restore-tests", pages.restore_tests),
             web.get("/{kind:vpn|waf}", pages.gateways),
             web.get("/healing", pages.healing),
@@ -296,6 +299,18 @@ class _Pages:
             return _text(text, 404)
         document = commit_report.report_document(found)
         return _answer(request, document, self._local(commit_report.report_lines(found)))
+
+    async def load_test(self, request: web.Request) -> web.Response:
+        view, name = self.control.view(), ServiceName(request.match_info["name"])
+        if view.source is None or view.plan is None:
+            return _text("The daemon has made no plan yet. See `qlop status`.\n", 503)
+        service = view.source.desired.services.get(name)
+        if service is None or service.load_test is None or not service.guests:
+            return _text(f"No service {name} with a loadTest was found.\n", 404)
+        found = view.source.history.load_tests.get(name, ()), view.plan.load_tests.due.get(name)
+        ordered = view.source.orders.load_tests.get(name)
+        document = load_report.report_document(*found) | {"order": ordered.id if ordered else None}
+        return _answer(request, document, self._local(load_report.report_lines(name, *found)))
 
     async def restore_tests(self, request: web.Request) -> web.Response:
         view = self.control.view()

@@ -3,10 +3,11 @@
 from datetime import timedelta
 
 from qlop.model.guest.guest_copy import Purpose
+from qlop.model.history.load_tests import Figures, LoadTested, Stage
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.restore_tests import CopyChecked, RestoreTested, TestResult
 from qlop.model.ids import GuestName, OrderId, ServiceName, VmId
-from qlop.model.orders import DeleteCopy, MakeCopy, Order, Restore, UndoRestore
+from qlop.model.orders import DeleteCopy, MakeCopy, Order, Restore, RunLoadTest, UndoRestore
 from tests.journal.records import at
 
 WEB = ServiceName("web")
@@ -54,6 +55,7 @@ ORDERS: tuple[Order, ...] = (
         kept_until=at(9),
     ),
     DeleteCopy(id=OrderId("r4"), at=at(3), by="ani", reason="", until=at(9), service=WEB, index=1),
+    RunLoadTest(id=OrderId("r5"), at=at(3), by="ani", reason="", until=at(9), service=WEB),
 )
 
 RECORDS: tuple[JournalRecord, ...] = (
@@ -80,5 +82,25 @@ RECORDS: tuple[JournalRecord, ...] = (
         took=timedelta(hours=2),
         time_max=timedelta(hours=1),
         data_loss_max=timedelta(days=1),
+    ),
+    LoadTested(
+        at=at(6),
+        service=WEB,
+        index=1,
+        vmid=VmId(9900),
+        name=GuestName("web@load-test"),
+        revision="1a-2b",
+        run="r5",
+        stage=Stage.AFTER,
+        result=TestResult.PASSED,
+        figures=Figures(
+            requests=9545,
+            failed=0,
+            requests_per_s=95.45,
+            latency_ms=1.8,
+            response_ms=1.9,
+            response_p95_ms=3.0,
+            cpu=0.15,
+        ),
     ),
 )

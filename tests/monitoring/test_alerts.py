@@ -170,6 +170,7 @@ CAUSES: dict[str, Scrape] = {
     "NodeMemoryLow node=pve1": {'qlop_node_memory_used_bytes{node="pve1"}': 1e12},
     "NodeDiskLow node=pve1": {'qlop_node_root_used_ratio{node="pve1"}': 0.95},
     "DumpTooOld dump=lis": {'qlop_dump_verified_timestamp_seconds{dump="lis"}': 0},
+    "LoadTestFailed": {"qlop_load_tests_failed": 1},
     "DumpFailed dump=lis": {'qlop_dump_failed{dump="lis"}': 1},
     "DumpSpaceMissing dump=lis": {'qlop_dump_missing_bytes{dump="lis"}': 1000},
     "ExporterDown guest=db": {EXPORTER: 0},

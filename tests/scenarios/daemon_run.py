@@ -12,6 +12,7 @@ from pathlib import Path
 import structlog
 
 from qlop.controller.cycle import CycleResult
+from qlop.controller.load_tests.runner import Measure
 from qlop.controller.triggers import Triggers
 from qlop.daemon import STANDBY_POLL
 from qlop.executor.executor import BUG
@@ -67,6 +68,7 @@ class Environment:
     """The API token without its secret."""
     prober: Prober
     copy_prober: Callable[[CheckedGuest], Prober]
+    measure: Measure | None = None
     shell: RemoteShell | None
     root: Path
     clock: VirtualClock
@@ -190,6 +192,7 @@ class DaemonRun:
             api=self,
             prober=environment.prober,
             copy_prober=environment.copy_prober,
+            measure=environment.measure,
             journal=self,
             manifests=Manifests(lambda: files.load(environment.root), environment.clock),
             clock=environment.clock,

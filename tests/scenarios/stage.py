@@ -33,6 +33,7 @@ from tests.scenarios.node_shell import SimNodeShell
 from tests.scenarios.story import Step, Story
 from tests.scenarios.transcript import Transcript
 from tests.simulated.api import InProcessApi
+from tests.simulated.k6 import SimK6
 from tests.simulated.prober import SimProber, is_probe
 from tests.virtual_time import VirtualClock, now_s
 
@@ -132,6 +133,7 @@ class StoryRun:
             machine=OwnMachine(vmid=self._story.runs_in),
             prober=SimProber(self._cluster, clock),
             copy_prober=lambda copy: SimProber(self._cluster, clock, copy.vmid),
+            measure=SimK6(self._cluster, clock).measure,
             shell=_Shell(self._cluster, clock) if self._story.ssh else None,
             node_shell=SimNodeShell(self._sim) if self._story.node_ssh else None,
             root=self._root,

@@ -29,6 +29,7 @@ _NOT_IN_FINGERPRINT = {
     "changes",
     "windows",
     "exporters",
+    "load_test",
     "update",
     "depends_on",
     "backup",

@@ -19,6 +19,7 @@ from qlop.manifest.schema import (
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.exporters import Exporter
 from qlop.manifest.schema.inventory import NodeHardware
+from qlop.manifest.schema.load_tests.load_test import LoadTest
 from qlop.manifest.schema.rebalance import RebalancePart
 from qlop.manifest.schema.traffic.access import AccessPart, AllowFrom, NamedNetwork
 from qlop.manifest.schema.traffic.balancer import BalancerSettings, Publish
@@ -140,6 +141,9 @@ class GuestSpec(ManifestModel):
         None, description="On which nodes the guests run."
     )
     snapshots: lifecycle.Snapshots | None = Field(None, description="Snapshots of the guest.")
+    load_test: LoadTest | None = Field(
+        None, description="A test that changes must pass. See [load tests](load-tests.md)."
+    )
     backup: backups.Backup | None = Field(
         None, description="Regular backups of the guests. See [backups](backups.md)."
     )

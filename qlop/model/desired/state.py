@@ -11,6 +11,7 @@ from qlop.model.desired.database_dump import DesiredDump
 from qlop.model.desired.exporter import Exporter
 from qlop.model.desired.healing import HealingRule
 from qlop.model.desired.inventory import NodeHardware
+from qlop.model.desired.load_tests.load_test import DesiredLoadTest
 from qlop.model.desired.maintenance_window import Window
 from qlop.model.desired.restore_test import DesiredRestoreTest, TestNetwork
 from qlop.model.desired.retention import Retention
@@ -260,6 +261,7 @@ class DesiredService:
     checks: tuple[Check, ...] = ()
     healing: tuple[HealingRule, ...] = ()
     """What to do if one of the checks has failed."""
+    load_test: DesiredLoadTest | None = None
     rollback: Rollback = field(default_factory=Rollback)
     depends_on: frozenset[ServiceName] = frozenset()
     balancer: Balancer | None = None
@@ -278,6 +280,11 @@ class DesiredService:
     inherited: Mapping[str, str]
     """The profile of each inherited value, by the path of the field, for ``qlop explain``."""
     origin: Origin
+
+    @property
+    def tested_revision(self) -> str:
+        """Return what the result of a load test applies to: this configuration and this test."""
+        return f"{self.fingerprint}-{self.load_test.digest}" if self.load_test is not None else ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,7 +9,7 @@ from qlop.model.guest.guest import OptionValue
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TriedCommit:
-    """The settings of one guest in the commit with the short id ``id``."""
+    """The settings of one guest in the commit with the short id ``id``, empty for a load test."""
 
     id: str
     options: Mapping[str, OptionValue]

@@ -16,6 +16,8 @@ class Purpose(Enum):
     """To check that the backup can be restored. The copy is deleted after the checks."""
     TEST_COPY = "test-copy"
     """For people, until the time in its owner mark."""
+    LOAD_TEST = "load-test"
+    """To measure it with k6, or because the measured copy depends on it."""
 
 
 class Recovery(Enum):

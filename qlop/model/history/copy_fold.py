@@ -5,6 +5,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from qlop.model.action.action import Verb
+from qlop.model.history.load_tests import RECORDS_MAX, LoadTested
 from qlop.model.history.records import Finished, Inflight, Intended, Outcome
 from qlop.model.history.restore_tests import (
     EXPECTS_BACKUP,
@@ -17,7 +18,7 @@ from qlop.model.history.restore_tests import (
     MeasuredStep,
     RestoreTested,
 )
-from qlop.model.ids import ReplicaId
+from qlop.model.ids import ReplicaId, ServiceName
 
 
 class CopyFold:
@@ -25,6 +26,7 @@ class CopyFold:
 
     def __init__(self) -> None:
         self.copies: dict[ReplicaId, CopyRun] = {}
+        self.load_tests: dict[ServiceName, tuple[LoadTested, ...]] = {}
         self.results: dict[ReplicaId, tuple[RestoreTested, ...]] = {}
 
     def intend(self, record: Intended) -> None:
@@ -71,11 +73,14 @@ class CopyFold:
                     pass
         self.copies[intended.replica] = copy
 
-    def note(self, record: CopyChecked | RestoreTested) -> None:
-        """Note the result of the checks of a copy, or of a whole restore test."""
+    def note(self, record: CopyChecked | RestoreTested | LoadTested) -> None:
+        """Note the result of the checks of a copy, of a whole restore test, or of a load test."""
         replica = (record.service, record.index)
         if isinstance(record, RestoreTested):
             self.results[replica] = (*self.results.get(replica, ()), record)[-RESULTS_MAX:]
+        elif isinstance(record, LoadTested):
+            earlier = self.load_tests.get(record.service, ())
+            self.load_tests[record.service] = (*earlier, record)[-RECORDS_MAX:]
         elif replica in self.copies:
             self.copies[replica] = self.copies[replica].with_check(record)
 

@@ -22,6 +22,7 @@ from qlop.model.history.drains import NO_SERVICE, Home
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.healing_fold import HealingFold
 from qlop.model.history.interrupted_creation import InterruptedCreation
+from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.object_fold import ObjectFold
 from qlop.model.history.outcomes import Outcomes
 from qlop.model.history.records import (
@@ -118,7 +119,7 @@ class HistoryFold:
                 self._dispatch(record)
             case Finished():
                 self._finish(record)
-            case CopyChecked() | RestoreTested():
+            case CopyChecked() | RestoreTested() | LoadTested():
                 self._copies.note(record)
             case AccessProbed():
                 self._objects.access_proofs[record.service] = record
@@ -180,6 +181,7 @@ class HistoryFold:
                 access_proofs=dict(self._objects.access_proofs),
                 protected_backups=dict(self._protected),
                 copies=dict(self._copies.copies),
+                load_tests=dict(self._copies.load_tests),
                 restore_tests=dict(self._copies.results),
                 drains=self._drains.history(),
                 commit=self._commits.last,
@@ -229,6 +231,7 @@ class HistoryFold:
                 hardware_id=record.hardware_id,
                 node=record.target,
                 by=record.verb,
+                fingerprint=record.fingerprint,
                 name=record.subject,
             )
 

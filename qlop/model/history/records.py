@@ -19,6 +19,7 @@ from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.drains import DrainHistory, Home
 from qlop.model.history.healing import HealingCase, Recovered, StepDue
 from qlop.model.history.interrupted_creation import InterruptedCreation
+from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.restore_tests import CopyChecked, CopyRun, RestoreTested
 from qlop.model.history.trial import Changed, Trial, TrialJudged, TrialRole
 from qlop.model.history.uptime import Heartbeat, Run
@@ -218,6 +219,7 @@ Notice = (
     | Recovered
     | CopyChecked
     | RestoreTested
+    | LoadTested
     | Home
 )
 """Records of decisions about guests, without an action."""
@@ -308,6 +310,8 @@ class Reservation:
     has_hardware_id: bool = False
     ran: bool = False
     name: GuestName | None = None
+    fingerprint: str = ""
+    """The revision of the service from which the guest was created."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -374,6 +378,7 @@ class History:
     """The backups that qlop has protected against deletion."""
     copies: Mapping[ReplicaId, CopyRun] = field(default_factory=dict)
     """The latest copy of each guest for each purpose, by the service name of the copy."""
+    load_tests: Mapping[ServiceName, tuple[LoadTested, ...]] = field(default_factory=dict)
     restore_tests: Mapping[ReplicaId, tuple[RestoreTested, ...]] = field(default_factory=dict)
     """The results of the restore tests of each guest, oldest first."""
     drains: DrainHistory = field(default_factory=DrainHistory)

@@ -33,6 +33,7 @@ from qlop.model.orders import Orders
 from qlop.model.plan import questions
 from qlop.model.plan.access import AccessChange, AccessStatus
 from qlop.model.plan.drain import NodeDrain
+from qlop.model.plan.load_tests import LoadTests
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import SubjectVerdict
 from qlop.model.secret import SecretRef
@@ -62,6 +63,8 @@ class PlanInput:
     """The secrets whose values are not available, with the reason."""
     cluster_ahead: timedelta = timedelta()
     """How far the cluster's clock is ahead of ``now``. 0 if the clocks agree."""
+    runs_load_tests: bool = False
+    """Only the daemon does. Commands just hold the changes that wait for a test."""
     reads: ManifestReads = SINGLE_READ
     has_node_ssh: bool = False
     """Whether qlop can switch the maintenance mode of PVE HA."""
@@ -251,6 +254,7 @@ class Plan:
     such changes, so every cycle reads their configurations."""
     questions: Questions = questions.NONE
     access: tuple[AccessStatus, ...] = ()
+    load_tests: LoadTests = field(default_factory=LoadTests)
     drains: tuple[NodeDrain, ...] = ()
     balance: str = ""
     """What the rebalancing does, or why it does nothing. Empty if nobody asks for it."""

@@ -61,7 +61,7 @@ def checked(source: PlanInput, plan: Plan) -> Plan:
 
 def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
     """Return the violations of safety rules in ``plan``."""
-    if not plan.actions:
+    if not plan.actions and plan.load_tests.measurement is None:
         return ()
     return (
         *_check_evidence(source, plan),

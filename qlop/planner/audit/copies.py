@@ -10,6 +10,7 @@ from qlop.model.desired.restore_test import TestNetwork
 from qlop.model.finding import Finding
 from qlop.model.guest.guest_copy import purpose_of
 from qlop.model.observed.state import GuestConfig
+from qlop.model.plan.load_tests import Measurement
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.planner.audit.finding import broken, refused
 from qlop.planner.audit.managed_guests import known_config, managed_guests
@@ -18,6 +19,10 @@ from qlop.planner.audit.managed_guests import known_config, managed_guests
 def check_copies(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield actions that would connect a copy to other guests, or delete something else."""
     network = source.desired.cluster.test_network
+    if plan.load_tests.measurement is not None and not _may_load(
+        source, plan.load_tests.measurement
+    ):
+        yield broken("load-test", "a load test would use guests that no manifest allows for it")
     for planned in plan.on_guests:
         action, is_copy = planned.action, purpose_of(planned.service) is not None
         changes_copy = is_copy and not isinstance(action, RestoreGuest)
@@ -34,6 +39,21 @@ def check_copies(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         config = known_config(source.observed.guests.get(action.vmid))
         if isinstance(action, StartGuest | RebootGuest) and not _is_closed(config, network):
             yield refused(planned, "open-copy", "starts a copy that can reach other guests")
+
+
+def _may_load(source: PlanInput, measurement: Measurement) -> bool:
+    """Return whether k6 runs on the closed network, or between managed guests with ``production``."""
+    service, managed = (
+        source.desired.services.get(measurement.record.service),
+        managed_guests(source),
+    )
+    network, runner = source.desired.cluster.test_network, measurement.runner[1]
+    if service is None or service.load_test is None or measurement.record.vmid not in managed:
+        return False
+    if service.load_test.in_production:
+        return runner in managed
+    is_closed = _is_closed(known_config(source.observed.guests.get(runner)), network)
+    return is_closed and network is not None and runner == network.runner
 
 
 def removes_remains(source: PlanInput, planned: PlannedAction) -> bool:

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from qlop.model.action.action import WriteFile
 from qlop.model.finding import Finding
 from qlop.model.guest import vpn_peer
+from qlop.model.guest.guest_copy import Purpose, original_service, purpose_of
 from qlop.model.guest.guest_file import FileLocation, is_ours
 from qlop.model.observed.reading import Absent, Known
 from qlop.model.plan.plan import Plan, PlanInput
@@ -17,7 +18,10 @@ def check_files(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         action = planned.action
         if not isinstance(action, WriteFile):
             continue
-        service = source.desired.services.get(planned.service)
+        is_copy = purpose_of(planned.service) is Purpose.LOAD_TEST
+        service = source.desired.services.get(
+            original_service(planned.service) if is_copy else planned.service
+        )
         if service is None or action.file not in service.files:
             yield refused(planned, "unwanted", "writes a file that no manifest declares")
         location = FileLocation(vmid=action.vmid, node=action.node, path=action.file.path)

@@ -89,7 +89,7 @@ def _use(builder: PlanBuilder, copy: ExistingCopy, network: TestNetwork) -> Prop
     if wanted is not None and run is not None:
         is_new = guest.power is Power.STOPPED and run.started_at is None
         if is_new and copy.commit is not None:
-            step = try_commit.next_step(builder, wanted.original, copy.commit, guest, network)
+            step = try_commit.next_step(builder, wanted, copy.commit, guest, network)
         else:
             step = recoveries.measure(builder, guest, wanted, run)
         if step is not None:
@@ -128,6 +128,9 @@ def _reason_to_delete(builder: PlanBuilder, copy: ExistingCopy) -> str:
         order = builder.orders.test_copies.get((original_service(replica[0]), replica[1]))
         is_ordered = isinstance(order, DeletionOrder)
         return f"{order.by} ordered it" if is_ordered and order is not None else ""
+    if purpose_of(replica[0]) is Purpose.LOAD_TEST:
+        is_needed = run is not None and wanted is not None and run.run == wanted.run
+        return "" if is_needed else "no load test needs it any more"
     if run is None or wanted is None or run.run != wanted.run:
         return "its restore test has ended"
     if run.checked is None or recoveries.next_recovery(wanted, run) is not None:
@@ -142,7 +145,7 @@ def _checked(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
     guest, run = copy.guest, copy.run
     until = mark_of(guest).until
     assert until is not None, "a copy without an end is deleted"
-    commit = f" with commit {copy.commit.id}" if copy.commit is not None else ""
+    commit = f" with commit {copy.commit.id}" if copy.commit is not None and copy.commit.id else ""
     kept = f"a copy{commit} on the test network, deleted after {instant_text(until)}"
     if run is not None and run.checked is not None:
         why = f": {run.checked.message}" if run.checked.message else ""

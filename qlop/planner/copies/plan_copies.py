@@ -4,6 +4,8 @@ The step depends only on the cluster, the journal and the orders. So a copy cont
 was stopped at any step. A restore test has passed only when its copy is deleted.
 """
 
+from collections.abc import Collection, Iterable
+
 from qlop.model.action.action import DeleteCopy
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_copy import (
@@ -34,9 +36,18 @@ RESTORES_MAX = 2
 
 
 def plan_copies(builder: PlanBuilder) -> None:
-    """Plan the next step of each copy that exists or is wanted."""
-    wanted = {copy.replica: copy for copy in wanted_copies(builder)}
+    """Plan the next step of each copy that exists or is wanted, except for load tests."""
+    plan_wanted(builder, wanted_copies(builder), {Purpose.RESTORE_TEST, Purpose.TEST_COPY})
+
+
+def plan_wanted(
+    builder: PlanBuilder, copies: Iterable[WantedCopy], purposes: Collection[Purpose]
+) -> None:
+    """Plan the next step of ``copies``, and of all existing copies with these purposes."""
+    wanted = {copy.replica: copy for copy in copies}
     for replica in sorted({*wanted, *builder.ownership.copies, *_interrupted(builder)}):
+        if purpose_of(replica[0]) not in purposes:
+            continue
         name = _name(builder, replica)
         if in_flight.hold(builder, name, replica):
             continue
@@ -91,7 +102,8 @@ def _missing(
             result.note_end(builder, wanted, run, TestResult.FAILED, run.error)
             return _ended(wanted, f"The backup could not be restored: {run.error}")
         return None
-    if is_same and run is not None and run.restored_at is not None:
+    is_made_once = wanted.purpose is not Purpose.LOAD_TEST
+    if is_made_once and is_same and run is not None and run.restored_at is not None:
         result.note_deleted(builder, wanted, run)
         # The time in the owner mark has no seconds, so a copy ends shortly before its order.
         is_over = wanted.kept_until.replace(second=0, microsecond=0) <= builder.source.now
@@ -116,6 +128,9 @@ def _ended(wanted: WantedCopy, text: str) -> Proposal | None:
     """Return the state of a test copy that no longer exists. A restore test has a result."""
     if wanted.purpose is Purpose.RESTORE_TEST:
         return None
+    if wanted.purpose is Purpose.LOAD_TEST:
+        remedy = "Make a new backup, then run `qlop load-test` again."
+        return Proposal(held=Held(reason=Hold.LOAD_TEST_BLOCKED, message=text, remedy=remedy))
     again = f"To make another one: `qlop test-copy {wanted.original.name}`."
     return Proposal(held=Held(reason=Hold.MISSING, message=text, remedy=again))
 

@@ -252,12 +252,16 @@ def _action(
     )
 
 
-_PREFIXES = {Purpose.RESTORE_TEST: "restore-test", Purpose.TEST_COPY: "copy"}
+_PREFIXES = {
+    Purpose.RESTORE_TEST: "restore-test",
+    Purpose.TEST_COPY: "copy",
+    Purpose.LOAD_TEST: "load-test",
+}
 
 
 def _notes(wanted: WantedCopy) -> str:
     end = f"qlop deletes it after {instant_text(wanted.kept_until)}"
-    if wanted.purpose is Purpose.RESTORE_TEST:
+    if wanted.purpose is not Purpose.TEST_COPY:
         end = "qlop deletes it after the checks"
     return (
         f"Copy of {wanted.original.name} from the backup of {instant_text(wanted.taken_at)}, on a"

@@ -9,12 +9,13 @@ from qlop.model.desired.restore_test import TestNetwork
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.desired.tried_commit import TriedCommit
 from qlop.model.guest.guest import OptionValue
-from qlop.model.guest.guest_copy import Purpose, name_of_copy
+from qlop.model.guest.guest_copy import name_of_copy
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal
 from qlop.planner.config import config_actions, config_diff, root_only
 from qlop.planner.copies import closed, restore_copy
+from qlop.planner.copies.wanted import WantedCopy
 from qlop.planner.ownership.ownership import config_of
 
 _KEPT = frozenset(
@@ -45,7 +46,7 @@ def settings_in(commit: str, want: DesiredGuest) -> TriedCommit:
         options={
             key: value
             for key, value in want.options.items()
-            if _is_allowed(key, value) and want.change_policy.of_field(key) not in unchanged
+            if is_allowed(key, value) and want.change_policy.of_field(key) not in unchanged
         },
         disks=tuple(disk for disk in want.disks if disk.volume is None),
         memory_bytes=want.memory_bytes,
@@ -59,7 +60,7 @@ def left_out(old: DesiredGuest, new: DesiredGuest) -> Iterator[str]:
     if old.nics != new.nics:
         yield "networks"
     for key, value in sorted(new.options.items()):
-        if not _is_allowed(key, value) and old.options.get(key) != value:
+        if not is_allowed(key, value) and old.options.get(key) != value:
             yield key
     places = {disk.slot: (disk.storage, disk.volume) for disk in old.disks}
     for disk in new.disks:
@@ -69,14 +70,15 @@ def left_out(old: DesiredGuest, new: DesiredGuest) -> Iterator[str]:
 
 def next_step(
     builder: PlanBuilder,
-    original: DesiredGuest,
+    wanted: WantedCopy,
     commit: TriedCommit,
     guest: ObservedGuest,
     network: TestNetwork,
 ) -> Proposal | None:
     """Return the next change of a stopped copy, or why it is not possible. None if it may start."""
     have = config_of(guest)
-    want = _manifest_of_copy(original, commit, have, network)
+    want = _manifest_of_copy(wanted, commit, have, network)
+    origin = f"commit {commit.id}" if commit.id else "this measurement"
     diff = config_diff.ConfigDiff()
     config_diff.compare(diff, want, have, ())
     root_only.hold_back(diff, want, guest, have)
@@ -84,27 +86,28 @@ def next_step(
         builder, guest.node, network, _added_bytes(want, have), commit.memory_bytes
     )
     if held is not None:
-        return Proposal(held=replace(held, message=f"Commit {commit.id}: {held.message}"))
+        return Proposal(held=replace(held, message=f"{origin.capitalize()}: {held.message}"))
     steps = config_actions.steps_for(
         want, guest, have, diff, builder.source.history, digest=have.digest
     )
     if not steps:
         return None
-    return Proposal(steps=(replace(steps[0], reason=f"in commit {commit.id}, {steps[0].reason}"),))
+    return Proposal(steps=(replace(steps[0], reason=f"in {origin}, {steps[0].reason}"),))
 
 
-def _is_allowed(key: str, value: OptionValue) -> bool:
+def is_allowed(key: str, value: OptionValue) -> bool:
+    """Return whether a copy may get this option."""
     return not (key in _KEPT or _SLOTS.fullmatch(key) or closed.uses_node(key, value))
 
 
 def _manifest_of_copy(
-    original: DesiredGuest, commit: TriedCommit, have: GuestConfig, network: TestNetwork
+    wanted: WantedCopy, commit: TriedCommit, have: GuestConfig, network: TestNetwork
 ) -> DesiredGuest:
     """Return what the copy should be. Orders come from outside, so they are filtered again."""
     return replace(
-        original,
-        name=name_of_copy(Purpose.TEST_COPY, original.name),
-        options={key: value for key, value in commit.options.items() if _is_allowed(key, value)},
+        wanted.original,
+        name=name_of_copy(wanted.purpose, wanted.original.name),
+        options={key: value for key, value in commit.options.items() if is_allowed(key, value)},
         disks=tuple(
             replace(disk, storage=network.storage, format=None)
             for disk in commit.disks

@@ -100,7 +100,7 @@ def _ordered(want: DesiredGuest, order: MakeCopy) -> WantedCopy:
 
 
 def _scheduled(builder: PlanBuilder, due: _DueTest, test: DesiredRestoreTest) -> WantedCopy:
-    backup, problem = _newest_backup(builder, builder.ownership.owned[replica_of(due.original)])
+    backup, problem = newest_backup(builder, builder.ownership.owned[replica_of(due.original)])
     return WantedCopy(
         original=due.original,
         purpose=Purpose.RESTORE_TEST,
@@ -157,7 +157,7 @@ def _has_ended(builder: PlanBuilder, replica: ReplicaId, run: str) -> bool:
     return any(result.run == run for result in results)
 
 
-def _newest_backup(
+def newest_backup(
     builder: PlanBuilder, guest: ObservedGuest
 ) -> tuple[ObservedBackup | None, tuple[TestResult, str] | None]:
     """Return the newest usable backup of a guest, or the result of its test without one."""

@@ -68,6 +68,27 @@ def set_verdicts(builder: PlanBuilder, differing: Mapping[ObjectId, GuestName]) 
         builder.set_object_verdict(subject, builder.verdicts[name].verdict)
 
 
+def next_write(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Proposal | None:
+    """Return the write of the first of ``files`` that differs in a guest, None if all match.
+
+    Unmanaged files are never written, so they don't count.
+    """
+    files = builder.source.desired.services[want.service].files
+    located = {
+        FileLocation(vmid=guest.vmid, node=guest.node, path=file.path): file
+        for file in files
+        if not file.is_generated
+    }
+    builder.ask(Questions(guest_files=frozenset(located)))
+    for location, file in located.items():
+        result = _compare(builder, want, file, location)
+        if isinstance(result, WriteFile):
+            return _allowed(builder, want, guest, [result])
+        if isinstance(result, Held) and result.reason is not Hold.NOT_OURS:
+            return Proposal(held=result)
+    return None
+
+
 def _guests_with_files(builder: PlanBuilder) -> Iterator[tuple[DesiredGuest, ObservedGuest]]:
     desired = builder.source.desired
     services = (service for service in desired.services.values() if service.files)

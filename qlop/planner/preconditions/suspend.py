@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 
 from qlop.model.action.action import nodes_of
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Freeze, Orders, Suspend
@@ -48,6 +49,15 @@ def service_hold(
         if any(order.scope.covers(guest, name, nodes) for guest in names):
             return _held(order)
     return None
+
+
+def hold_of_guest(orders: Orders, want: DesiredGuest, nodes: tuple[str, ...]) -> Held | None:
+    """Return the hold of a guest on these nodes if it is suspended or frozen, else None."""
+    suspensions = (
+        one for one in orders.suspensions if one.scope.covers(want.name, want.service, nodes)
+    )
+    order = next(iter(orders.freezes), None) or next(suspensions, None)
+    return _held(order) if order is not None else None
 
 
 def _suspension_of(orders: Orders, chain: Iterable[PlannedAction]) -> Suspend | None:

@@ -23,7 +23,7 @@ FULL_SHARE = 0.9
 """Fuller storages and file systems need attention."""
 
 _PASSING_HOLDS = frozenset(
-    {Hold.IN_FLIGHT, Hold.TASK_RUNNING, Hold.ROLLOUT, Hold.BUDGET, Hold.VERIFYING}
+    {Hold.IN_FLIGHT, Hold.TASK_RUNNING, Hold.ROLLOUT, Hold.BUDGET, Hold.VERIFYING, Hold.LOAD_TEST}
 )
 """Holds that are part of a normal change."""
 

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 
 from qlop.model.backup_status import BackupState, BackupStatus
 from qlop.model.dump_status import DumpStatus
+from qlop.model.history.load_tests import LOAD_TEST_FAILED
 from qlop.model.history.restore_tests import RESTORE_TEST_FAILED
 from qlop.model.status import Status
 from qlop.telemetry.gauges.gauge import StatusGauge, counting, single, timestamp
@@ -42,6 +43,11 @@ GAUGES = (
         "backup_oldest_timestamp_seconds",
         "Time of the newest usable backup of the guest where it is the oldest; 0 if none.",
         _oldest_backup,
+    ),
+    single(
+        "load_tests_failed",
+        "Services whose present revision has failed its load test, or whose test is broken.",
+        lambda status: sum(finding.code == LOAD_TEST_FAILED for finding in status.findings),
     ),
     single(
         "restore_tests_failed",

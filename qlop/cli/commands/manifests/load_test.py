@@ -1,0 +1,92 @@
+"""``qlop load-test NAME``: run the load test of a service, and show the figures."""
+
+import time
+from datetime import timedelta
+from pathlib import Path
+from typing import Annotated
+
+import typer
+from pydantic import BaseModel
+
+from qlop.cli.commands.state.status import show_reply
+from qlop.cli.support import daemon_client, options, order_options, terminal
+from qlop.cli.support.daemon_client import DaemonReply, Refusal
+from qlop.cli.support.order_options import EndOptions, OrderOptions
+from qlop.cli.support.terminal import CommandError
+from qlop.model.history.load_tests import LoadTested
+from qlop.model.history.restore_tests import TestResult
+from qlop.model.ids import ServiceName
+from qlop.model.orders import RunLoadTest
+from qlop.model.plan.verdict import Held, Hold
+
+ORDERED_FOR = timedelta(days=1)
+POLL_S = 0.5
+NOTICED_WITHIN_S = 120
+"""How long the daemon may take to plan with a new order."""
+
+Name = Annotated[str, typer.Argument(help="A service with a loadTest.")]
+Last = Annotated[bool, typer.Option("--last", help="Show the last test, and run none.")]
+
+
+class _Report(BaseModel):
+    after: LoadTested | None
+    next: Held | None
+    order: str | None
+
+
+def load_test(
+    name: Name,
+    *,
+    last: Last = False,
+    end: EndOptions,
+    given: OrderOptions,
+    as_json: options.Json = False,
+) -> int:
+    """Run the load test of a service, and compare the figures before and after.
+
+    The daemon runs the test, and continues after Ctrl-C. The exit code is 0 only if the test has passed.
+    """
+    socket = options.socket_of(given.config, given.overrides)
+    reply, report = _ask(socket, name)
+    if not last:
+        order = RunLoadTest(
+            **order_options.head(given, end, default=ORDERED_FOR), service=ServiceName(name)
+        )
+        (recorded,) = order_options.deliver([order], given)
+        terminal.show_note(f"The test is ordered. To stop it: `qlop revoke {recorded.id}`.")
+        reply, report = _follow(socket, name, recorded.id)
+    show_reply(reply, as_json=as_json)
+    return 0 if report.after is not None and report.after.result is TestResult.PASSED else 1
+
+
+def _ask(socket: Path, name: str) -> tuple[DaemonReply, _Report]:
+    reply = daemon_client.ask(socket, "load-tests", name)
+    if reply is None:
+        raise CommandError("Load tests require the daemon, which is not running.")
+    if isinstance(reply, Refusal):
+        raise CommandError(reply.message)
+    return reply, _Report.model_validate(reply.document)
+
+
+def _follow(socket: Path, name: str, order: str) -> tuple[DaemonReply, _Report]:
+    """Show the progress of a test until it has ended.
+
+    Raises:
+        CommandError: if the test can't continue now.
+    """
+    shown, deadline = "", time.monotonic() + NOTICED_WITHIN_S
+    while True:
+        time.sleep(POLL_S)
+        reply, report = _ask(socket, name)
+        if report.after is not None and report.after.run == order:
+            return reply, report
+        if report.order != order or report.next is None:
+            if shown or time.monotonic() > deadline:
+                raise CommandError("The daemon is not working on this order. See `qlop status`.")
+        elif report.next.reason is not Hold.LOAD_TEST:
+            raise CommandError(
+                f"The test can't continue now. {report.next.message} {report.next.remedy}"
+            )
+        elif report.next.message != shown:
+            shown = report.next.message
+            terminal.show_note(shown)

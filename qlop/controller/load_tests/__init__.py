@@ -1,0 +1,1 @@
+"""Run load tests with k6."""

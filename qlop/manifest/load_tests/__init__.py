@@ -1,0 +1,1 @@
+"""Read ``loadTest`` of a service."""

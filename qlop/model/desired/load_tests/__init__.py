@@ -1,0 +1,1 @@
+"""Load tests in the manifests."""

@@ -1,0 +1,1 @@
+"""Let changes wait for their load tests."""

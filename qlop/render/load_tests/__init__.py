@@ -1,0 +1,1 @@
+"""Show load tests."""

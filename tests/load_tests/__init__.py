@@ -1,0 +1,1 @@
+"""Load tests with the real k6, and the rules for them."""

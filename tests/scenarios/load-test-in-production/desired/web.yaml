@@ -1,0 +1,18 @@
+apiVersion: qlop/v1
+kind: Service
+metadata: {name: web}
+spec:
+  type: vm
+  replicas: 3
+  source: {clone: {template: debian-12-cloud, storage: local-lvm}}
+  cpu: {cores: 2}
+  memory: 2GiB
+  scsiController: virtio-scsi-single
+  disks:
+    - {slot: scsi0, size: 8GiB}
+  networks:
+    - {bridge: vmbr0, vlan: 20, address: "10.0.20.1{index}/24", gateway: 10.0.20.1}
+  cloudInit: {user: admin}
+  agent: true
+  tags: [web]
+  changes: {impact: {reboot: do}}
