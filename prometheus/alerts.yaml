@@ -155,6 +155,14 @@ groups:
           summary: The access to {{ $labels.service }} differs from its allowFrom.
           description: A declared path is shut, or another one is open. `qlop access` shows which.
 
+      - alert: QlopSoftwareNotCurrent
+        expr: qlop_software_held{reason=~"run-failed|software-drift|guest-unreachable|rollout-stalled|no-snapshot"}
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The software of guest {{ $labels.guest }} needs attention ({{ $labels.reason }}).
+          description: Run `qlop explain {{ $labels.kind }}/{{ $labels.guest }}` for the reason.
+
       - alert: QlopDrainBlocked
         expr: qlop_drain_state{state="blocked"} == 1
         for: 30m

@@ -5,7 +5,7 @@ Ports exchange simple data. Every error is a ``PortError`` of one of six kinds.
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -16,6 +16,7 @@ from urllib.parse import quote
 from typing_extensions import override
 
 from qlop.model.guest.health import Answer, NetworkCheck
+from qlop.model.guest.run import RunPlace
 from qlop.model.history.records import JournalRecord
 from qlop.model.plan.access import ProbePath
 
@@ -297,6 +298,10 @@ class GuestShell(Protocol):
             PortError: ``TRANSIENT`` or ``DENIED`` if it could not be started.
         """
         ...
+
+
+GuestLogins = Callable[[RunPlace], AbstractAsyncContextManager[GuestShell]]
+"""Opens an SSH connection to the guest of a run."""
 
 
 class FileReader(Protocol):

@@ -16,7 +16,7 @@ from qlop.controller.cluster_lease import ClusterLease, LeaseState
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.dumps.runner import DumpAccess, DumpRunner
 from qlop.controller.git_watch import GitWatch
-from qlop.controller.guest_shells import GuestShellOpener
+from qlop.controller.guest_shells import GuestShellOpener, logins_for_runs
 from qlop.controller.lease import FileLease
 from qlop.controller.load_tests.k6 import K6
 from qlop.controller.load_tests.runner import LoadTestRunner
@@ -30,7 +30,7 @@ from qlop.controller.traffic.gateway_trail import GatewayTrail
 from qlop.controller.traffic.gateway_watch import GatewayWatch
 from qlop.controller.triggers import Triggers
 from qlop.executor.executor import Executor, GuestShells
-from qlop.journal import sqlite
+from qlop.journal import run_output, sqlite
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
 from qlop.journal.orderbook import SqliteOrderBook
@@ -303,7 +303,7 @@ def _assemble(
     ids, triggers, cluster_clock = SystemIds(), Triggers(), ClusterClock(clock)
     api.on_date = cluster_clock.note
     shell = _shell(settings)
-    observer = Observer(api, clock, shell=shell)
+    observer = Observer(api, clock, shell=shell, logins=logins_for_runs(api, settings.guest_ssh))
     prober = NetworkProber()
     secrets = SecretStore(settings.secrets)
     health_monitor = HealthMonitor(
@@ -378,6 +378,8 @@ def _add_executor(
         secrets=parts.secrets,
         guest_shells=_guest_shells(parts, api, settings.guest_ssh),
         node_shell=node_shell(settings),
+        logins=logins_for_runs(api, settings.guest_ssh),
+        run_outputs=run_output.folder_of(settings.journal),
         may_dispatch=lambda: not lease.obstacle(),
         confirm_lease=lease.confirm,
     )

@@ -31,6 +31,7 @@ COMMANDS: Final[Mapping[str, str]] = {
     "status": "state.status.status",
     "explain": "state.explain.explain",
     "history": "state.history.history",
+    "output": "state.output.output",
     "heal": "state.heal.application",
     "docs": "state.docs.docs",
     "mcp": "state.mcp.mcp",

@@ -1,15 +1,20 @@
-"""Open SSH connections to guests, to restart their units."""
+"""Open SSH connections to guests, to restart their units and to start runs."""
 
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from functools import partial
 
 from qlop.controller.dumps import reachable_guest
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.run import RunPlace
 from qlop.model.ids import GuestName
 from qlop.model.plan.plan import PlanInput
-from qlop.ports import ErrorKind, GuestShell, PortError, PveApi
+from qlop.ports import ErrorKind, GuestLogins, GuestShell, PortError, PveApi
+from qlop.pve.software.run_records import read_through_agent
 from qlop.remote.guest_identity import check_guest
 from qlop.remote.guest_shell import SshGuestShell
+from qlop.remote.login import Login
 from qlop.settings import GuestSshSettings
 
 
@@ -38,9 +43,45 @@ class GuestShellOpener:
         reached = await reachable_guest.reach(self.api, self.settings, want, guest)
         if isinstance(reached, str):
             raise PortError(ErrorKind.INVALID, reached)
-        shell = SshGuestShell(reached.login)
-        try:
-            await check_guest(shell, name, reached.macs)
+        async with _checked_shell(reached.login, reached.macs) as shell:
             yield shell
-        finally:
-            await shell.close()
+
+
+def logins_for_runs(api: PveApi, settings: GuestSshSettings | None) -> GuestLogins | None:
+    """Return what opens connections for runs, None without settings."""
+    return partial(_open_for_run, api, settings) if settings is not None else None
+
+
+@asynccontextmanager
+async def _open_for_run(
+    api: PveApi, settings: GuestSshSettings, place: RunPlace
+) -> AsyncIterator[GuestShell]:
+    login = Login(
+        host=place.address,
+        port=settings.port,
+        user=settings.user,
+        key_file=settings.key_file,
+        known_hosts=settings.known_hosts,
+        name=place.name,
+        host_key=await _host_key(api, place) if place.kind is GuestKind.VM else "",
+    )
+    async with _checked_shell(login, place.macs) as shell:
+        yield shell
+
+
+async def _host_key(api: PveApi, place: RunPlace) -> str:
+    """Return the host key of a VM. It comes through PVE, so nobody on the network can forge it."""
+    for kind in ("ed25519", "ecdsa", "rsa"):
+        if key := await read_through_agent(api, place, f"/etc/ssh/ssh_host_{kind}_key.pub"):
+            return key
+    raise PortError(ErrorKind.TRANSIENT, f"{place.name} has no host key in /etc/ssh")
+
+
+@asynccontextmanager
+async def _checked_shell(login: Login, macs: Collection[str]) -> AsyncIterator[GuestShell]:
+    shell = SshGuestShell(login)
+    try:
+        await check_guest(shell, login.name, macs)
+        yield shell
+    finally:
+        await shell.close()

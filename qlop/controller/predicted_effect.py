@@ -15,6 +15,7 @@ from qlop.controller.traffic.predicted_rules import with_rules
 from qlop.model.action.action import (
     AssignPool,
     BackUpGuest,
+    CheckSoftware,
     CloneGuest,
     ConfigureGuest,
     CreateGuest,
@@ -28,6 +29,7 @@ from qlop.model.action.action import (
     MarkForReplacement,
     MigrateGuest,
     ProtectBackup,
+    ProvisionGuest,
     ReassignDisk,
     RebootGuest,
     RegenerateCloudInit,
@@ -39,10 +41,12 @@ from qlop.model.action.action import (
     RestoreGuest,
     ResumeGuest,
     RollbackSnapshot,
+    RunAction,
     SetServers,
     ShutdownGuest,
     StartGuest,
     StopCopy,
+    UpdatePackages,
     WriteFile,
 )
 from qlop.model.guest import guest_file
@@ -53,6 +57,8 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import base_of, render, render_properties
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.guest.owner_mark import derived_mac, derived_uuid, parse_mark
+from qlop.model.guest.run import GuestRun, RunState
+from qlop.model.history.run_fold import EXPECTS_RUN
 from qlop.model.ids import ClusterName, NodeName, PoolId, ServiceName, StorageId, VmId
 from qlop.model.observed.archive import Archive
 from qlop.model.observed.cluster_object import ObservedObject
@@ -84,9 +90,27 @@ def after(observed: Observed, planned: Planned, at: datetime) -> Observed:
     if isinstance(planned, PlannedObject):
         return _with_object(observed, planned)
     try:
-        return _after(observed, planned, planned.action, at)
+        return _after(_with_run(observed, planned, at), planned, planned.action, at)
     except FormatError:
         return observed
+
+
+def _with_run(observed: Observed, planned: PlannedAction, at: datetime) -> Observed:
+    """Return the cluster with the record of a run. A new guest has no records."""
+    action, runs = planned.action, {}
+    if isinstance(action, RunAction):
+        before = observed.guest_runs.get(action.vmid)
+        runs = {**before.value} if isinstance(before, Known) else {}
+        runs[action.run] = GuestRun(
+            id=planned.id,
+            at=at,
+            state=RunState.SUCCEEDED,
+            hardware_id=planned.hardware_id,
+            basis=action.basis,
+        )
+    elif not isinstance(action, CloneGuest | CreateGuest) or EXPECTS_RUN not in planned.expects:
+        return observed
+    return replace(observed, guest_runs={**observed.guest_runs, action.vmid: Known(runs)})
 
 
 def _with_object(observed: Observed, planned: PlannedObject) -> Observed:
@@ -220,7 +244,14 @@ def _changed(  # noqa: C901 - one case for each action
         case ShutdownGuest() | StopCopy():
             return replace(guest, power=Power.STOPPED, config=settled)
         case (
-            RegenerateCloudInit() | RollbackSnapshot() | RestartUnit() | WriteFile() | ResetGuest()
+            RegenerateCloudInit()
+            | RollbackSnapshot()
+            | RestartUnit()
+            | WriteFile()
+            | ResetGuest()
+            | ProvisionGuest()
+            | UpdatePackages()
+            | CheckSoftware()
         ):
             return guest
         case (

@@ -291,6 +291,13 @@ def _was_deleted(want: DesiredGuest, observed: Observed, history: History) -> bo
 def _is_in_service(want: DesiredGuest, history: History) -> bool:
     replica = want.service, want.index
     reserved = history.reservations.get(replica)
+    running = history.inflight.get(want.name)
+    if (
+        running is not None
+        and running.intended.vmid in history.unprovisioned
+        and running.intended.verb is Verb.PROVISION
+    ):
+        return False  # A new guest is unhealthy until its software is installed.
     if reserved is None or reserved.ran or replica in history.vanished:
         return want.power is Power.RUNNING
     known = history.last_known.get(reserved.vmid)  # A person or PVE HA may have started it.

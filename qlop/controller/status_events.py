@@ -242,7 +242,9 @@ def _matches(verdict: Verdict) -> bool:
             return True
         case Act(actions=actions, held=held):
             verbs = {subject_and_verb(action)[1] for action in actions}
-            return held is None and bool(verbs) and verbs <= _RESTARTS
+            return (
+                held is None and bool(verbs) and verbs <= _RESTARTS | {Verb.CHECK_SOFTWARE.value}
+            )
         case Held(reason=reason):
             return reason in _OF_HEALTH
         case _ as never:

@@ -131,6 +131,9 @@ async def _missing(  # noqa: C901 - one case for each effect
             | Verb.REGENERATE
             | Verb.ASSIGN_POOL
             | Verb.PROTECT_BACKUP
+            | Verb.PROVISION
+            | Verb.UPDATE_PACKAGES
+            | Verb.CHECK_SOFTWARE
             | Verb.RESTART_UNIT
             | Verb.WRITE_FILE
             | Verb.SET_SERVERS

@@ -11,6 +11,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
+from pathlib import Path
 
 import structlog
 
@@ -20,10 +21,19 @@ from qlop.executor.guest_agent import CommandRunner, GuestAgent
 from qlop.executor.quorum import QuorumCheck
 from qlop.executor.restart_unit import restart_unit
 from qlop.executor.set_servers import set_servers
+from qlop.executor.software.guest_runs import GuestRunner
 from qlop.executor.tasks import TaskWatch
 from qlop.executor.write_file import write_file
 from qlop.journal.ledger import Ledger
-from qlop.model.action.action import EditObject, ObjectAction, RestartUnit, SetServers, WriteFile
+from qlop.model.action.action import (
+    EditObject,
+    ObjectAction,
+    RestartUnit,
+    RunAction,
+    SetServers,
+    WriteFile,
+)
+from qlop.model.action.traits import TRAITS, Effect
 from qlop.model.desired.site_policy import Limits
 from qlop.model.event import Event, EventKind
 from qlop.model.history.drains import HA_MODE
@@ -46,6 +56,7 @@ from qlop.model.plan.plan import Plan, Planned, PlannedObject
 from qlop.ports import (
     Clock,
     ErrorKind,
+    GuestLogins,
     GuestShell,
     PathProber,
     PortError,
@@ -55,6 +66,7 @@ from qlop.ports import (
 )
 from qlop.pve import calls
 from qlop.pve.parse import parse_dispatched
+from qlop.pve.software.run_records import RunReader
 from qlop.render.action import ending_text, started_text
 from qlop.secrets.store import SecretStore
 
@@ -107,6 +119,8 @@ class Executor:
         path_prober: PathProber | None = None,
         secrets: SecretStore | None = None,
         node_shell: RemoteShell | None = None,
+        logins: GuestLogins | None = None,
+        run_outputs: Path | None = None,
     ) -> None:
         """Prepare. Before each request, ``may_dispatch`` returns whether qlop holds the lease.
 
@@ -133,6 +147,9 @@ class Executor:
                 has_lease=may_dispatch,
                 is_stopping=lambda: self._is_stopped,
             )
+        )
+        self._runner = GuestRunner(
+            reader=RunReader(api, logins), clock=clock, secrets=self._secrets, outputs=run_outputs
         )
         self._watch = TaskWatch(api, clock)
         self._quorum = QuorumCheck(api, clock)
@@ -312,6 +329,8 @@ class Executor:
             return self._not_sent(intended, "this qlop no longer holds the lease")
         if isinstance(planned.action, RestartUnit | WriteFile | SetServers):
             return await self._run_in_guest(running, planned.action)
+        if isinstance(planned.action, RunAction) and isinstance(intended, Intended):
+            return await self._start_run(running, intended, planned.action)
         if isinstance(planned.action, EditObject) and HA_MODE in planned.action.options:
             return await self._switch_ha_mode(running, planned.action)
         if isinstance(planned, PlannedObject) and planned.access is not None:
@@ -359,6 +378,26 @@ class Executor:
             running.is_sending = False
         await ha_mode.wait_for_effect(self._api, self._clock, action)
         return self._finished(running.intended, Outcome.SUCCEEDED)
+
+    async def _start_run(
+        self, running: _RunningAction, intended: Intended, action: RunAction
+    ) -> Finished:
+        running.was_sent = running.is_sending = True
+        try:
+            await self._runner.start(action, intended)
+        except PortError as error:
+            if error.kind in {ErrorKind.CONFLICT, ErrorKind.TRANSIENT}:
+                return self._not_sent(intended, str(error), error.kind)
+            raise
+        finally:
+            running.is_sending = False
+        return await self._follow_run(intended)
+
+    async def _follow_run(self, intended: Intended) -> Finished:
+        summary = await self._runner.follow(
+            intended, lambda: self._record(self._dispatched(intended, None))
+        )
+        return self._finished(intended, Outcome.SUCCEEDED, summary)
 
     async def _run_in_guest(
         self, running: _RunningAction, action: RestartUnit | WriteFile | SetServers
@@ -411,6 +450,8 @@ class Executor:
         return upid
 
     async def _continue(self, left: Inflight[AnyIntended]) -> Finished:
+        if isinstance(left.intended, Intended) and TRAITS[left.intended.verb].effect is Effect.RUN:
+            return await self._follow_run(left.intended)
         if left.upid is not None:
             log.info("following task again", subject=left.intended.subject, upid=left.upid)
             return await self._follow(left.intended, left.upid)

@@ -9,19 +9,23 @@ from datetime import datetime
 
 from qlop.model.action.action import (
     BackUpGuest,
+    CheckSoftware,
     CloneGuest,
     CreateSnapshot,
     DeleteBackup,
     DeleteSnapshot,
     GuestAction,
     ProtectBackup,
+    ProvisionGuest,
     ReassignDisk,
     ResizeDisk,
     RollbackSnapshot,
+    UpdatePackages,
     destination,
     verb_of,
 )
 from qlop.model.action.action_id import approval_key
+from qlop.model.history import run_fold
 from qlop.model.history.records import (
     EXPECTS_HOLDER,
     EXPECTS_PROTECTED,
@@ -85,6 +89,12 @@ def intended_for(planned: Planned, *, cycle: CycleId, attempt: int, at: datetime
 
 def _expected_effect(action: GuestAction) -> Mapping[str, str]:
     match action:
+        case ProvisionGuest() | UpdatePackages() | CheckSoftware():
+            return {
+                run_fold.EXPECTS_RUN: action.run.value,
+                run_fold.EXPECTS_BASIS: action.basis,
+                run_fold.EXPECTS_TIMEOUT: str(action.timeout_s),
+            }
         case ResizeDisk():
             return {EXPECTS_SLOT: action.slot, EXPECTS_SIZE: str(action.size_bytes)}
         case ReassignDisk():

@@ -35,6 +35,7 @@ from qlop.model.history.records import (
     Tombstone,
     TombstoneCleared,
 )
+from qlop.model.history.run_fold import CHANGING_RUNS, fingerprint_of
 from qlop.model.history.trial import TrialRole, is_visible
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, ServiceName, VmId
@@ -192,6 +193,9 @@ def _entries(attempt: _Attempt) -> Iterator[tuple[object, ...]]:
         yield ("in flight", intended.subject)
     if isinstance(intended, Intended):
         yield from _guest_entries(attempt, intended)
+        if intended.verb in CHANGING_RUNS:
+            run = (intended.replica, intended.vmid, fingerprint_of(intended), intended.role)
+            yield ("run", *run, attempt.was_sent, attempt.ending)
     elif service_of(intended.subject):
         yield ("security group", intended.subject)
     elif HA_MODE in intended.options and attempt.was_sent:

@@ -63,6 +63,9 @@ _KINDS: Mapping[type[JournalRecord], tuple[str, int]] = {
 """The name of each kind in the journal, and the oldest format that supports it."""
 
 _NEW_VERBS = {
+    Verb.PROVISION: 5,
+    Verb.UPDATE_PACKAGES: 5,
+    Verb.CHECK_SOFTWARE: 5,
     Verb.RESTART_UNIT: 5,
     Verb.RESTART: 5,
     Verb.RESET: 5,

@@ -8,6 +8,7 @@ from qlop.manifest import crosscheck
 from qlop.manifest.inherit.resolve import Resolver
 from qlop.manifest.lower.cluster import check_cluster, lower_cluster
 from qlop.manifest.lower.restore_tests import LoweredTests, lower_restore_tests
+from qlop.manifest.lower.software.provision import is_for_guests
 from qlop.manifest.lower_dumps import LoweredDumps, lower_dumps
 from qlop.manifest.lower_service import Lowered, lower_service
 from qlop.manifest.schema import windows
@@ -52,6 +53,8 @@ class Memory:
     files: Mapping[str, CheckedFile] = field(default_factory=dict)
     services: Mapping[str, Lowered] = field(default_factory=dict)
     secrets: Mapping[str, bytes] = field(default_factory=dict)
+    for_guests: Mapping[str, SourceFile] = field(default_factory=dict)
+    """Playbooks, scripts and their files, by path."""
     tree_findings: tuple[Finding, ...] | None = None
     """The findings of the ``SourceTree``. None if loading stopped early."""
 
@@ -95,6 +98,7 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
         findings.extend(check_cluster(cluster, spec))
         findings.extend(crosscheck.check_pruned_services(cluster, spec, known))
     secrets = _secrets(tree, memory)
+    memory = _with_files_for_guests(tree, memory)
     plain = _services(entries, cluster, spec, memory, secrets)
     site = Site(cluster=spec, entries=entries, services=plain, secrets=secrets)
     services = access.with_addresses(replace(site, services=kinds.equip(site)))
@@ -116,7 +120,9 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
         desired = _desired(
             lower_cluster(cluster, spec), spec, services, tests, dumps, secrets=secrets
         )
-    memory = Memory(files=files, services=plain, secrets=secrets, tree_findings=tree.findings)
+    memory = replace(
+        memory, files=files, services=plain, secrets=secrets, tree_findings=tree.findings
+    )
     return Loaded(desired=desired, findings=ordered, memory=memory)
 
 
@@ -157,7 +163,7 @@ def _shortened(findings: list[Finding]) -> tuple[Finding, ...]:
 def _check_file(file: SourceFile, known: CheckedFile | None) -> CheckedFile:
     if known is not None and known.digest == digest_of(file):
         return known
-    if name_of_file(file.path) is not None:
+    if name_of_file(file.path) is not None or is_for_guests(file):
         return CheckedFile(digest=digest_of(file), entries=(), findings=())
     parsed = parse_file(file)
     entries: list[Entry] = []
@@ -174,6 +180,11 @@ def _secrets(tree: SourceTree, memory: Memory) -> Mapping[str, bytes]:
     """Return the encrypted files by name: the same object as before if none has changed."""
     found = {name: file.content for file in tree.files if (name := name_of_file(file.path))}
     return memory.secrets if found == memory.secrets else found
+
+
+def _with_files_for_guests(tree: SourceTree, memory: Memory) -> Memory:
+    found = {file.path: file for file in tree.files if is_for_guests(file)}
+    return memory if found == memory.for_guests else replace(memory, for_guests=found)
 
 
 def _zone_of(spec: ClusterSpec | None) -> str:
@@ -203,12 +214,14 @@ def _services(
         entry = candidates[name]
         if not entry.valid:
             continue
-        inputs = (*resolver.inputs(entry), secrets)
+        inputs = (*resolver.inputs(entry), secrets, memory.for_guests)
         known = memory.services.get(name)
         if known is not None and _are_same_objects(known.inputs, inputs):
             found[name] = known
         else:
-            found[name] = lower_service(resolver.resolve(entry), spec, inputs, secrets)
+            found[name] = lower_service(
+                resolver.resolve(entry), spec, inputs, secrets, memory.for_guests
+            )
         guests += len(found[name].guests)
         if guests > MAX_GUESTS:
             break  # ``load`` reports this.

@@ -8,6 +8,7 @@ from ipaddress import ip_address
 from typing import Literal
 
 from qlop.manifest.checks.exporters import check_exporters
+from qlop.manifest.checks.provision import check_software
 from qlop.manifest.checks.secrets import check_secrets
 from qlop.manifest.checks.service import check_service
 from qlop.manifest.inherit.resolve import Resolved, ValueOrigins
@@ -15,6 +16,7 @@ from qlop.manifest.load_tests.check import check_load_test
 from qlop.manifest.load_tests.lower import load_test
 from qlop.manifest.lower import copies, devices, guest_files, health_and_updates, options, secrets
 from qlop.manifest.lower.exporters import with_exporters
+from qlop.manifest.lower.software import provision
 from qlop.manifest.lower.traffic.access import declared_access
 from qlop.manifest.schema import windows
 from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE, ClusterSpec, PolicyPart, ServiceSpec
@@ -25,6 +27,8 @@ from qlop.model.desired import state
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.contact_address import ip_config
 from qlop.model.desired.maintenance_window import Window
+from qlop.model.desired.manifest_files import SourceFile
+from qlop.model.desired.software.provision import DesiredProvision
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.finding import Finding, Severity
 from qlop.model.guest.guest import GuestKind, Power
@@ -70,12 +74,14 @@ def lower_service(
     cluster: ClusterSpec | None,
     inputs: tuple[object, ...],
     secret_files: Mapping[str, bytes],
+    for_guests: Mapping[str, SourceFile],
 ) -> Lowered:
     """Return the desired service and its guests, with all findings."""
     origins, spec = resolved.origins, resolved.spec
     findings = (
         *resolved.findings,
         *check_service(origins, spec, cluster),
+        *check_software(origins, spec, cluster, for_guests),
         *check_secrets(origins, spec, secret_files),
     )
     names = options.guest_names(origins.entry.name, spec.replicas)
@@ -91,7 +97,7 @@ def lower_service(
     ):
         findings, guests = (*findings, *errors), ()
     clone = spec.source.clone if spec.source is not None else None
-    return Lowered(
+    lowered = Lowered(
         inputs=inputs,
         origins=origins,
         service=_service(
@@ -105,6 +111,15 @@ def lower_service(
         findings=findings,
         digest=_digest(origins, spec),
     )
+    wanted = provision.provision(spec, for_guests, secret_files) if is_valid else None
+    return lowered if wanted is None else _with_provision(lowered, wanted)
+
+
+def _with_provision(lowered: Lowered, wanted: DesiredProvision) -> Lowered:
+    """Return a service with its playbooks. Their files are part of its revision."""
+    fingerprint = sha256(f"{lowered.service.fingerprint}{wanted.digest}".encode()).hexdigest()[:8]
+    service = replace(lowered.service, provision=wanted, fingerprint=fingerprint)
+    return replace(lowered, service=service, digest=lowered.digest + wanted.digest.encode())
 
 
 def _service(
@@ -130,6 +145,9 @@ def _service(
         depends_on=frozenset(map(ServiceName, spec.depends_on or ())),
         backup=copies.backup_policy(spec, cluster) if is_valid else None,
         files=guest_files.files(spec, secret_files) if is_valid else (),
+        os_updates=provision.os_updates(spec, *_cluster_windows(cluster))
+        if is_valid and spec.os_updates
+        else None,
         fingerprint=health_and_updates.fingerprint(spec, password),
         secrets=secrets.used_secrets(spec),
         labels=entry.text_map("labels"),

@@ -17,7 +17,7 @@ class Feature(Enum):
     GUESTS = "manage guests"
     AGENT = "ask guest agents"
     FILE_SYSTEMS = "read the free space in VMs"
-    AGENT_COMMANDS = "restart units in guests"
+    AGENT_COMMANDS = "run commands in guests"
     LEASE = "hold the lease"
     FIREWALL = "manage and probe firewall rules"
     POOLS = "manage pools"
@@ -137,7 +137,8 @@ GRANTS: Final = (
         privileges=("VM.GuestAgent.Unrestricted",),
         path="/vms",
         role="QlopAgents",
-        use="run commands in VMs; only for [`restartUnit`](healing.md#the-steps) and"
+        use="run commands in VMs; only for [`restartUnit`](healing.md#the-steps),"
+        " [software](software.md) and"
         " [`files`](files.md)",
     ),
     Grant(

@@ -23,10 +23,19 @@ class SubjectKind(Enum):
     ACCESS = "access"
     FILE = "file"
     ROUTE = "route"
+    PROVISION = "provision"
+    OS_UPDATES = "os-updates"
 
 
 OBJECT_KINDS = frozenset({SubjectKind.POOL, SubjectKind.BACKUP_JOB})
 """Kinds that belong to the cluster as a whole, not to a node."""
+IN_GUEST_KINDS = (
+    SubjectKind.FILE,
+    SubjectKind.ROUTE,
+    SubjectKind.PROVISION,
+    SubjectKind.OS_UPDATES,
+)
+"""Kinds whose names begin with a guest. Their actions are actions on this guest."""
 
 
 @dataclass(frozen=True, slots=True, order=True)

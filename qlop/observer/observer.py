@@ -32,7 +32,7 @@ from qlop.observer.limits import ObserverLimits, WantedReads
 from qlop.observer.plan_questions.answer import AnswerReader
 from qlop.observer.plan_questions.backups import BackupReader
 from qlop.observer.usage.reader import UsageReader
-from qlop.ports import Clock, Json, PveApi, RemoteShell
+from qlop.ports import Clock, GuestLogins, Json, PveApi, RemoteShell
 from qlop.pve import calls, parse, parse_resources, parse_usage, versions
 from qlop.pve.parse_resources import ClusterStatus
 from qlop.pve.payload import FormatError, objects_of
@@ -63,6 +63,7 @@ class Observer:
         clock: Clock,
         *,
         shell: RemoteShell | None = None,
+        logins: GuestLogins | None = None,
         options: ObserverLimits | None = None,
     ) -> None:
         """Read through ``api``. With ``shell`` no change of a configuration is missed."""
@@ -73,7 +74,7 @@ class Observer:
         self._reader = GuestReader(api, self._options)
         self._events = ChangeLog()
         self._backups = BackupReader(api, self._options)
-        self._answers = AnswerReader(api)
+        self._answers = AnswerReader(api, logins)
         self._silence = SilenceWatch()
         self.usage = UsageReader(api, clock)
         self._missing_privilege = ""

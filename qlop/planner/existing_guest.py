@@ -29,6 +29,7 @@ from qlop.planner.preconditions import availability
 from qlop.planner.replacement import predecessor, replace_guest
 from qlop.planner.restore import swap, undo
 from qlop.planner.rollback import rollback_snapshot, trial
+from qlop.planner.software import run_trial
 
 
 def plan_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> None:
@@ -52,7 +53,9 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     proposal = undo.plan_undo(builder, want, guest, have)
     if proposal is not None:
         return proposal
-    proposal = trial.plan_trial(builder, want, guest, have)
+    proposal = run_trial.plan_trial(builder, want, guest) or trial.plan_trial(
+        builder, want, guest, have
+    )
     if proposal is not None:
         return proposal
     if not interrupted_creation.never_started(builder, want, guest):

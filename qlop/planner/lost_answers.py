@@ -11,6 +11,8 @@ from datetime import datetime, timedelta
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS, Effect
 from qlop.model.guest.guest import Power
+from qlop.model.guest.run import RunState
+from qlop.model.history import run_fold
 from qlop.model.history.drains import ENABLE, HA_MODE
 from qlop.model.history.records import (
     EXPECTS_DIGEST,
@@ -81,6 +83,15 @@ def settle(in_flight: Inflight, observed: Observed, now: datetime) -> FollowTask
     intended = in_flight.intended
     if observed.quorate != Known(True) or not observed.complete:
         return None
+    if TRAITS[intended.verb].effect is Effect.RUN:
+        return _settle_run(in_flight, observed, now)
+    return _settle_call(in_flight, observed, now)
+
+
+def _settle_call(
+    in_flight: Inflight, observed: Observed, now: datetime
+) -> FollowTask | Settled | None:
+    intended = in_flight.intended
     guest = observed.guests.get(intended.vmid)
     tasks = _tasks_of(intended, observed)
     running = [task for task in tasks if not task.exit_status]
@@ -166,6 +177,21 @@ def _settle_rules(
     return Settled(ending=Outcome.FAILED, message="the change was interrupted before its end")
 
 
+def _settle_run(in_flight: Inflight, observed: Observed, now: datetime) -> Settled | None:
+    """Return the result in the record of the guest. A silent guest must be free for healing."""
+    intended = in_flight.intended
+    found = observed.guest_runs.get(intended.vmid)
+    run = found.value.get(run_fold.kind_of(intended)) if isinstance(found, Known) else None
+    if run is not None and run.id == run_fold.run_id(intended):
+        if run.state is RunState.SUCCEEDED:
+            return Settled(ending=Outcome.SUCCEEDED, message=_SEEN)
+        if run.state is RunState.FAILED:
+            return Settled(ending=Outcome.FAILED, message=run.error)
+    if min(now, observed.taken_at) - (in_flight.doubtful_since or intended.at) < SETTLE:
+        return None
+    return Settled(ending=Outcome.FAILED, message="the guest has not reported a result")
+
+
 def _failed_creation(guest: ObservedGuest, observed: Observed) -> Settled | None:
     """Return the result of a creation whose VMID another or an incomplete guest has."""
     if not isinstance(guest.config, Known):
@@ -228,6 +254,7 @@ def _is_effect_seen(intended: Intended, guest: ObservedGuest | None) -> bool:
             Effect.TASK
             | Effect.NOTHING
             | Effect.FILE
+            | Effect.RUN
             | Effect.OPTIONS
             | Effect.SERVERS
             | Effect.DELETED

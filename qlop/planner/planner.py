@@ -14,6 +14,7 @@
 7. *Copies* on the test network: they only use resources that no other guest needs.
 8. *Files in guests*, then *unhealthy guests*: only if the guests match their manifests, because
    other changes may repair them. Changes that wait for a *load test* do not delay healing.
+   *Playbooks* come before files, their checks and *updates of packages* after healing.
 9. *Gates*: suspensions and freezes, then address conflicts, dependencies and the order of
    rollouts, then budgets. The fuse comes last, because it counts the remaining actions.
 10. *Drains* are planned just before the budgets. So a guest whose changes have to wait can still
@@ -59,6 +60,7 @@ from qlop.planner.removal import rename_check
 from qlop.planner.replacement import predecessor
 from qlop.planner.restore import missing as restore_missing
 from qlop.planner.rollback import bad_revision
+from qlop.planner.software.plan_software import SoftwarePlan
 from qlop.planner.traffic import balancers
 
 
@@ -75,6 +77,39 @@ def plan(source: PlanInput) -> Plan:
         return _all_held(builder, held)
     cluster_objects.plan_objects(builder)
     plan_access.plan_access(builder)
+    _plan_guests(builder)
+    ordered_restarts.plan_restarts(builder)
+    software = SoftwarePlan(builder)
+    software.plan_provision()
+    differing_files = guest_files.plan_files(builder)
+    tests = _test_and_heal(builder)
+    predecessor.hold_unhealthy(builder)
+    software.plan_routine()
+    suspend.hold_suspended(builder)
+    wrong_clock.hold_destructive(builder)
+    guest_running_qlop.hold_own_guest(builder)
+    restore_proof.hold_unproven(builder)
+    disruptions = fuse.planned_disruptions(builder)
+    address_conflicts.hold_conflicts(builder)
+    dependency.hold_dependents(builder)
+    rollout.hold_rollout(builder)
+    moves = plan_moves.plan_moves(builder)
+    disruptions |= fuse.planned_disruptions(builder)
+    budgets.hold_over_budget(builder)
+    software.hold_further_runs()
+    fuse.trip(builder, disruptions)
+    move_order.hold_later_moves(builder, moves)
+    drains, balance = progress.drains(builder, moves), rebalance.plan_move(builder)
+    balancers.plan_servers(builder)
+    software.set_verdicts()
+    guest_files.set_verdicts(builder, differing_files)
+    builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
+    return replace(_built(builder), load_tests=tests, drains=drains, balance=balance)
+
+
+def _plan_guests(builder: PlanBuilder) -> None:
+    """Plan existing, missing and removed guests, and copies."""
+    source = builder.source
     missing = []
     wanted = [source.desired.guests[name] for name in sorted(source.desired.guests)]
     idle = [want for want in wanted if not in_flight.hold(builder, want.name, replica_of(want))]
@@ -101,28 +136,6 @@ def plan(source: PlanInput) -> Plan:
     in_flight.hold_rest(builder)
     unreadable_guest.hold_orphans(builder)
     journal_gap.hold(builder)
-    ordered_restarts.plan_restarts(builder)
-    differing_files = guest_files.plan_files(builder)
-    tests = _test_and_heal(builder)
-    predecessor.hold_unhealthy(builder)
-    suspend.hold_suspended(builder)
-    wrong_clock.hold_destructive(builder)
-    guest_running_qlop.hold_own_guest(builder)
-    restore_proof.hold_unproven(builder)
-    disruptions = fuse.planned_disruptions(builder)
-    address_conflicts.hold_conflicts(builder)
-    dependency.hold_dependents(builder)
-    rollout.hold_rollout(builder)
-    moves = plan_moves.plan_moves(builder)
-    disruptions |= fuse.planned_disruptions(builder)
-    budgets.hold_over_budget(builder)
-    fuse.trip(builder, disruptions)
-    move_order.hold_later_moves(builder, moves)
-    drains, balance = progress.drains(builder, moves), rebalance.plan_move(builder)
-    balancers.plan_servers(builder)
-    guest_files.set_verdicts(builder, differing_files)
-    builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
-    return replace(_built(builder), load_tests=tests, drains=drains, balance=balance)
 
 
 def _test_and_heal(builder: PlanBuilder) -> LoadTests:

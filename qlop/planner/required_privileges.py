@@ -56,6 +56,8 @@ def _features_of_guest(guest: DesiredGuest, desired: Desired) -> Iterator[Featur
         yield Feature.AGENT
     if service.load_test is not None and service.load_test.in_production:
         yield Feature.AGENT_COMMANDS
+    if service.provision or service.os_updates:
+        yield Feature.AGENT_COMMANDS
     steps = {step.kind for rule in service.healing for step in rule.steps}
     if service.files or (StepKind.RESTART_UNIT in steps and "agent" in guest.options):
         yield Feature.AGENT_COMMANDS

@@ -52,6 +52,7 @@ def _is_same(before: Observed, now: Observed) -> bool:
         and now.site == before.site
         and now.archives == before.archives
         and now.guest_files == before.guest_files
+        and now.guest_runs == before.guest_runs
         and now.pruned == before.pruned
         and now.load_balancers == before.load_balancers
         and now.backup_contents == before.backup_contents

@@ -13,6 +13,7 @@ from qlop.model.action.action import (
     AddObject,
     AssignPool,
     BackUpGuest,
+    CheckSoftware,
     CloneGuest,
     ConfigureGuest,
     CreateGuest,
@@ -27,6 +28,7 @@ from qlop.model.action.action import (
     MigrateGuest,
     MigrationMode,
     ProtectBackup,
+    ProvisionGuest,
     ReassignDisk,
     RebootGuest,
     RegenerateCloudInit,
@@ -42,6 +44,7 @@ from qlop.model.action.action import (
     ShutdownGuest,
     StartGuest,
     StopCopy,
+    UpdatePackages,
     WriteFile,
     verb_of,
 )
@@ -50,7 +53,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.archive import PruneRequest
 from qlop.ports import Method, PveCall, Scalar
-from qlop.pve import file_script, object_calls
+from qlop.pve import file_script, object_calls, run_scripts
 from qlop.pve.traffic import haproxy_socket
 
 LOG_LINES = 200
@@ -123,6 +126,9 @@ def call_for(action: Action) -> PveCall:  # noqa: C901, PLR0912 - one case for e
             return agent_exec(action.node, action.vmid, ("systemctl", "restart", action.unit))
         case WriteFile():
             return agent_exec(action.node, action.vmid, file_script.command_for(action))
+        case ProvisionGuest() | UpdatePackages() | CheckSoftware():
+            command = run_scripts.upload_command(is_first=True, is_last=True)
+            return agent_exec(action.node, action.vmid, command)
         case MigrateGuest():
             return _on_guest(action, Method.POST, "/migrate", _migration(action))
         case CreateSnapshot():

@@ -72,6 +72,12 @@ def parse_file(payload: Json) -> ObservedFile:
     return observed_file(text(row_of(payload), "content").encode("latin-1", "replace"))
 
 
+@reading_of("file")
+def parse_text(payload: Json) -> str:
+    """Return the UTF-8 text in ``GET …/agent/file-read``."""
+    return text(row_of(payload), "content").encode("latin-1", "replace").decode(errors="replace")
+
+
 def parse_file_error(message: str) -> Absent | Unknown:
     """Return whether an error of ``file-read`` proves that the file does not exist."""
     is_missing = "failed to open file" in message and "No such file or directory" in message

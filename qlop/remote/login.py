@@ -31,6 +31,8 @@ class Login:
     key_file: Path
     known_hosts: Path
     name: str = ""
+    host_key: str = ""
+    """The public key that the guest itself has reported. It replaces ``known_hosts``."""
 
     @property
     def title(self) -> str:
@@ -45,7 +47,7 @@ async def connect(login: Login) -> asyncssh.SSHClientConnection:
         PortError: ``DENIED`` if a key is refused, ``TRANSIENT`` if the host does not answer.
     """
     asyncssh.set_log_level(logging.WARNING)
-    _check_readable(login.known_hosts, "known hosts")
+    known_hosts = _known_hosts(login)
     _check_readable(login.key_file, "key")
     try:
         return await asyncssh.connect(
@@ -53,7 +55,7 @@ async def connect(login: Login) -> asyncssh.SSHClientConnection:
             login.port,
             username=login.user,
             client_keys=[str(login.key_file)],
-            known_hosts=str(login.known_hosts),
+            known_hosts=known_hosts,
             config=None,
             agent_path=None,
             preferred_auth="publickey",
@@ -84,6 +86,17 @@ def brief(error: Exception) -> str:
     return str(strerror or error).lower()
 
 
+def _known_hosts(login: Login) -> str | tuple[list[asyncssh.SSHKey], list[str], list[str]]:
+    if not login.host_key:
+        _check_readable(login.known_hosts, "known hosts")
+        return str(login.known_hosts)
+    try:
+        return [asyncssh.import_public_key(login.host_key)], [], []
+    except ValueError:
+        message = f"the guest agent of {login.title} reports an invalid host key"
+        raise PortError(ErrorKind.DENIED, message) from None
+
+
 def _check_readable(file: Path, kind: str) -> None:
     try:
         file.read_bytes()
@@ -93,6 +106,11 @@ def _check_readable(file: Path, kind: str) -> None:
 
 
 def _unverified(login: Login, error: asyncssh.Error) -> str:
+    if login.host_key:
+        return (
+            f"the host key of {login.title} is not the one that its guest agent reports; another"
+            " machine may have this address"
+        )
     port = f" -p {login.port}" if login.port != DEFAULT_PORT else ""
     scan = f"ssh-keyscan{port} {login.host}"
     known = asyncssh.read_known_hosts(str(login.known_hosts))

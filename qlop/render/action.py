@@ -10,6 +10,7 @@ from qlop.model.action.action import (
     AddObject,
     AssignPool,
     BackUpGuest,
+    CheckSoftware,
     CloneGuest,
     ConfigureGuest,
     CreateGuest,
@@ -23,6 +24,7 @@ from qlop.model.action.action import (
     MigrateGuest,
     MigrationMode,
     ProtectBackup,
+    ProvisionGuest,
     ReassignDisk,
     RebootGuest,
     RegenerateCloudInit,
@@ -34,10 +36,12 @@ from qlop.model.action.action import (
     RestoreGuest,
     ResumeGuest,
     RollbackSnapshot,
+    RunAction,
     SetServers,
     ShutdownGuest,
     StartGuest,
     StopCopy,
+    UpdatePackages,
     WriteFile,
     verb_of,
 )
@@ -94,6 +98,8 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
             return f"set the servers of {guest}"
         case WriteFile():
             return f"write {action.file.path} in {guest}"
+        case ProvisionGuest() | UpdatePackages() | CheckSoftware():
+            return _run_text(action, guest)
         case RestartUnit():
             return f"restart {action.unit} in {guest}"
         case StartGuest() | ResumeGuest() | RebootGuest() | RestartGuest() | ResetGuest():
@@ -124,6 +130,16 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
             return f"delete the copy {guest} on {action.node}"
         case _ as never:
             assert_never(never)
+
+
+def _run_text(action: RunAction, guest: str) -> str:
+    provision, is_check = action.provision, isinstance(action, CheckSoftware)
+    if provision is None:
+        return f"check for updates in {guest}" if is_check else f"update the packages in {guest}"
+    if is_check:
+        return f"compare {guest} with {provision.title}"
+    version = "" if action.basis == provision.digest else "the previous version of "
+    return f"run {version}{provision.title} in {guest}"
 
 
 def started_text(intended: AnyIntended) -> str:

@@ -19,7 +19,7 @@ from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput, Planned
 from qlop.model.plan.verdict import Act, Converged, Held, SubjectVerdict
-from qlop.model.subject import OBJECT_KINDS, Subject, SubjectKind, parse_subject
+from qlop.model.subject import IN_GUEST_KINDS, OBJECT_KINDS, Subject, SubjectKind, parse_subject
 from qlop.model.units import MIB, format_size, format_span
 from qlop.render.action import action_text
 from qlop.render.change_policy import change_policy_text, window_text
@@ -60,8 +60,8 @@ def explain(
     journal, subject = tuple(records), parse_subject(name)
     if subject is not None and subject.kind in {*OBJECT_KINDS, SubjectKind.ACCESS}:
         return _explain_object(subject.object_id, given=given, plan=plan, records=journal)
-    if subject is not None and subject.kind in {SubjectKind.FILE, SubjectKind.ROUTE}:
-        return _explain_file(subject, given=given, plan=plan)
+    if subject is not None and subject.kind in IN_GUEST_KINDS:
+        return _explain_in_guest(subject, given=given, plan=plan)
     name = subject.name if subject is not None else name
     return tuple(
         _explain_guest(GuestName(guest), given=given, plan=plan, records=journal)
@@ -104,8 +104,10 @@ def _explain_object(
     )
 
 
-def _explain_file(subject: Subject, *, given: PlanInput, plan: Plan) -> tuple[Explanation, ...]:
-    """Return the verdict on a file. Its actions and their history are those of its guest."""
+def _explain_in_guest(
+    subject: Subject, *, given: PlanInput, plan: Plan
+) -> tuple[Explanation, ...]:
+    """Return the verdict on a file or on software. The actions are those of its guest."""
     verdict = plan.object_verdicts.get(subject.object_id)
     if verdict is None:
         return ()

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, MAX_FILES, SourceFile, SourceTree
+from qlop.model.desired.software.provision import FOLDER
 from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.secret import name_of_file
 from qlop.sources import git
@@ -57,8 +58,13 @@ def load(root: Path) -> SourceTree:
 
 
 def is_read(path: str) -> bool:
-    """Return whether the file at ``path`` below the root is a manifest or an encrypted secret."""
-    return path.endswith(SUFFIXES) or name_of_file(path) is not None
+    """Return whether the file at ``path`` below the root is a manifest, a secret, or for guests."""
+    return path.startswith(FOLDER) or path.endswith(SUFFIXES) or name_of_file(path) is not None
+
+
+def may_be_empty(path: str) -> bool:
+    """Return whether an empty file is normal at ``path``, as in the roles of Ansible."""
+    return path.startswith(FOLDER)
 
 
 def is_hidden(name: str) -> bool:
@@ -213,7 +219,7 @@ def _read(walk: _Walk, path: str) -> SourceFile | Finding:
         content = stream.read(MAX_FILE_BYTES) if size <= MAX_FILE_BYTES else b""
         if _signature(os.fstat(handle)) != expected or len(content) != size <= MAX_FILE_BYTES:
             raise _TreeChangedError
-    if size == 0:
+    if size == 0 and not may_be_empty(path):
         hint = (
             "the file may be in the middle of being written; delete it if it is meant to be empty"
         )

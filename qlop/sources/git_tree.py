@@ -119,7 +119,7 @@ def _load(source: GitSource, commit: Commit) -> SourceTree:
     contents = _contents(source, [*{entry.blob for entry in read}])
     found = []
     for path, entry in manifests.items():
-        if entry.size == 0:
+        if entry.size == 0 and not files.may_be_empty(path):
             hint = "delete the file"
             problems.append(files.file_error(path, "manifest-empty", f"{path} is empty", hint))
             continue

@@ -22,6 +22,9 @@ from tests.executor.planned import GUEST_VERBS, action_of, planned
 ROOT = Path(__file__).parents[2]
 POOL = Subject(SubjectKind.POOL, "web")
 SHARED = {
+    Verb.PROVISION,
+    Verb.UPDATE_PACKAGES,
+    Verb.CHECK_SOFTWARE,
     Verb.WRITE_FILE,
     Verb.SET_SERVERS,
     Verb.REPLACE,

@@ -1,15 +1,18 @@
 """A planned action of each verb, and a guest for it."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
+from functools import partial
 
 from qlop.model.action import action as act
 from qlop.model.action.action import GuestAction, MigrationMode, Verb, verb_of
 from qlop.model.desired.backup import BackupMode
+from qlop.model.desired.software.provision import DesiredProvision
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.guest_file import DesiredFile
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark, signed_description
+from qlop.model.guest.run import RunKind
 from qlop.model.ids import (
     ActionId,
     ClusterName,
@@ -164,6 +167,21 @@ def _write_file(name: GuestName, vmid: VmId) -> GuestAction:
     )
 
 
+def _run(kind: type[act.RunAction], run: RunKind, name: GuestName, vmid: VmId) -> GuestAction:
+    script = "provision/web/install.sh"
+    provision = DesiredProvision(digest="a1", script=script, files={script: b"true\n"})
+    return kind(
+        subject=name,
+        vmid=vmid,
+        kind=GuestKind.VM,
+        node=NODE,
+        run=run,
+        timeout_s=60,
+        basis="a1",
+        provision=provision if run is RunKind.PROVISION else None,
+    )
+
+
 def _restart(name: GuestName, vmid: VmId) -> GuestAction:
     return act.RestartGuest(subject=name, vmid=vmid, kind=GuestKind.VM, node=NODE, grace_s=60)
 
@@ -266,7 +284,7 @@ def _delete_copy(name: GuestName, vmid: VmId) -> GuestAction:
     return act.DeleteCopy(subject=name, vmid=vmid, kind=GuestKind.VM, node=NODE)
 
 
-_MAKERS = {
+_MAKERS: dict[Verb, Callable[[GuestName, VmId], GuestAction]] = {
     Verb.CREATE: _create,
     Verb.CLONE: _clone,
     Verb.RESTORE: _restore,
@@ -282,6 +300,9 @@ _MAKERS = {
     Verb.REBOOT: _reboot,
     Verb.RESTART_UNIT: _restart_unit,
     Verb.WRITE_FILE: _write_file,
+    Verb.PROVISION: partial(_run, act.ProvisionGuest, RunKind.PROVISION),
+    Verb.UPDATE_PACKAGES: partial(_run, act.UpdatePackages, RunKind.UPDATE),
+    Verb.CHECK_SOFTWARE: partial(_run, act.CheckSoftware, RunKind.UPDATE_CHECK),
     Verb.RESTART: _restart,
     Verb.SET_SERVERS: _set_servers,
     Verb.RESET: _reset,
@@ -297,6 +318,9 @@ _MAKERS = {
     Verb.DELETE_COPY: _delete_copy,
 }
 
+RUNS = frozenset({Verb.PROVISION, Verb.UPDATE_PACKAGES, Verb.CHECK_SOFTWARE})
+WITHOUT_RUNS = tuple(verb for verb in _MAKERS if verb not in RUNS)
+"""Runs need a guest with a shell, so ``test_simulated.py`` tests them."""
 GUEST_VERBS = tuple(_MAKERS)
 """The verbs of actions on guests; the others are on objects of the cluster."""
 
@@ -307,6 +331,9 @@ POWERS: Mapping[Verb, Power] = {
     Verb.REBOOT: Power.RUNNING,
     Verb.RESTART_UNIT: Power.RUNNING,
     Verb.WRITE_FILE: Power.RUNNING,
+    Verb.PROVISION: Power.RUNNING,
+    Verb.UPDATE_PACKAGES: Power.RUNNING,
+    Verb.CHECK_SOFTWARE: Power.RUNNING,
     Verb.RESTART: Power.RUNNING,
     Verb.SET_SERVERS: Power.RUNNING,
     Verb.RESET: Power.RUNNING,
@@ -327,6 +354,9 @@ WITHOUT_TASK = frozenset(
         Verb.ASSIGN_POOL,
         Verb.SET_SERVERS,
         Verb.RESTART_UNIT,
+        Verb.PROVISION,
+        Verb.UPDATE_PACKAGES,
+        Verb.CHECK_SOFTWARE,
         Verb.WRITE_FILE,
         Verb.PROTECT_BACKUP,
     }

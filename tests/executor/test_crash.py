@@ -18,7 +18,7 @@ from qlop.model.ids import Upid
 from qlop.ports import Json, PveCall
 from tests.executor.executor_harness import SUCCEEDED, Harness, result_of
 from tests.executor.fake_cluster import FakeCluster, Killed, now_s
-from tests.executor.planned import GUEST_VERBS, cluster_for, planned
+from tests.executor.planned import GUEST_VERBS, WITHOUT_RUNS, cluster_for, planned
 
 
 class CrashingJournal(MemoryJournal):
@@ -143,7 +143,7 @@ async def test_action_is_sent_only_once_despite_a_crash(verb: Verb, crash: Crash
     assert finals.count("succeeded") == 1
 
 
-@pytest.mark.parametrize("verb", GUEST_VERBS)
+@pytest.mark.parametrize("verb", WITHOUT_RUNS)
 @pytest.mark.parametrize("length", [1, 2, 3])
 @pytest.mark.parametrize("stopped_s", [0, 100], ids=["task-runs", "task-ended"])
 async def test_action_is_continued_from_any_number_of_records_without_another_request(

@@ -18,6 +18,7 @@ from tests.executor.executor_harness import SUCCEEDED, Harness, result_of
 from tests.executor.fake_cluster import is_mutation, now_s, refusing
 from tests.executor.planned import (
     GUEST_VERBS,
+    WITHOUT_RUNS,
     WITHOUT_TASK,
     cluster_for,
     guest_for,
@@ -26,7 +27,7 @@ from tests.executor.planned import (
 )
 
 
-@pytest.mark.parametrize("verb", GUEST_VERBS)
+@pytest.mark.parametrize("verb", WITHOUT_RUNS)
 async def test_action_is_one_request_and_three_records(verb: Verb) -> None:
     harness = Harness(cluster := cluster_for(verb))
 

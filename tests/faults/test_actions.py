@@ -76,9 +76,18 @@ def cases() -> Iterator[tuple[ActionCase, CallFault, str]]:
 NOT_OF_CONTAINERS = frozenset({Verb.REGENERATE, Verb.RESUME, Verb.RESET})
 """Containers have no cloud-init drive, and PVE can't pause or reset them."""
 
-IN_GUESTS = frozenset({Verb.RESTART_UNIT, Verb.WRITE_FILE, Verb.SET_SERVERS})
-"""These are no calls that change PVE. ``tests/executor/test_restart_unit.py`` and the story
-``file-written-once`` test their faults."""
+IN_GUESTS = frozenset(
+    {
+        Verb.SET_SERVERS,
+        Verb.RESTART_UNIT,
+        Verb.PROVISION,
+        Verb.UPDATE_PACKAGES,
+        Verb.CHECK_SOFTWARE,
+        Verb.WRITE_FILE,
+    }
+)
+"""These are no calls that change PVE. ``tests/executor/test_restart_unit.py`` and the stories
+``file-written-once`` and ``playbook-runs-once`` test their faults."""
 
 
 BACKUPS = frozenset({Verb.BACK_UP, Verb.DELETE_BACKUP, Verb.PROTECT_BACKUP})

@@ -8,10 +8,10 @@ import pytest
 
 from pvesim.cluster_spec import Timing
 from qlop.model.backup_status import BackupState
-from qlop.model.ids import NodeName, StorageId
+from qlop.model.ids import NodeName, ObjectId, StorageId
 from qlop.model.plan.drain import DrainState, NodeDrain
 from qlop.model.plan.verdict import Held, Hold
-from qlop.model.status import Status
+from qlop.model.status import ObjectStatus, Status
 from qlop.ports import Method, PveCall
 from qlop.telemetry.metrics import Metrics
 from tests.gateways.examples import FAILING, WITH_REMOVED_PEER
@@ -214,6 +214,15 @@ def bad_statuses(good: Status) -> dict[str, Status]:
         ),
         "GatewayFailing guest=vpn": replace(good, gateways=(FAILING,)),
         "VpnPeerNotRemoved guest=vpn": replace(good, gateways=(WITH_REMOVED_PEER,)),
+        "SoftwareNotCurrent guest=db": replace(
+            good,
+            objects=(
+                ObjectStatus(
+                    name=ObjectId("provision/db"),
+                    verdict=Held(reason=Hold.SOFTWARE_DRIFT, message=""),
+                ),
+            ),
+        ),
         "ApprovalWaiting subject=db": replace(good, awaiting_approval=(worlds.REBOOT,) * 2),
     }
 

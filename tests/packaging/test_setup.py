@@ -20,6 +20,8 @@ NEEDED = {
     "ssh-keygen": "openssh-client",
     "promtool": "prometheus",
     "amtool": "prometheus-alertmanager",
+    "ansible-playbook": "ansible-core",
+    "sudo": "sudo",
     "ip": "iproute2",
     "man": "man-db",
     "pgrep": "procps",

@@ -9,6 +9,7 @@ from qlop.model.action.action import (
     AddObject,
     AssignPool,
     BackUpGuest,
+    CheckSoftware,
     CloneGuest,
     ConfigureGuest,
     CreateGuest,
@@ -22,6 +23,7 @@ from qlop.model.action.action import (
     MigrateGuest,
     MigrationMode,
     ProtectBackup,
+    ProvisionGuest,
     ReassignDisk,
     RebootGuest,
     RegenerateCloudInit,
@@ -37,16 +39,19 @@ from qlop.model.action.action import (
     ShutdownGuest,
     StartGuest,
     StopCopy,
+    UpdatePackages,
     WriteFile,
 )
 from qlop.model.desired.backup import BackupMode
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.guest_file import DesiredFile
+from qlop.model.guest.run import RunKind
 from qlop.model.ids import GuestName, NodeName, PoolId, StorageId, VmId
 from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import Scalar
 from qlop.pve import file_script
 from qlop.pve.calls import call_for
+from qlop.pve.run_scripts import upload_command
 from qlop.pve.traffic import haproxy_socket
 
 GIB = 1024**3
@@ -57,6 +62,7 @@ VMID = VmId(110)
 ARCHIVE = "local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst"
 NODE = NodeName("pve1")
 SERVERS = SetServers(subject=NAME, vmid=VMID, kind=VM, node=NODE, servers=())
+UPLOAD = upload_command(is_first=True, is_last=True)
 WRITE = WriteFile(
     subject=NAME, vmid=VMID, kind=VM, node=NODE, file=DesiredFile(path="/a", content=""), digest=""
 )
@@ -213,6 +219,12 @@ ACTIONS: list[tuple[str, Action, str, str, dict[str, Scalar | tuple[str, ...]]]]
      {"command": haproxy_socket.write_command(SERVERS)}),
     ("write-file", WRITE, "POST", "/nodes/pve1/qemu/110/agent/exec",
      {"command": file_script.command_for(WRITE)}),
+    ("provision", ProvisionGuest(subject=NAME, vmid=VMID, kind=VM, node=NODE, run=RunKind.PROVISION,
+     timeout_s=60), "POST", "/nodes/pve1/qemu/110/agent/exec", {"command": UPLOAD}),
+    ("update", UpdatePackages(subject=NAME, vmid=VMID, kind=VM, node=NODE, run=RunKind.UPDATE,
+     timeout_s=60), "POST", "/nodes/pve1/qemu/110/agent/exec", {"command": UPLOAD}),
+    ("check", CheckSoftware(subject=NAME, vmid=VMID, kind=VM, node=NODE, run=RunKind.UPDATE_CHECK,
+     timeout_s=60), "POST", "/nodes/pve1/qemu/110/agent/exec", {"command": UPLOAD}),
     ("migrate-live", migrate(VM, MigrationMode.ONLINE), "POST", "/nodes/pve1/qemu/110/migrate",
      {"target": "pve2", "online": 1}),
     ("migrate-live-with-disks", migrate(VM, MigrationMode.ONLINE, disks=True), "POST",

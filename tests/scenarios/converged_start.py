@@ -7,7 +7,7 @@ journal.
 import asyncio
 import tempfile
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -17,7 +17,7 @@ from pvesim.cluster import Cluster
 from pvesim.cluster_spec import DEFAULT_TOKEN, GIB, ClusterSpec, GuestSpec
 from pvesim.core.engine import World
 from pvesim.core.state import Guest
-from pvesim.guests import drives
+from pvesim.guests import drives, power
 from pvesim.storage import volumes
 from qlop.controller.cycle import CycleResult
 from qlop.model.history.records import JournalRecord
@@ -44,6 +44,8 @@ class Start:
     records: tuple[JournalRecord, ...]
     cloudinit: Mapping[int, dict[str, str]]
     """The content of the cloud-init drives by VMID. A cluster description has no field for it."""
+    files: Mapping[int, Mapping[str, bytes]] = field(default_factory=dict)
+    """The files that qlop has written in the guests, by VMID."""
 
 
 _KNOWN: dict[object, Start] = {}
@@ -74,6 +76,9 @@ def build(start: Start, *, seed: int, began: datetime) -> Cluster:
     cluster = Cluster(start.spec, seed=seed, now=began.timestamp() - 60)
     for vmid, options in start.cloudinit.items():
         cluster.world.guests[vmid].cloudinit = dict(options)
+    for vmid, files in start.files.items():
+        if volume := power.root_volume(cluster.world, cluster.world.guests[vmid]):
+            volume.software = replace(volume.software, files=files)
     cluster.advance(began.timestamp())
     return cluster
 
@@ -126,6 +131,7 @@ def _described(spec: ClusterSpec, world: World, records: tuple[JournalRecord, ..
         spec=replace(spec, guests=(*spec.guests, *guests)),
         records=records,
         cloudinit={guest.vmid: dict(guest.cloudinit) for guest in ours},
+        files={guest.vmid: power.installed(world, guest).files for guest in ours},
     )
 
 

@@ -152,7 +152,9 @@ def read(name: str) -> Story:
 
 
 def _files(root: Path) -> Iterator[tuple[str, str]]:
-    for path in sorted(root.rglob("*.yaml")):
+    for path in sorted(
+        {*root.rglob("*.yaml"), *filter(Path.is_file, root.glob("provision/**/*"))}
+    ):
         yield str(path.relative_to(root)), path.read_text()
 
 

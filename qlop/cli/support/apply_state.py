@@ -24,6 +24,7 @@ _TEMPORARY: Final = frozenset(
         Hold.BUDGET,
         Hold.CONFIG_UNREAD,
         Hold.DEPENDENCY,
+        Hold.GUEST_UNREACHABLE,
         Hold.HEALTH_UNKNOWN,
         Hold.IN_FLIGHT,
         Hold.LOCKED,

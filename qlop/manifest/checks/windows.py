@@ -17,18 +17,23 @@ def check_windows(
 ) -> Iterator[Finding]:
     """Yield the errors in ``parts``, which are at ``path`` in the manifest."""
     for position, window in enumerate(parts):
-        if windows.is_name(window):
-            known = names_of(cluster)
-            if window.name not in known and cluster is not None:
-                otherwise = "policy.windows of the Cluster has the names"
-                hint = suggestions.did_you_mean(str(window.name), known, otherwise)
-                message = f"the cluster has no maintenance window {window.name}"
-                yield origins.error((*path, position), "unknown-window", message, hint)
-            continue
-        problem = windows.problem(window)
-        if problem is not None:
-            key, message, hint = problem
-            yield origins.error((*path, position, key), "window", message, hint)
+        yield from check_window(origins, window, (*path, position), cluster)
+
+
+def check_window(
+    origins: ValueOrigins, window: windows.Window, path: Path, cluster: ClusterSpec | None
+) -> Iterator[Finding]:
+    """Yield the errors in one window, which is at ``path`` in the manifest."""
+    if windows.is_name(window):
+        known = names_of(cluster)
+        if window.name not in known and cluster is not None:
+            otherwise = "policy.windows of the Cluster has the names"
+            hint = suggestions.did_you_mean(str(window.name), known, otherwise)
+            message = f"the cluster has no maintenance window {window.name}"
+            yield origins.error(path, "unknown-window", message, hint)
+    elif (problem := windows.problem(window)) is not None:
+        key, message, hint = problem
+        yield origins.error((*path, key), "window", message, hint)
 
 
 def names_of(cluster: ClusterSpec | None) -> set[str]:

@@ -33,6 +33,8 @@ _NOT_IN_FINGERPRINT = {
     "update",
     "depends_on",
     "backup",
+    "os_updates",
+    "provision",  # Its digest is added later.
 }
 """Settings that do not change the guests themselves."""
 

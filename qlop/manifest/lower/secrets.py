@@ -16,6 +16,8 @@ def uses(spec: ServiceSpec) -> Iterator[tuple[Path, SecretUse]]:
     """Yield each place of a service that may name a secret."""
     if spec.cloud_init is not None and spec.cloud_init.password is not None:
         yield ("cloudInit", "password"), spec.cloud_init.password
+    for name, variable in (spec.provision.secrets or {}).items() if spec.provision else ():
+        yield ("provision", "secrets", name), variable
     for number, check in enumerate(spec.health or ()):
         headers = check.http.headers if check.http is not None else None
         for position, header in enumerate(headers or ()):

@@ -21,6 +21,7 @@ from qlop.manifest.schema.exporters import Exporter
 from qlop.manifest.schema.inventory import NodeHardware
 from qlop.manifest.schema.load_tests.load_test import LoadTest
 from qlop.manifest.schema.rebalance import RebalancePart
+from qlop.manifest.schema.software.provision import OsUpdates, Provision
 from qlop.manifest.schema.traffic.access import AccessPart, AllowFrom, NamedNetwork
 from qlop.manifest.schema.traffic.balancer import BalancerSettings, Publish
 from qlop.manifest.schema.traffic.vpn import VpnSettings
@@ -150,6 +151,10 @@ class GuestSpec(ManifestModel):
     files: list[guest_files.GuestFile] | None = Field(
         None, description="Configuration files in the VMs. See [files](files.md)."
     )
+    provision: Provision | None = Field(
+        None, description="Playbooks or a script for the guests. See [software](software.md)."
+    )
+    os_updates: OsUpdates | None = Field(None, description="Regular updates of packages.")
     shutdown: lifecycle.Shutdown | None = Field(None, description="How the guest is shut down.")
     changes: lifecycle.Changes | None = Field(
         None, description="Which changes are allowed, and when."

@@ -126,5 +126,6 @@ class Changes(ManifestModel):
         " plans name them (`memory`, `net0`, `net0.rate`, `scsi0.size`), and"
         " `power` (starting and stopping; by default a guest is started at once,"
         " and stopping one that was meant to run needs an approval), `placement`"
-        " (moving), `pool` and `replace` (creating a new guest in its place).",
+        " (moving), `pool`, `provision` (playbooks)"
+        " and `replace` (creating a new guest in its place).",
     )

@@ -44,7 +44,7 @@ class Password(SecretUse):
 
 
 class FileSecret(SecretUse):
-    """A secret that is written to a file in a guest: `secret` or `localSecret`."""
+    """A secret that a guest gets, in a file or a variable: `secret` or `localSecret`."""
 
     version: Annotated[int, Field(ge=1)] | None = Field(
         None,

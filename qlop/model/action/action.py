@@ -10,9 +10,11 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from qlop.model.desired.backup import BackupMode
+from qlop.model.desired.software.provision import DesiredProvision
 from qlop.model.guest.balancer_server import Server
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.guest_file import DesiredFile
+from qlop.model.guest.run import RunKind
 from qlop.model.ids import (
     GuestName,
     NodeName,
@@ -177,6 +179,40 @@ class WriteFile(_OnGuest):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class _Run(_OnGuest):
+    """Fields that all runs in guests have. ``basis`` and ``fallback`` are as in ``GuestRun``.
+
+    ``after`` is the id of the last run of this kind, empty if there was none. So each run has its
+    own approval, and the guest refuses it if another run came first.
+    """
+
+    run: RunKind
+    timeout_s: int
+    after: str = ""
+    basis: str = ""
+    fallback: str = ""
+    provision: DesiredProvision | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProvisionGuest(_Run):
+    """Run playbooks or a script. If ``basis`` is an earlier digest, run those earlier files."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class UpdatePackages(_Run):
+    """Install the updates of all packages in the guest."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CheckSoftware(_Run):
+    """Find out what the playbooks, or an update of packages, would change."""
+
+
+RunAction = ProvisionGuest | UpdatePackages | CheckSoftware
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RestartGuest(_OnGuest):
     """Shut the guest down and start it again, because it does not work.
 
@@ -322,6 +358,7 @@ GuestAction = (
     | RebootGuest
     | RestartUnit
     | WriteFile
+    | RunAction
     | RestartGuest
     | ResetGuest
     | SetServers
@@ -393,6 +430,9 @@ class Verb(Enum):
     RESTART = "restart"
     RESET = "reset"
     SET_SERVERS = "set-servers"
+    PROVISION = "provision"
+    UPDATE_PACKAGES = "update-packages"
+    CHECK_SOFTWARE = "check-software"
     MIGRATE = "migrate"
     SNAPSHOT = "snapshot"
     DELETE_SNAPSHOT = "delete-snapshot"
@@ -424,6 +464,9 @@ _VERBS: Mapping[type, Verb] = {
     RebootGuest: Verb.REBOOT,
     RestartUnit: Verb.RESTART_UNIT,
     WriteFile: Verb.WRITE_FILE,
+    ProvisionGuest: Verb.PROVISION,
+    UpdatePackages: Verb.UPDATE_PACKAGES,
+    CheckSoftware: Verb.CHECK_SOFTWARE,
     RestartGuest: Verb.RESTART,
     ResetGuest: Verb.RESET,
     SetServers: Verb.SET_SERVERS,

@@ -48,6 +48,8 @@ class Effect(Enum):
     """The file in the guest has the digest of what was written."""
     SERVERS = "servers"
     """The load balancer has the servers that were set."""
+    RUN = "run"
+    """The guest has a record of the run."""
     TASK = "task"
     """Only the task in PVE's task list shows the result."""
     NOTHING = "nothing"
@@ -63,6 +65,8 @@ class Queue(Enum):
     MIGRATION = "migration"
     """The network of both nodes."""
     DESTRUCTION = "destruction"
+    RUN = "run"
+    """Runs in the guests of a node. They are long, so they must not delay other actions."""
     BACKUP = "backup"
     """PVE makes only one backup at a time on each node."""
 
@@ -97,6 +101,15 @@ class ActionTraits:
     """The action can't be undone, so it waits while the journal is incomplete."""
     channel: Channel = Channel.API
 
+
+_CHANGING_RUN = ActionTraits(
+    effect=Effect.RUN,
+    downtime=Downtime.BY_IMPACT,
+    fuse=Disruption.REBOOT,
+    queues=(Queue.RUN,),
+    is_change=True,
+    channel=Channel.GUEST,
+)
 
 TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.CREATE: ActionTraits(
@@ -177,6 +190,11 @@ TRAITS: Mapping[Verb, ActionTraits] = {
     ),
     Verb.WRITE_FILE: ActionTraits(
         effect=Effect.FILE, downtime=Downtime.BY_IMPACT, is_change=True, channel=Channel.GUEST
+    ),
+    Verb.PROVISION: _CHANGING_RUN,
+    Verb.UPDATE_PACKAGES: _CHANGING_RUN,
+    Verb.CHECK_SOFTWARE: ActionTraits(
+        effect=Effect.RUN, queues=(Queue.RUN,), channel=Channel.GUEST
     ),
     Verb.RESTART: ActionTraits(
         effect=Effect.TASK,
@@ -276,6 +294,7 @@ def queues_of(action: GuestAction) -> tuple[str, ...]:
         Queue.TARGET: (f"node:{target}",),
         Queue.MIGRATION: (f"migration:{node}", f"migration:{target}"),
         Queue.DESTRUCTION: (f"destroy:{node}",),
+        Queue.RUN: (f"run:{node}",),
         Queue.BACKUP: (f"backup:{node}",),
     }
     return tuple(name for queue in traits_of(action).queues for name in names[queue])

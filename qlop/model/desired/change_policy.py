@@ -30,7 +30,9 @@ POOL = "pool"
 """The field for putting a guest into a pool."""
 REPLACE = "replace"
 """The field for replacing a guest with a new one."""
-NON_OPTION_FIELDS = frozenset({POWER, PLACEMENT, POOL, REPLACE})
+PROVISION = "provision"
+"""The field for running playbooks or a script in a guest."""
+NON_OPTION_FIELDS = frozenset({PROVISION, POWER, PLACEMENT, POOL, REPLACE})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -18,6 +18,7 @@ from qlop.model.desired.retention import Retention
 from qlop.model.desired.rollout import Rollback, Update
 from qlop.model.desired.schedule import Schedule
 from qlop.model.desired.site_policy import Policy
+from qlop.model.desired.software.provision import DesiredProvision, OsUpdates
 from qlop.model.desired.traffic.access import Access, Network
 from qlop.model.desired.traffic.balancer import Balancer
 from qlop.model.desired.traffic.vpn import Vpn
@@ -268,6 +269,8 @@ class DesiredService:
     """Set if the guests of this service are a load balancer."""
     backup: BackupPolicy | None = None
     files: tuple[DesiredFile, ...] = ()
+    provision: DesiredProvision | None = None
+    os_updates: OsUpdates | None = None
     fingerprint: str = ""
     secrets: frozenset[SecretRef] = frozenset()
     vpn: Vpn | None = None

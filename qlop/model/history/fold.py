@@ -48,6 +48,7 @@ from qlop.model.history.records import (
     TombstoneCleared,
 )
 from qlop.model.history.restore_tests import CopyChecked, RestoreTested
+from qlop.model.history.run_fold import RunFold
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.trial_fold import Trials
 from qlop.model.history.uptime import Heartbeat, Run, with_beat
@@ -87,6 +88,7 @@ class HistoryFold:
         self._commits = CommitFold()
         self._stale_cloud_init: set[GuestName] = set()
         self._trials = Trials()
+        self._guest_runs = RunFold()
         self._tombstones: dict[VmId, Tombstone] = {}
         self._interrupted: dict[VmId, InterruptedCreation] = {}
         self._last_known: dict[VmId, KnownGuest] = {}
@@ -163,6 +165,8 @@ class HistoryFold:
                 bad=dict(self._trials.bad),
                 lost=frozenset(self._trials.lost),
                 leftovers=dict(self._trials.leftovers),
+                unprovisioned=frozenset(self._guest_runs.unprovisioned),
+                provisioned=dict(self._guest_runs.provisioned),
                 tombstones=dict(self._tombstones),
                 interrupted_creations=dict(self._interrupted),
                 last_known=dict(self._last_known),
@@ -330,6 +334,7 @@ class HistoryFold:
 
     def _succeed(self, intended: Intended) -> None:
         self._update_last_known(intended)
+        self._guest_runs.succeed(intended)
         reserved = self._reservations.get(intended.replica)
         own = reserved if reserved is not None and reserved.vmid == intended.vmid else None
         match intended.verb:

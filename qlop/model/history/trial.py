@@ -12,6 +12,7 @@ from enum import Enum
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.run import RunKind
 from qlop.model.ids import GuestName, ReplicaId, ServiceName, VmId
 
 BAD_KEPT = 8
@@ -46,7 +47,7 @@ class TrialResult(Enum):
     RESTORED = "restored"
     """The previous state is restored, and the guest is healthy."""
     LOST = "lost"
-    """The previous state is restored, but the guest is still unhealthy."""
+    """The previous state is restored, but the guest is still unhealthy. Or a run was not undone."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,6 +77,16 @@ class Changed:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class RunOnTrial:
+    """A run in the guest that is the change of a trial. ``ends_by`` is its latest possible end."""
+
+    kind: RunKind
+    id: str
+    ends_by: datetime
+    is_rebooted: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Trial:
     """A risky change of one guest without a result yet.
 
@@ -96,3 +107,4 @@ class Trial:
     bad: TrialJudged | None = None
     undone_at: datetime | None = None
     rolled_back: bool = False
+    run: RunOnTrial | None = None

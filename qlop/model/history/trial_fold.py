@@ -1,10 +1,11 @@
 """Build the history of trials: which risky changes were made, and their results."""
 
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
+from qlop.model.history import run_fold
 from qlop.model.history.records import (
     EXPECTS_COMPLETION,
     EXPECTS_OWNER,
@@ -17,6 +18,7 @@ from qlop.model.history.records import (
 from qlop.model.history.trial import (
     BAD_KEPT,
     Changed,
+    RunOnTrial,
     Trial,
     TrialJudged,
     TrialResult,
@@ -62,6 +64,10 @@ class Trials:
         if succeeded:
             self._succeed(intended, finished.at)
         replica = intended.replica
+        if run_fold.EXPECTS_RUN in intended.expects and intended.role is not TrialRole.UNDO:
+            if succeeded or may_have_effect or in_flight.ambiguous:
+                self._end_run(intended, finished)
+            return
         trial = self.trials.get(replica)
         match intended.role:
             case TrialRole.WRITE if succeeded:
@@ -88,6 +94,40 @@ class Trials:
                 )
             case _:
                 pass
+
+    def _end_run(self, intended: Intended, finished: Finished) -> None:
+        """Note a run that may have changed its guest, or the reboot that completes a run."""
+        replica, trial = intended.replica, self.trials.get(intended.replica)
+        if intended.verb is Verb.REBOOT and trial is not None and trial.run is not None:
+            run = replace(trial.run, is_rebooted=True)
+            self.trials[replica] = replace(trial, run=run, applied_at=finished.at)
+        if intended.verb not in run_fold.CHANGING_RUNS:
+            return
+        # The result of this attempt replaces that of an earlier one.
+        fingerprint = run_fold.fingerprint_of(intended)
+        if others := tuple(
+            judged
+            for judged in self.bad.pop(intended.service, ())
+            if (judged.replica, judged.fingerprint) != (replica, fingerprint)
+        ):
+            self.bad[intended.service] = others
+        if finished.ending is Outcome.SUCCEEDED:
+            self.lost.discard(replica)
+        if intended.role is not TrialRole.APPLY:
+            return
+        timeout = timedelta(seconds=int(intended.expects[run_fold.EXPECTS_TIMEOUT]))
+        self.trials[replica] = Trial(
+            fingerprint=fingerprint,
+            vmid=intended.vmid,
+            applied_at=finished.at,
+            failed=finished.ending is not Outcome.SUCCEEDED,
+            snapshot=_snapshot(intended),
+            run=RunOnTrial(
+                kind=run_fold.kind_of(intended),
+                id=run_fold.run_id(intended),
+                ends_by=min(finished.at, intended.at + timeout),
+            ),
+        )
 
     def _succeed(self, intended: Intended, at: datetime) -> None:
         self._forget_predecessor(intended)

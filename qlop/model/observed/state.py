@@ -8,6 +8,7 @@ from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power
 from qlop.model.guest.guest_file import FileLocation, ObservedFile
 from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
+from qlop.model.guest.run import GuestRuns
 from qlop.model.ids import NodeName, PoolId, ServiceName, StorageId, Upid, VmId
 from qlop.model.observed.archive import Archives, PruneRequest
 from qlop.model.observed.balancer import ObservedBalancer
@@ -205,6 +206,8 @@ class Observed:
     firewalls: Mapping[ServiceName, FirewallReading] = field(default_factory=dict)
     objects: Mapping[SubjectKind, ObservedObjects] = field(default_factory=dict)
     """Objects of the cluster, for the kinds that were read."""
+    guest_runs: Mapping[VmId, Reading[GuestRuns]] = field(default_factory=dict)
+    """The last runs in the guests that a plan has asked for."""
     guest_files: Mapping[FileLocation, Reading[ObservedFile]] = field(default_factory=dict)
     """The files in guests that were read."""
     migrations: Mapping[VmId, Reading[MigrationCheck]] = field(default_factory=dict)

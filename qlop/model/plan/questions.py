@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 
 from qlop.model.guest.guest_file import FileLocation
+from qlop.model.guest.run import RunPlace
 from qlop.model.ids import VmId
 from qlop.model.observed.archive import PruneRequest
 from qlop.model.observed.balancer import BalancerQuestion
@@ -40,6 +41,8 @@ class Questions:
     """Read the objects of the cluster of these kinds."""
     guest_files: frozenset[FileLocation] = frozenset()
     """Read these files in guests."""
+    guest_runs: frozenset[RunPlace] = frozenset()
+    """Read the records of runs in these guests."""
     migrations: frozenset[MigrationQuestion] = frozenset()
     """Read whether PVE can migrate these guests."""
     load_balancers: frozenset[BalancerQuestion] = frozenset()
@@ -66,6 +69,7 @@ class Questions:
             firewalls=self.firewalls | other.firewalls,
             objects=self.objects | other.objects,
             guest_files=self.guest_files | other.guest_files,
+            guest_runs=self.guest_runs | other.guest_runs,
             migrations=self.migrations | other.migrations,
             load_balancers=self.load_balancers | other.load_balancers,
             balancer=self.balancer or other.balancer,
@@ -88,6 +92,7 @@ class Questions:
             and self.firewalls <= other.firewalls
             and self.objects <= other.objects
             and self.guest_files <= other.guest_files
+            and self.guest_runs <= other.guest_runs
             and self.migrations <= other.migrations
             and self.load_balancers <= other.load_balancers
             and self.balancer <= other.balancer

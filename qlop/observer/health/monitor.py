@@ -130,7 +130,8 @@ class HealthMonitor:
         if not isinstance(intended, Intended):
             return
         is_pending = intended.verb is Verb.CONFIGURE and intended.impact is Impact.REBOOT
-        if intended.verb in _CHANGING and intended.impact >= Impact.HOT and not is_pending:
+        has_effect = intended.impact >= Impact.HOT or intended.verb is Verb.PROVISION
+        if intended.verb in _CHANGING and has_effect and not is_pending:
             self.touch(intended.vmid, intended.at)
 
     async def run(self) -> NoReturn:

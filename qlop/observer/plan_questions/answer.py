@@ -14,17 +14,20 @@ from qlop.observer.plan_questions.cluster_objects import ObjectReader
 from qlop.observer.plan_questions.earlier_qlop import PastReader
 from qlop.observer.plan_questions.firewalls import FirewallReader
 from qlop.observer.plan_questions.guest_files import GuestFileReader
+from qlop.observer.plan_questions.guest_runs import GuestRunReader
 from qlop.observer.plan_questions.guest_tasks import GuestTaskReader
 from qlop.observer.plan_questions.migrations import MigrationReader
 from qlop.observer.plan_questions.node_offers import SiteReader
 from qlop.observer.plan_questions.vmid_uses import VmidUseReader
-from qlop.ports import PveApi
+from qlop.ports import GuestLogins, PveApi
+from qlop.pve.software.run_records import RunReader
 
 
 class AnswerReader:
     """Reads the answers to ``Questions``. Without a question, nothing is read."""
 
-    def __init__(self, api: PveApi) -> None:
+    def __init__(self, api: PveApi, logins: GuestLogins | None = None) -> None:
+        self._guest_runs = GuestRunReader(RunReader(api, logins))
         self._guest_tasks = GuestTaskReader(api)
         self._vmid_uses = VmidUseReader(api)
         self._past = PastReader(api)
@@ -40,6 +43,7 @@ class AnswerReader:
     def forget_files(self, vmid: VmId) -> None:
         """Read the files of a guest again in the next observation."""
         self._guest_files.forget(vmid)
+        self._guest_runs.forget(vmid)
 
     def forget_objects(self) -> None:
         """Read cluster objects again in the next observation, because qlop has changed one."""
@@ -86,6 +90,7 @@ class AnswerReader:
             overview=overview,
         )
         await self._backup_contents.read_due(now, asked.backup_contents, overview)
+        await self._guest_runs.read_due(now, asked.guest_runs)
         await self._guest_files.read_due(now, asked.guest_files)
         await self._migrations.read_due(now, asked.migrations)
         await self.balancers.read_due(now, asked.load_balancers)
@@ -110,6 +115,7 @@ class AnswerReader:
             firewalls=self.firewalls.found,
             objects=self._objects.found,
             archives=self._archives.found,
+            guest_runs=self._guest_runs.found,
             guest_files=self._guest_files.found,
             pruned=self._archives.pruned,
             backup_contents=self._backup_contents.found,

@@ -43,6 +43,7 @@ from qlop.planner.audit.objects import check_objects
 from qlop.planner.audit.orders import check_orders
 from qlop.planner.audit.replacements import check_replacements, is_predecessor
 from qlop.planner.audit.restores import overwrites_nothing
+from qlop.planner.audit.runs import check_runs
 
 Name = TypeVar("Name", GuestName, ObjectId)
 
@@ -72,6 +73,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *_check_removals(source, plan),
         *check_objects(source, plan),
         *check_files(source, plan),
+        *check_runs(source, plan),
         *check_deleted_copies(source, plan),
         *check_budgets(source, plan),
         *check_rollbacks(source, plan),

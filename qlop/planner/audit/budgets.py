@@ -6,9 +6,12 @@ from collections.abc import Set as AbstractSet
 
 from qlop.model.action.action import RollbackSnapshot
 from qlop.model.action.traits import takes_down
+from qlop.model.desired.state import DesiredService
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
+from qlop.model.guest.run import RunKind
+from qlop.model.history.trial import Trial
 from qlop.model.ids import ReplicaId, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
@@ -106,7 +109,7 @@ def check_rollbacks(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         trial = source.history.trials.get((planned.service, planned.index))
         guest = source.observed.guests.get(action.vmid)
         snapshots = guest.snapshots if guest is not None else None
-        if service is None or not service.rollback.disks:
+        if service is None or not _may_roll_back(service, trial):
             yield refused(
                 planned, "data-loss", "would roll back disks although no manifest asks for it"
             )
@@ -118,3 +121,9 @@ def check_rollbacks(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             yield broken(
                 "not-ours", f"{planned.id} rolls back to a snapshot that qlop did not create"
             )
+
+
+def _may_roll_back(service: DesiredService, trial: Trial | None) -> bool:
+    if trial is not None and trial.run is not None and trial.run.kind is RunKind.UPDATE:
+        return service.os_updates is not None and service.os_updates.rolls_back
+    return service.rollback.disks

@@ -9,17 +9,27 @@ from qlop.model.action.action import (
     Creation,
     MarkForReplacement,
     MigrateGuest,
+    ProvisionGuest,
     RebootGuest,
+    RunAction,
     ShutdownGuest,
     WriteFile,
     nodes_of,
 )
 from qlop.model.action.action_id import approval_key, subject_and_verb
-from qlop.model.desired.change_policy import PLACEMENT, POWER, REPLACE, ChangeMode, strictest
+from qlop.model.desired.change_policy import (
+    PLACEMENT,
+    POWER,
+    PROVISION,
+    REPLACE,
+    ChangeMode,
+    strictest,
+)
 from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.finding import Finding
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.run import RunKind
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import VmId
 from qlop.model.orders import Orders, in_force
@@ -50,7 +60,11 @@ def check_orders(source: PlanInput, plan: Plan) -> Iterator[Finding]:
                 yield refused(
                     planned, "suspended", f"changes {order.scope.text()}, which is suspended"
                 )
-        if not _is_allowed(source, orders, planned, marked):
+        if isinstance(planned.action, RunAction) or _completes_update(source, planned):
+            is_allowed = _is_run_allowed(source, orders, planned)
+        else:
+            is_allowed = _is_allowed(source, orders, planned, marked)
+        if not is_allowed:
             yield refused(planned, "consent", "lacks a required approval or maintenance window")
     yield from _check_fuse(source, orders, plan)
 
@@ -109,6 +123,34 @@ def _is_allowed(
         blackouts = source.desired.cluster.policy.blackouts
         return maintenance_windows.is_open(want.windows, blackouts, source.cluster_now)
     return is_approved(source, orders, planned)
+
+
+def _completes_update(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether an action is the one reboot after an update of packages."""
+    trial = source.history.trials.get((planned.service, planned.index))
+    run = trial.run if trial is not None and isinstance(planned.action, RebootGuest) else None
+    return run is not None and run.kind is RunKind.UPDATE and not run.is_rebooted
+
+
+def _is_run_allowed(source: PlanInput, orders: Orders, planned: PlannedAction) -> bool:
+    """Return whether a run may begin. ``runs`` checks that only checks and new guests lack an impact."""
+    want = source.desired.guests.get(planned.action.subject)
+    if want is None or planned.undoes:
+        return _has_failed_trial(source, planned)
+    if planned.impact is Impact.NONE or is_approved(source, orders, planned):
+        return True
+    if isinstance(planned.action, ProvisionGuest):
+        mode = want.change_policy.of(PROVISION, planned.impact)
+        can_wait = mode in {ChangeMode.WINDOW, ChangeMode.ASK}
+        if mode is ChangeMode.DO or (can_wait and _is_emergency(orders, planned)):
+            return True
+        windows = want.windows if mode is ChangeMode.WINDOW else ()
+    else:
+        updates = source.desired.services[want.service].os_updates
+        is_wanted = updates and (updates.may_reboot or not isinstance(planned.action, RebootGuest))
+        windows = updates.windows if updates and is_wanted else ()
+    blackouts = source.desired.cluster.policy.blackouts
+    return maintenance_windows.is_open(windows, blackouts, source.cluster_now)
 
 
 def _is_already_approved(source: PlanInput, planned: PlannedAction) -> bool:

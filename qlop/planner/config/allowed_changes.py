@@ -122,6 +122,14 @@ def apply_policy(
     return Proposal(held=hold(builder, want, step))
 
 
+def require_approval(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) -> Proposal:
+    """Return the action if a person has approved it. Not even an emergency replaces this."""
+    source = builder.source
+    if approvals.is_approved(builder.orders, source.history, step.action, source.now):
+        return Proposal(steps=(step,))
+    return Proposal(held=_approval_hold(builder, want, step))
+
+
 def is_allowed_now(
     builder: PlanBuilder, want: DesiredGuest, step: ProposedAction, mode: ChangeMode
 ) -> bool:
@@ -249,5 +257,9 @@ def _approval_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedActio
 def _action_text(step: ProposedAction) -> str:
     """Return an action for messages: ``to reboot the guest (impact: reboot): …``."""
     verb, impact = verb_of(step.action), step.impact.name.lower().replace("_", " ")
-    what = {Verb.SHUTDOWN: "shut down", Verb.WRITE_FILE: "write a file in"}.get(verb, verb.value)
+    what = {
+        Verb.SHUTDOWN: "shut down",
+        Verb.WRITE_FILE: "write a file in",
+        Verb.UPDATE_PACKAGES: "update",
+    }.get(verb, verb.value)
     return f"to {what} the guest (impact: {impact}): {step.reason}"

@@ -5,8 +5,12 @@ from datetime import datetime
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, RunningCheck
+from qlop.model.guest.run import RunKind
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedGuest
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
+from qlop.planner.ownership.ownership import config_of
 
 
 def condition_of(builder: PlanBuilder, want: DesiredGuest) -> tuple[Condition, str]:
@@ -35,6 +39,9 @@ def readiness_of(builder: PlanBuilder, want: DesiredGuest) -> tuple[Condition, s
     Without checks, the health is unknown for some time after a start by qlop (``readyAfter``).
     """
     health = condition_of(builder, want)
+    guest = builder.ownership.owned.get(replica_of(want))
+    if guest and guest.power is Power.RUNNING and is_unprovisioned(builder, want, guest):
+        return Condition.UNKNOWN, "the guest is new, and its software is not installed yet"
     until = _ready_at(builder, want)
     if health[0] is not Condition.HEALTHY or until is None:
         return health
@@ -44,6 +51,17 @@ def readiness_of(builder: PlanBuilder, want: DesiredGuest) -> tuple[Condition, s
         f"the guest was started at {started:%H:%M:%S} UTC and has no health"
         f" checks; it counts as ready at {until:%H:%M:%S}"
     )
+
+
+def is_unprovisioned(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
+    """Return whether a new guest still waits for the first success of its playbooks or script."""
+    source = builder.source
+    if guest.vmid not in source.history.unprovisioned:
+        return False
+    found = source.observed.guest_runs.get(guest.vmid)
+    run = found.value.get(RunKind.PROVISION) if isinstance(found, Known) else None
+    is_done = run and run.good_digest and run.hardware_id == config_of(guest).hardware_id
+    return not is_done and source.desired.services[want.service].provision is not None
 
 
 def _ready_at(builder: PlanBuilder, want: DesiredGuest) -> datetime | None:

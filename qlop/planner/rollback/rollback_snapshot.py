@@ -27,18 +27,21 @@ def prepare(
     guest: ObservedGuest,
     have: GuestConfig,
     trial: Trial | None,
+    *,
+    name: str = "",
 ) -> tuple[ProposedAction, ...] | Held:
     """Return the actions that take the snapshot, or why it can't be taken.
 
     There are none if a usable snapshot exists. ``trial`` is the running trial. Its snapshot is
-    used again, because it has the state from before the trial.
+    used again, because it has the state from before the trial. The default ``name`` is that of
+    the revision.
     """
     service = builder.source.desired.services[want.service]
     listed = guest.snapshots.value if isinstance(guest.snapshots, Known) else ()
     existing = {snapshot.name: snapshot for snapshot in listed}
     if trial is not None and trial.snapshot in existing:
         return ()
-    name = f"qlop-{service.fingerprint}"
+    name = name or f"qlop-{service.fingerprint}"
     earlier = existing.get(name)
     memory = service.rollback.memory and guest.kind is GuestKind.VM
     if earlier is not None and not earlier.ours:

@@ -48,21 +48,21 @@ def plan_trial(
     if trial.applied_at is None:
         if not bad_revision.is_bad(builder, want.service, trial.fingerprint):
             return None
-        _judge(builder, want, trial, TrialResult.BAD, "the revision failed on another guest")
-        return _verifying(
+        judge(builder, want, trial, TrialResult.BAD, "the revision failed on another guest")
+        return verifying(
             "The revision failed on another guest. The changes that were written here are reverted."
         )
     if service.rollback.mode is RollbackMode.NONE:
-        _judge(builder, want, trial, TrialResult.GOOD, "the manifest now says rollback: none")
+        judge(builder, want, trial, TrialResult.GOOD, "the manifest now says rollback: none")
         return None
     if trial.fingerprint != service.fingerprint:
         return None  # The manifest has changed: its next change becomes a trial of its own.
     if trial.failed and guest.power is Power.RUNNING and config_diff.managed_pending(want, have):
         return None  # The change never took effect. It is repeated like any failed action.
-    return _watch(builder, want, trial, service)
+    return watch(builder, want, trial, service)
 
 
-def _watch(
+def watch(
     builder: PlanBuilder, want: DesiredGuest, trial: Trial, service: DesiredService
 ) -> Proposal:
     """Return the hold of a watched guest, and judge the trial when its result is known."""
@@ -72,13 +72,13 @@ def _watch(
     if now < trial.applied_at + SETTLE:
         builder.replan_at(trial.applied_at + SETTLE)
     elif condition is Condition.UNHEALTHY:
-        _judge(builder, want, trial, TrialResult.BAD, why)
-        return _verifying(
+        judge(builder, want, trial, TrialResult.BAD, why)
+        return verifying(
             f"The guest is not healthy after its change: {why}. The change will be undone."
         )
     if now < until:
         builder.replan_at(until)
-        return _verifying(f"The guest was changed, and is watched until {instant_text(until)}.")
+        return verifying(f"The guest was changed, and is watched until {instant_text(until)}.")
     if condition is Condition.UNKNOWN:
         return Proposal(
             held=Held(
@@ -88,8 +88,8 @@ def _watch(
                 " {mode: none}.",
             )
         )
-    _judge(builder, want, trial, TrialResult.GOOD, "")
-    return _verifying("The guest stayed healthy after its change. The watch is over.")
+    judge(builder, want, trial, TrialResult.GOOD, "")
+    return verifying("The guest stayed healthy after its change. The watch is over.")
 
 
 def _undo(
@@ -105,26 +105,36 @@ def _undo(
     undoing = undo.undo_actions(want, guest, have, trial, service)
     if undoing.steps or undoing.held is not None:
         return undoing
+    return await_recovery(builder, want, trial, service)
+
+
+def await_recovery(
+    builder: PlanBuilder, want: DesiredGuest, trial: Trial, service: DesiredService
+) -> Proposal:
+    """Return the hold of a guest whose change was undone, and judge whether it has recovered."""
+    assert trial.bad is not None
     began = trial.undone_at or trial.bad.at
     condition, why = condition_of(builder, want)
     now = builder.source.now
     if now < began + SETTLE:
         builder.replan_at(began + SETTLE)
     elif condition is Condition.HEALTHY or want.power is not Power.RUNNING:
-        _judge(builder, want, trial, TrialResult.RESTORED, trial.bad.reason)
-        return _verifying("The change was undone, and the guest is healthy again.")
+        judge(builder, want, trial, TrialResult.RESTORED, trial.bad.reason)
+        return verifying("The change was undone, and the guest is healthy again.")
     elif now >= began + service.rollback.watch:
-        _judge(builder, want, trial, TrialResult.LOST, f"{trial.bad.reason}; after that: {why}")
-        return _verifying(
+        judge(builder, want, trial, TrialResult.LOST, f"{trial.bad.reason}; after that: {why}")
+        return verifying(
             sentence(f"The change was undone, but the guest is still not healthy: {why}")
         )
     builder.replan_at(began + service.rollback.watch)
-    return _verifying(
+    if condition is Condition.HEALTHY:
+        return verifying("The change was undone. The guest is checked again in a few seconds.")
+    return verifying(
         sentence(f"The change was undone. Waiting for the guest to become healthy: {why}")
     )
 
 
-def _judge(
+def judge(
     builder: PlanBuilder, want: DesiredGuest, trial: Trial, result: TrialResult, reason: str
 ) -> None:
     """Add the result of a trial to the plan. The next plan acts on it."""
@@ -168,7 +178,7 @@ def as_trial(
     if risky is None:
         return _unless_watched(builder, want, steps, watched)
     if condition is Condition.UNKNOWN and watched is None:
-        return steps[:risky], _unknown_health_hold(why)
+        return steps[:risky], unknown_health_hold(why)
     snapshot = rollback_snapshot.prepare(builder, want, guest, have, watched)
     if isinstance(snapshot, Held):
         return steps[:risky], snapshot
@@ -191,7 +201,7 @@ def _unless_watched(
         return steps, None
     if any(is_visible(step) for step in steps):
         return steps, None
-    return [], _watch(builder, want, watched, service).held
+    return [], watch(builder, want, watched, service).held
 
 
 def _is_risky(step: ProposedAction) -> bool:
@@ -222,7 +232,8 @@ def _with_previous_values(
     return found
 
 
-def _verifying(message: str) -> Proposal:
+def verifying(message: str) -> Proposal:
+    """Return the hold of a guest during its trial."""
     return Proposal(
         held=Held(
             reason=Hold.VERIFYING,
@@ -232,7 +243,8 @@ def _verifying(message: str) -> Proposal:
     )
 
 
-def _unknown_health_hold(why: str) -> Held:
+def unknown_health_hold(why: str) -> Held:
+    """Return the hold of a change whose result could not be judged."""
     return Held(
         reason=Hold.HEALTH_UNKNOWN,
         message=sentence(

@@ -49,7 +49,8 @@ def _composite(value: object) -> Plain:
         case list() | tuple():
             return [json_value(item) for item in value]
         case _ if is_dataclass(value):
-            return {field.name: json_value(getattr(value, field.name)) for field in fields(value)}
+            shown = (field.name for field in fields(value) if field.repr)
+            return {name: json_value(getattr(value, name)) for name in shown}
         case _:
             return str(value)
 

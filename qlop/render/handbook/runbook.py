@@ -13,6 +13,7 @@ from qlop.render.handbook.facts import Facts
 def page(facts: Facts, service: DesiredService) -> Iterator[str]:
     """Yield the paragraphs of the page."""
     windows = facts.desired.guests[service.guests[0]].windows
+    updates = service.os_updates.windows if service.os_updates else ()
     about = {
         "Purpose": cells.declared(service.annotations.get("purpose")),
         "Owner": cells.declared(service.annotations.get("owner")),
@@ -20,6 +21,8 @@ def page(facts: Facts, service: DesiredService) -> Iterator[str]:
         "A failure also affects": cells.services(dependencies.affected_by(facts, service.name)),
         "Health checks": cells.declared(", ".join(map(check_text, service.checks))),
         "Maintenance windows": cells.text(", ".join(map(window_text, windows))),
+        "Software": cells.text(service.provision.title if service.provision else ""),
+        "Updates of packages": cells.text(", ".join(map(window_text, updates))),
         "Manifest": cells.text(service.origin.file),
     }
     yield "\n".join(f"- {name}: {value}" for name, value in about.items() if value)

@@ -3,9 +3,9 @@
 from collections import Counter
 from collections.abc import Callable
 
-from qlop.model.plan.verdict import Act, Converged, Held
+from qlop.model.plan.verdict import Act, Converged, Held, held_in
 from qlop.model.status import NodeStatus, Status
-from qlop.model.subject import OBJECT_KINDS, Subject, SubjectKind
+from qlop.model.subject import IN_GUEST_KINDS, OBJECT_KINDS, Subject, SubjectKind
 from qlop.telemetry.gauges.gauge import Series, StatusGauge, single
 from qlop.telemetry.gauges.guests import subjects_down
 
@@ -16,9 +16,17 @@ def _objects(status: Status) -> Series:
     counts = Counter(
         (found.name.partition("/")[0], _STATES[type(found.verdict)]) for found in status.objects
     )
-    for kind in (*OBJECT_KINDS, SubjectKind.FILE, SubjectKind.ROUTE, SubjectKind.ACCESS):
+    for kind in (*OBJECT_KINDS, *IN_GUEST_KINDS, SubjectKind.ACCESS):
         for state in _STATES.values():
             yield (kind.value, state), counts[kind.value, state]
+
+
+def _software_held(status: Status) -> Series:
+    for found in status.objects:
+        kind, _, guest = found.name.partition("/")
+        held = held_in(found.verdict)
+        if held and kind in {SubjectKind.PROVISION.value, SubjectKind.OS_UPDATES.value}:
+            yield (guest, kind, held.reason.value), 1
 
 
 def _nodes_down(status: Status) -> Series:
@@ -59,6 +67,12 @@ GAUGES = (
         "Declared objects of the cluster, such as pools, by kind and state.",
         ("kind", "state"),
         _objects,
+    ),
+    StatusGauge(
+        "software_held",
+        "1 while the playbooks or the updates of a guest are held, with the reason.",
+        ("guest", "kind", "reason"),
+        _software_held,
     ),
     _of_nodes(
         "online",

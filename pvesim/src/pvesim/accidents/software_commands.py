@@ -6,8 +6,9 @@ from ipaddress import ip_address
 from pvesim.core.engine import World
 from pvesim.core.software import App, Unit, UnitState
 from pvesim.core.state import Guest, Run
-from pvesim.guests import power, units
+from pvesim.guests import files, power, units
 from pvesim.messages import ScriptError
+from pvesim.shell import packages
 
 HELP = """\
 guest VMID hang                                  the kernel hangs until the guest is reset
@@ -15,6 +16,7 @@ guest VMID hang-app [UNIT | http PORT]           a service hangs until it is sta
 guest VMID crash-app [UNIT | http PORT]          a service fails and stops listening
 guest VMID recover                               everything in the guest works again
 guest VMID unit NAME [PORT…]                     install a systemd service with these ports
+guest VMID updates PACKAGE…                      apt-get finds newer versions of these packages
 guest VMID agent hang | answer                   the guest agent stops answering, or answers again
 guest VMID acpi deaf | listen                    the guest ignores shutdown requests, or not
 guest VMID app ok | slow | wrong | hung | down   how the guest's services answer, also after restarts
@@ -24,7 +26,19 @@ guest VMID address 127.A.B.C PORT…               a real address at which the g
 """
 
 VERBS = frozenset(
-    ("hang", "hang-app", "crash-app", "recover", "unit", "agent", "acpi", "app", "address", "load")
+    (
+        "hang",
+        "hang-app",
+        "crash-app",
+        "recover",
+        "unit",
+        "agent",
+        "acpi",
+        "app",
+        "address",
+        "load",
+        "updates",
+    )
 )
 
 
@@ -51,6 +65,9 @@ def command(world: World, guest: Guest, verb: str, words: list[str]) -> str:
             unit = Unit(name=units.full_name(words[0]), ports=tuple(map(int, words[1:])))
             _install(world, guest, unit)
             return f"guest {guest.vmid} has {unit.name}"
+        case "updates":
+            files.write(world, guest, packages.UPDATES, " ".join(words).encode())
+            return f"guest {guest.vmid} can update {', '.join(words)}"
         case "load":
             return _set_load(guest, words[0], float(words[1].rstrip("%")))
         case "app":

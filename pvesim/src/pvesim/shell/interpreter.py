@@ -9,7 +9,7 @@ import re
 from collections.abc import Sequence
 
 from pvesim.guests import files
-from pvesim.shell import effects, programs, syntax
+from pvesim.shell import effects, programs, provisioning, syntax
 from pvesim.shell.expansion import Expander
 from pvesim.shell.session import EndlessLoop, Killed, Session, Streams
 from pvesim.shell.syntax import Part, Pipeline, Redirection, ScriptSyntaxError, Steps
@@ -38,9 +38,20 @@ def run(session: Session, words: Sequence[str], streams: Streams) -> int:
         if name in programs.SHELLS:
             return _shell(session, words, streams)
         if name == "timeout":
-            return _timeout(session, float(words[1].rstrip("s")), words[2:], streams)
-        if name == "nohup":
+            limit, *rest = words[3:] if words[1] == "-k" else words[1:]
+            return _timeout(session, float(limit.rstrip("s")), rest, streams)
+        if name in {"nohup", "setsid"}:
             return _installed(session, words[1:], streams)
+        if name == "flock":  # Scripts are evaluated at once, so a lock is always free.
+            _, *rest = itertools.dropwhile(lambda word: word.startswith("-"), words[1:])
+            return _installed(session, rest, streams)
+        if name == "ansible-playbook":
+            return provisioning.ansible_playbook(
+                session,
+                list(words[1:]),
+                streams,
+                lambda text: _shell(session, ["sh", "-c", text], Streams()),
+            )
         return programs.ALL.get(name, programs.ALL["true"])(session, list(words[1:]), streams)
     except (IndexError, KeyError, StopIteration, ValueError, re.error):
         streams.complain(f"{name}: invalid arguments")
@@ -240,7 +251,7 @@ class _Shell:
                 names = [word for word in arguments[1:] if not word.startswith("-")]
                 self._variables[[*names, "REPLY"][0]] = line
                 return 0 if found else 1
-            case ":" | "cd" | "export" | "set" | "umask" | "trap" | "wait":
+            case ":" | "." | "cd" | "export" | "set" | "umask" | "trap" | "wait":
                 return 0
             case _:
                 return self._program(arguments, streams)

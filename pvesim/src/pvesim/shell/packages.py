@@ -6,11 +6,15 @@ from pvesim.core.software import Unit
 from pvesim.guests import files, power, units
 from pvesim.shell.session import Session, Streams
 
+UPDATES = "/var/cache/updates"
+"""The file in a guest with the packages that have newer versions."""
+
 _INSTALL_S = 5.0
 _APT_FAILED = 100
 
 _CONTENTS: Mapping[str, tuple[str, ...]] = {
     "curl": (),
+    "ansible-core": ("ansible-playbook",),
     "haproxy": ("haproxy", "haproxy.service"),
     "iproute2": (),
     "keepalived": ("keepalived", "keepalived.service"),
@@ -21,6 +25,7 @@ _CONTENTS: Mapping[str, tuple[str, ...]] = {
     "nginx": ("nginx", "nginx.service"),
     "openssl": ("openssl",),
     "python3": ("python3",),
+    "python3-apt": (),
     "socat": ("socat",),
     "wireguard-tools": ("wg",),
 }
@@ -33,7 +38,13 @@ def provides(session: Session, program: str) -> bool:
 
 
 def apt_get(session: Session, words: list[str], streams: Streams) -> int:
-    """Install packages. All other commands of ``apt-get`` do nothing."""
+    """Install or upgrade packages. All other commands of ``apt-get`` do nothing."""
+    if "upgrade" in words:
+        updates = power.installed(session.world, session.guest).files.get(UPDATES, b"")
+        verb = "Inst" if "--simulate" in words else "Setting up"
+        streams.write("".join(f"{verb} {name}\n" for name in updates.decode().split()))
+        if "--simulate" not in words:
+            files.remove(session.world, session.guest, UPDATES)
     rest = words[words.index("install") + 1 :] if "install" in words else []
     names = [word for word in rest if not word.startswith("-")]
     if unknown := [name for name in names if name not in _CONTENTS]:

@@ -4,13 +4,22 @@ import datetime as dt
 from collections.abc import Callable, Mapping
 
 from pvesim.guests import files, power
-from pvesim.shell import curl, effects, file_programs, haproxy, packages, systemctl, text_programs
+from pvesim.shell import (
+    curl,
+    effects,
+    file_programs,
+    haproxy,
+    packages,
+    provisioning,
+    systemctl,
+    text_programs,
+)
 from pvesim.shell.session import Killed, Session, Streams
 
 Program = Callable[[Session, list[str], Streams], int]
 
 SHELLS = frozenset({"sh", "bash", "dash"})
-_STARTERS = frozenset({"nohup", "timeout"})
+_STARTERS = frozenset({"flock", "nohup", "setsid", "timeout"})
 """Programs that start other programs. The interpreter runs them, and the shells."""
 
 _FOLDERS = {"", "/bin", "/sbin", "/usr/bin", "/usr/sbin"}
@@ -101,6 +110,12 @@ def _reboot(session: Session, _: list[str], __: Streams) -> int:
     return 0
 
 
+def _which(session: Session, words: list[str], streams: Streams) -> int:
+    found = [name for name in words if is_installed(session, name)]
+    streams.write("".join(f"/usr/bin/{name}\n" for name in found))
+    return int(found != words)
+
+
 def _true(_: Session, __: list[str], ___: Streams) -> int:
     return 0
 
@@ -148,6 +163,7 @@ ALL: Mapping[str, Program] = {
     "sync": _true,
     "systemctl": systemctl.systemctl,
     "tail": text_programs.tail,
+    "tar": provisioning.tar,
     "tee": file_programs.tee,
     "test": file_programs.test,
     "touch": file_programs.touch,
@@ -156,5 +172,6 @@ ALL: Mapping[str, Program] = {
     "uname": _uname,
     "uptime": _uptime,
     "wc": text_programs.wc,
+    "which": _which,
 }
 """The programs by name."""

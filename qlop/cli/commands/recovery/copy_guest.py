@@ -105,6 +105,7 @@ def _settings_in(
         before, after = current.services[old.service], loaded.desired.services[new.service]
         left_out += ["health"] if before.checks != after.checks else []
         left_out += ["files"] if before.files != after.files else []
+        left_out += ["provision"] if before.provision != after.provision else []
         if left_out:
             terminal.show_note(f"Not tried on the copy of {old.name}: {', '.join(left_out)}.")
         found[old.name] = try_commit.settings_in(commit, new)

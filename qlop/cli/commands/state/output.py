@@ -1,0 +1,46 @@
+"""``qlop output GUEST``: what a playbook, a script or an update has printed."""
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from qlop.cli.support import options, terminal
+from qlop.cli.support.terminal import CommandError
+from qlop.journal import run_output
+from qlop.render.formats.line import line
+
+Guest = Annotated[str, typer.Argument(help="A guest.", show_default=False)]
+Number = Annotated[int, typer.Option("--run", min=1, help="Which run to show; 1 is the newest.")]
+
+
+def output(
+    guest: Guest,
+    *,
+    number: Number = 1,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+) -> int:
+    """Show the output of a playbook, script or update in a guest, and list its other runs."""
+    folder = run_output.folder_of(options.journal_of(config, overrides)) / Path(guest).name
+    try:
+        files = run_output.listed(folder)
+        if number > len(files):
+            raise CommandError(
+                f"Guest {guest} has no run {number}. The oldest one is {len(files)}."
+                if files
+                else f"No output of a guest {guest} was found in {folder.parent}."
+            )
+        text = files[number - 1].read_text(encoding="utf-8", errors="replace")
+    except OSError as error:
+        raise CommandError(f"{folder} can't be read: {error.strerror}. Use sudo.") from error
+    terminal.show([line(row) for row in text.expandtabs().splitlines()])
+    terminal.show_on_stderr(
+        [
+            line(
+                f"{'shown:' if nth == number else '':6} --run {nth}  {file.stem.replace('.', '  ')}"
+            )
+            for nth, file in enumerate(files, start=1)
+        ]
+    )
+    return 0

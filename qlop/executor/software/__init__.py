@@ -1,0 +1,1 @@
+"""Carry out runs in guests, and keep their output."""

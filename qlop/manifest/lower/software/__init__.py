@@ -1,0 +1,1 @@
+"""Convert playbooks, scripts and updates to the model."""

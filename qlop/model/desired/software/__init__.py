@@ -1,0 +1,1 @@
+"""Describe the software in guests: playbooks, scripts and updates."""

@@ -1,0 +1,74 @@
+"""Describe runs: playbooks, scripts and updates of packages that qlop starts in a guest.
+
+A guest records the last run of each kind on its own disk. So the record is still true after a
+rollback or a restore, and without the journal.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from enum import Enum
+
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import GuestName, NodeName, VmId
+
+
+class RunKind(Enum):
+    """What a run does."""
+
+    PROVISION = "provision"
+    DRIFT_CHECK = "drift-check"
+    UPDATE = "update"
+    UPDATE_CHECK = "update-check"
+
+
+class RunState(Enum):
+    """The state of a run. An interrupted run has failed."""
+
+    RUNNING = "running"
+    SUCCEEDED = "succeeded"
+    FAILED = "failed"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunPlace:
+    """A guest and the way into it: SSH to ``address``, or the guest agent if that is empty."""
+
+    name: GuestName
+    vmid: VmId
+    kind: GuestKind
+    node: NodeName
+    address: str = ""
+    macs: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GuestRun:
+    """The record of a run. ``at`` is its start by the clock of qlop."""
+
+    id: str
+    at: datetime
+    state: RunState
+    hardware_id: str = ""
+    basis: str = ""
+    """The digest of the playbooks. For a check or an update: the id of the run that it follows."""
+    fallback: str = ""
+    """The digest that last succeeded before this run. The guest still has its files."""
+    pid: int = 0
+    changes: int = 0
+    """The number of tasks or packages that were changed, or would be changed."""
+    needs_reboot: bool = False
+    error: str = ""
+
+    @property
+    def good_digest(self) -> str:
+        """Return the digest of the last playbooks that succeeded, empty if none did."""
+        return self.basis if self.state is RunState.SUCCEEDED else self.fallback
+
+
+GuestRuns = Mapping[RunKind, GuestRun]
+
+
+def run_fingerprint(kind: RunKind, basis: str = "") -> str:
+    """Return the name under which a bad run is remembered. All updates have the same one."""
+    return f"provision-{basis}" if kind is RunKind.PROVISION else kind.value

@@ -1,0 +1,1 @@
+"""Plan playbooks, scripts and updates of packages in guests."""

@@ -1,0 +1,3 @@
+- hosts: all
+  tasks:
+    - shell: echo 1 > /etc/version

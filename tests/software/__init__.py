@@ -1,0 +1,1 @@
+"""Tests of playbooks, scripts and updates in guests."""
