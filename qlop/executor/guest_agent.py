@@ -6,6 +6,7 @@ from typing import Protocol
 
 from qlop.executor import live_guest
 from qlop.model.action.action import GuestAction
+from qlop.model.observed.firewall import GuestPlace
 from qlop.ports import Clock, CommandResult, ErrorKind, PortError, PveApi
 from qlop.pve import calls
 from qlop.pve.parse_agent import parse_process_id, parse_program_result
@@ -37,10 +38,10 @@ def error_text(result: CommandResult) -> str:
 class GuestAgent:
     """Runs commands in a VM through its guest agent."""
 
-    def __init__(self, api: PveApi, clock: Clock, action: GuestAction) -> None:
+    def __init__(self, api: PveApi, clock: Clock, guest: GuestAction | GuestPlace) -> None:
         self._api = api
         self._clock = clock
-        self._node, self._vmid = action.node, action.vmid
+        self._node, self._vmid = guest.node, guest.vmid
 
     async def run(
         self, command: Sequence[str], *, timeout_s: float, stdin: str = ""

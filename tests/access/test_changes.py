@@ -1,9 +1,12 @@
 """The daemon changes firewall rules only as approved, and never shuts a declared path for good."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from qlop.model.plan.plan import PlannedObject
+from qlop.planner.audit.audit import audit
 from qlop.ports import ErrorKind, PortError
 from tests.access.clinic import GROUP, GUEST, OFFICE, STRANGER, WARD, manifests, running
 
@@ -26,6 +29,8 @@ async def test_nobody_is_cut_off_before_an_approval(tmp_path: Path) -> None:
 
         await clinic.declare(manifests("[{source: office, ports: [80]}]"))
         assert "will no longer accept wards (10.0.30.0/24)" in clinic.hold_text
+        (change,) = clinic.results[-1].status.awaiting_approval[0].changes
+        assert (change.field, change.old, change.new) == ("from wards", "10.0.30.0/24", "")
         assert clinic.clients() == {WARD, OFFICE}
         await clinic.order()
         assert (clinic.clients(), clinic.clients(22)) == ({OFFICE}, set())
@@ -162,3 +167,20 @@ async def test_probes_notice_that_the_firewall_was_switched_off(tmp_path: Path) 
 
         assert "office to 10.0.20.11:80 is open" in clinic.hold_text
         assert "firewall of the cluster is off" in clinic.hold_text
+
+
+async def test_audit_refuses_rules_without_qlop_and_without_an_approval(tmp_path: Path) -> None:
+    async with running(tmp_path) as clinic:
+        await clinic.declare(manifests("[wards]"))
+    last = clinic.results[-1]
+    (planned,) = last.status.awaiting_approval
+    assert last.source
+    assert last.plan
+    assert isinstance(planned, PlannedObject)
+    assert planned.access
+    content = planned.access.content
+    assert content
+    change = replace(planned.access, content=replace(content, rules=content.rules[1:]))
+    found = audit(last.source, replace(last.plan, actions=(replace(planned, access=change),)))
+
+    assert [finding.code.removeprefix("audit-") for finding in found] == ["lockout", "consent"]

@@ -6,6 +6,7 @@ from dataclasses import replace
 from qlop.manifest.lower.traffic.networks import lower_networks
 from qlop.manifest.lower_service import Lowered
 from qlop.manifest.traffic.equipment import Site, origins_of, with_findings
+from qlop.manifest.traffic.published import HTTP_PORT, HTTPS_PORT
 from qlop.model.desired.traffic.access import (
     EVERY_ADDRESS,
     INTERNET,
@@ -16,14 +17,18 @@ from qlop.model.desired.traffic.access import (
     Network,
     canonical,
 )
+from qlop.model.desired.traffic.balancer import Route
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import HttpCheck, TcpCheck
+from qlop.model.ids import ServiceName
 
 PROBE_PORTS_MAX = 10
 SSH_PORT = 22
 
 Networks = Mapping[str, Network]
+Publication = tuple[ServiceName, Route]
+"""The balancer of a service, and its route."""
 
 
 def with_addresses(site: Site) -> dict[str, Lowered]:
@@ -31,8 +36,16 @@ def with_addresses(site: Site) -> dict[str, Lowered]:
     if site.cluster is None:
         return dict(site.services)
     networks = {INTERNET: Network(addresses=EVERY_ADDRESS), **lower_networks(site.cluster)}
+    routes: dict[str, Publication] = {
+        route.service: (one.service.name, route)
+        for one in site.services.values()
+        if one.service.balancer is not None
+        for route in one.service.balancer.routes
+    }
     return {
-        name: _complete(one, one.service.access, site, networks) if one.service.access else one
+        name: _complete(one, one.service.access, site, networks, routes.get(name))
+        if one.service.access
+        else one
         for name, one in site.services.items()
     }
 
@@ -55,10 +68,20 @@ def check_probes(site: Site) -> Iterator[Finding]:
             )
 
 
-def _complete(lowered: Lowered, access: Access, site: Site, networks: Networks) -> Lowered:
+def _complete(
+    lowered: Lowered,
+    access: Access,
+    site: Site,
+    networks: Networks,
+    publication: Publication | None,
+) -> Lowered:
+    implied = [*_implied(lowered, networks), *_clients_of_routes(lowered, site)]
+    balancer, route = publication or (None, None)
+    if balancer and route:
+        implied += [_tcp(balancer, route.port), _tcp(balancer, route.check_port)]
     allowed = {
         replace(one, addresses=_addresses(one.source, site, networks))
-        for one in (*access.allowed, *_implied(lowered, networks))
+        for one in (*access.allowed, *implied)
     }
     ordered = sorted(
         (one for one in allowed if one.addresses), key=lambda one: (one.source != OWN_NETWORK, one)
@@ -67,8 +90,11 @@ def _complete(lowered: Lowered, access: Access, site: Site, networks: Networks) 
         check.port for check in lowered.service.checks if isinstance(check, TcpCheck | HttpCheck)
     }
     ports |= {one.ports[0] for one in ordered if one.protocol == "tcp"}
+    if route is not None:
+        ports -= {route.listen} - {route.port}
     complete = replace(
         access,
+        balancer=balancer,
         allowed=tuple(ordered),
         probe_ports=access.probe_ports or tuple(sorted(ports or {SSH_PORT})[:PROBE_PORTS_MAX]),
     )
@@ -84,6 +110,21 @@ def _implied(lowered: Lowered, networks: Networks) -> Iterator[Allowed]:
         yield Allowed(source=service.name)
     if service.vpn is not None:
         yield Allowed(source=INTERNET, protocol="udp", ports=(service.vpn.port, service.vpn.port))
+
+
+def _clients_of_routes(lowered: Lowered, site: Site) -> Iterator[Allowed]:
+    """Yield the sources of the services that a balancer publishes."""
+    balancer = lowered.service.balancer
+    for route in balancer.routes if balancer is not None else ():
+        access = site.services[route.service].service.access
+        for one in filter(route.admits, access.allowed if access is not None else ()):
+            yield _tcp(one.source, route.listen)
+            if route.listen == HTTPS_PORT and balancer and HTTP_PORT in balancer.ports:
+                yield _tcp(one.source, HTTP_PORT)
+
+
+def _tcp(source: str, port: int) -> Allowed:
+    return Allowed(source=source, protocol="tcp", ports=(port, port))
 
 
 def _addresses(source: str, site: Site, networks: Networks) -> tuple[str, ...]:

@@ -10,6 +10,7 @@ from qlop.manifest.traffic import waf_files
 from qlop.manifest.traffic.published import HTTP_PORT, HTTPS_PORT, Published
 from qlop.model.desired.traffic.balancer import (
     CHALLENGE_PORT,
+    CLIENTS_KEPT,
     CONFIG_FILE,
     SOCKET,
     STATE_FILE,
@@ -76,6 +77,8 @@ def config_file(services: Sequence[Published], challenged: Sequence[str]) -> Des
         sections += _waf_path(one) if one.spec.waf else ()
     if challenged:
         sections.append(_challenge_backend(challenged))
+    if restricted := [one for one in services if one.lowered.service.access]:
+        sections += _client_tables(restricted)
     folders = [one.acme_folder for one in services if one.acme_folder]
     return DesiredFile(
         path=CONFIG_FILE,
@@ -86,6 +89,14 @@ def config_file(services: Sequence[Published], challenged: Sequence[str]) -> Des
         check=("sh", "-c", _CHECK, "qlop", NEW_FILE),
         apply=("sh", "-c", RELOAD),
     )
+
+
+def allow_files(services: Sequence[Published]) -> Iterator[DesiredFile]:
+    """Yield the lists of allowed addresses, empty. The planner fills in the approved ones."""
+    for one in services:
+        if one.lowered.service.access is not None:
+            script = f"grep -qF {one.route.allow_file} {CONFIG_FILE} || exit 0\n{RELOAD}"
+            yield DesiredFile(path=one.route.allow_file, content="", apply=("sh", "-c", script))
 
 
 def ports(services: Sequence[Published], challenged: Sequence[str]) -> tuple[int, ...]:
@@ -109,6 +120,7 @@ def _frontend(
     if protocol == "tcp":
         yield from ("mode tcp", "no option idle-close-on-response")
         yield f"timeout client {_timeout(own[0])}"
+        yield from _restrictions(own, "tcp-request connection", "reject")
         yield f"default_backend {own[0].route.service}"
         return
     # `set-header` drops what the client has sent, so nobody can claim another address.
@@ -118,6 +130,7 @@ def _frontend(
     if is_challenged:
         yield "acl challenge path_beg /.well-known/acme-challenge/"
         yield "http-request allow if challenge"
+    yield from _restrictions(own, "http-request", "deny")
     hosts = {one.route.host for one in own}
     for one in services if port == HTTP_PORT else ():
         if _is_redirected(one) and one.route.host not in hosts:
@@ -126,6 +139,26 @@ def _frontend(
         yield "use_backend qlop.acme if challenge"
     for one in sorted(own, key=lambda one: not one.route.host):
         yield from _choice(one)
+
+
+def _restrictions(services: Sequence[Published], rule: str, refusal: str) -> Iterator[str]:
+    """Yield the rules of a port that remember clients, and refuse those that are not allowed."""
+    no_host = " ".join(f"!{_is_host(one)}" for one in services if one.route.host) or "TRUE"
+    for one in services:
+        if one.lowered.service.access is not None:
+            chosen = _is_host(one) if one.route.host else no_host
+            yield f"{rule} track-sc2 src table {one.route.client_table} if {chosen}"
+            yield f"{rule} {refusal} if {chosen} !{{ src -f {one.route.allow_file} }}"
+
+
+def _client_tables(services: Sequence[Published]) -> Iterator[Iterator[str]]:
+    """Yield the sections for the tables of clients. At a reload, the old process hands them over."""
+    tables = (
+        f"table {one.route.service} type ip size 20k expire {CLIENTS_KEPT.days}d store conn_cnt"
+        for one in services
+    )
+    yield iter(("global", "localpeer local"))
+    yield iter(("peers qlop", "peer local abns@qlop-tables", *tables))
 
 
 def _choice(one: Published) -> Iterator[str]:

@@ -49,6 +49,7 @@ def equip(entry: Entry, lowered: Lowered, site: Site) -> Lowered:
     files = [*certificates.secret_files(services, site.secrets)]
     wafs = {str(one.route.service): one.spec.waf for one in services if one.spec.waf}
     files += waf_files.files(wafs)
+    files += haproxy.allow_files(services)
     files.append(haproxy.config_file(services, challenged))
     if spec.address is not None:
         packages += ["keepalived", "curl"]

@@ -4,7 +4,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from qlop.model.desired.state import Desired
 from qlop.model.desired.traffic.access import Access
+from qlop.model.desired.traffic.balancer import Route
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.history.access_proof import AccessProbed
 from qlop.model.ids import ServiceName
@@ -105,6 +107,13 @@ class AccessStatus:
     internet: str
     """One sentence on whether the internet reaches the service."""
     is_due: bool
+
+
+def route_to(desired: Desired, service: ServiceName, balancer: ServiceName) -> Route:
+    """Return the route of a service on the balancer that publishes it."""
+    found = desired.services[balancer].balancer
+    assert found is not None, "the manifests were checked"
+    return next(route for route in found.routes if route.service == service)
 
 
 def group_rule(group: str) -> Rule:

@@ -15,6 +15,8 @@ PERIOD = timedelta(minutes=2)
 RETRY = timedelta(seconds=20)
 WAIT_S = 3.0
 """How long an observation waits. Slower reads continue, and a later observation has their results."""
+FIRST_WAIT_S = 15.0
+"""The same without any earlier result. A command has no later observation."""
 PARALLEL = 2
 
 
@@ -51,7 +53,7 @@ class FirewallReader:
         }
         self._reads |= started
         if started:
-            await asyncio.wait(started.values(), timeout=WAIT_S)
+            await asyncio.wait(started.values(), timeout=WAIT_S if self.found else FIRST_WAIT_S)
         if done := [name for name, task in self._reads.items() if task.done()]:
             self.found = {**self.found, **{name: self._reads.pop(name).result() for name in done}}
 

@@ -9,9 +9,9 @@ from qlop.model.desired.traffic.access import INTERNET, Access
 from qlop.model.history.access_proof import AccessProbed
 from qlop.model.observed.firewall import ServiceFirewall, Version, group_name
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.access import AccessStatus
+from qlop.model.plan.access import AccessStatus, route_to
 from qlop.model.plan.verdict import Converged, Held, Hold
-from qlop.planner.access import probe_paths, security_group
+from qlop.planner.access import balancer_lists, probe_paths, security_group
 from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.ownership.ownership import config_of
@@ -71,6 +71,13 @@ def status_of(
         off.append((text, "qlop corrects this, unless the service is held."))
     paths, gaps = probe_paths.choose(builder, service, approved)
     is_written = security_group.new_content(group, approved, found) is None
+    if approved.balancer is not None and (found.version or Version()).is_enforced:
+        route = route_to(builder.source.desired, service.name, approved.balancer)
+        is_written = is_written and balancer_lists.is_applied(builder, approved.balancer, route)
+        gaps = (
+            *gaps,
+            f"refusals by HAProxy: for its firewall, see `qlop access {approved.balancer}`",
+        )
     titles = [(path.title, path.is_declared) for path in paths]
     setup = sha256(repr((found.version, is_written, off, titles)).encode()).hexdigest()[:12]
     last = builder.source.history.access_proofs.get(service.name)

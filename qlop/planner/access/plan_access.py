@@ -4,7 +4,7 @@ A change that could cut somebody off needs an approval. Until then its harmless 
 so that a new client does not wait for the removal of an old one.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from qlop.model.action.action import EditObject, RemoveObject
@@ -32,9 +32,9 @@ from qlop.model.plan.verdict import Held, Hold, Verdict
 from qlop.planner.access import evidence, probe_paths, security_group
 from qlop.planner.builder import approvals
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.facets.cluster_objects import in_flight_hold
 from qlop.planner.ownership.ownership import config_of
 from qlop.planner.preconditions import suspend
+from qlop.planner.preconditions.in_flight import object_hold
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,7 +90,7 @@ def _known(
     source, group = builder.source, group_name(name)
     in_flight = source.history.objects_in_flight.get(access_of(name).object_id)
     if in_flight is not None:
-        return in_flight_hold(in_flight)
+        return object_hold(in_flight)
     reading = source.observed.firewalls.get(name)
     if reading is None:
         return _unread(name, "not read yet")
@@ -206,15 +206,13 @@ def _edit(
         paths=tuple(path for path in paths if path.is_declared),
         own_addresses=tuple(own) if access.mode is AccessMode.ENFORCE else None,
     )
-    old_mode = "enforce" if known.version.is_enforced else "report"
-    fields = {
-        "mode": (old_mode if known.version.number else "", access.mode.value),
-        "allowFrom": (_text(security_group.allowed_now(known.found)), _text(access.allowed)),
-        "guests": ("", ", ".join(str(guest.vmid) for guest in loose)),
+    options = {
+        "mode": access.mode.value,
+        "allowFrom": _text(access.allowed),
+        RULES: security_group.digest_of(access),
     }
-    options = {key: new for key, (_, new) in fields.items() if new} | {
-        RULES: security_group.digest_of(access)
-    }
+    if loose:
+        options["guests"] = ", ".join(str(guest.vmid) for guest in loose)
     reason = f"security group {known.group} " + (
         "is not the first active rule of each guest"
         if content is None
@@ -222,14 +220,27 @@ def _edit(
         if known.found.group
         else "does not exist"
     )
-    changes = (
-        Change(field=key, old=old, new=new, impact=Impact.NONE)
-        for key, (old, new) in fields.items()
-        if old != new
-    )
+    changes = _changes(known, access, options.get("guests", ""))
     return _planned(
         EditObject(about=access_of(known.name), options=options), reason, change, changes
     )
+
+
+def _changes(known: _Known, access: Access, guests: str) -> Iterator[Change]:
+    """Yield one change for each source, so that a plan shows who is added and who is removed."""
+    old, new = dict[str, str](), {"mode": access.mode.value, "guests": guests}
+    if known.version.number:
+        old["mode"] = "enforce" if known.version.is_enforced else "report"
+    for fields, allowed in (
+        (old, [*security_group.allowed_now(known.found)]),
+        (new, [*access.allowed]),
+    ):
+        for one in allowed:
+            key = f"from {one.title}"
+            fields[key] = ", ".join(filter(None, (fields.get(key), *one.addresses)))
+    for key in {**new, **old}:
+        if old.get(key, "") != new.get(key, ""):
+            yield Change(field=key, old=old.get(key, ""), new=new.get(key, ""), impact=Impact.NONE)
 
 
 def _guest_edit(known: _Known, guest: ObservedGuest) -> GuestEdit:

@@ -1,6 +1,7 @@
 """Check that a plan writes only declared files, and overwrites only managed ones."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from qlop.model.action.action import WriteFile
 from qlop.model.finding import Finding
@@ -22,7 +23,10 @@ def check_files(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         service = source.desired.services.get(
             original_service(planned.service) if is_copy else planned.service
         )
-        if service is None or action.file not in service.files:
+        routes = service.balancer.routes if service and service.balancer else ()
+        is_list = any(route.allow_file == action.file.path for route in routes)
+        declared = replace(action.file, content="") if is_list else action.file
+        if service is None or declared not in service.files:
             yield refused(planned, "unwanted", "writes a file that no manifest declares")
         location = FileLocation(vmid=action.vmid, node=action.node, path=action.file.path)
         found = source.observed.guest_files.get(location)

@@ -13,7 +13,6 @@ from qlop.model.action.action_id import action_id, approval_key
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import ObjectId, ServiceName
 from qlop.model.observed.backup_job import job_of
 from qlop.model.observed.cluster_object import DesiredObject, ObservedObject, is_ours, with_mark
@@ -27,6 +26,7 @@ from qlop.model.subject import Subject, SubjectKind
 from qlop.planner.builder import approvals
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.facets import backup_jobs
+from qlop.planner.preconditions.in_flight import object_hold
 
 Objects = Mapping[ObjectId, ObservedObject]
 
@@ -91,7 +91,7 @@ def _plan_kind(
     for name in sorted({*wanted, *ours}):
         in_flight = builder.source.history.objects_in_flight.get(name)
         if in_flight is not None:
-            builder.set_object_verdict(name, in_flight_hold(in_flight))
+            builder.set_object_verdict(name, object_hold(in_flight))
         elif name not in wanted:
             _plan_removal(builder, objects[name], objects)
         elif name in objects and name not in ours:
@@ -289,18 +289,6 @@ def _planned(
         after=tuple(parents),
         impact=impact,
     )
-
-
-def in_flight_hold(in_flight: Inflight[ObjectIntended]) -> Held:
-    """Return the hold of an object with an action in flight."""
-    action = in_flight.intended.summary
-    if in_flight.ambiguous:
-        return Held(
-            reason=Hold.AMBIGUOUS,
-            message=f"The answer to '{action}' was lost, so the result is not known yet.",
-            remedy="No action needed: qlop checks the result.",
-        )
-    return Held(reason=Hold.IN_FLIGHT, message=f"Running: {action}")
 
 
 def _unread(kind: SubjectKind, why: str) -> Held:

@@ -27,6 +27,7 @@ from qlop.model.plan.plan import Change
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.text import sentence
+from qlop.planner.access import balancer_lists
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of, replica_of
 from qlop.planner.config import allowed_changes
@@ -41,13 +42,17 @@ def plan_files(builder: PlanBuilder) -> Mapping[ObjectId, GuestName]:
     for want, guest in _guests_with_files(builder):
         writes = []
         earlier: Held | None = None
-        for file in builder.source.desired.services[want.service].files:
+        service = builder.source.desired.services[want.service]
+        for file in service.files:
             if file.index not in {None, want.index}:
                 continue
             subject = file_subject(want.name, file.path).object_id
             location = FileLocation(vmid=guest.vmid, node=guest.node, path=file.path)
             asked.add(location)
-            result = _compare(builder, want, file, location)
+            filled = balancer_lists.with_addresses(builder.source, service, file)
+            result = (
+                filled if isinstance(filled, Held) else _compare(builder, want, filled, location)
+            )
             if isinstance(result, WriteFile):
                 result = _obstacle(builder, file, earlier) or result
             if isinstance(result, Held) and file.is_generated and earlier is None:

@@ -93,6 +93,8 @@ async def logged(api: PveApi, node: NodeName, since: datetime) -> AsyncIterator[
     """Yield the connections that security groups have logged on a node."""
     for start in range(0, LOG_LINES_MAX, calls.LOG_PAGE):
         rows = await _rows(api, calls.log(node, since, start))
+        if not rows and not start:  # For an empty file, PVE answers with the line "no content".
+            raise PortError(ErrorKind.NOT_FOUND, "it does not exist. Check that pvefw-logger runs")
         for row in rows:
             if found := parse_log_line(row.get("t", "")):
                 yield found

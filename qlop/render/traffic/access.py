@@ -103,6 +103,13 @@ def _client_lines(status: AccessStatus, undeclared: Undeclared) -> Iterator[Line
         yield line(f"  {more} more: use --json.")
     if status.switched_off:
         yield line(Span("  Incomplete: nothing is logged where the firewall is off.", Tone.BAD))
+    if status.declared.balancer is not None:
+        yield line(
+            Span(
+                f"  Clients of {status.declared.balancer} are included, since its last restart.",
+                Tone.DIM,
+            )
+        )
     for place, why in undeclared.unread.items():
         yield line(Span(f"  Incomplete: the log of {place} could not be read: {why}", Tone.BAD))
     yield line(

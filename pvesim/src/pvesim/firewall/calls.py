@@ -33,13 +33,9 @@ def log(call: Call) -> Json:
     """Answer ``GET …/firewall/log``. Rules of groups are only in the log of the node."""
     if call.world.real is not None:
         call.world.real.write_firewall_logs()
-    written = call.world.firewall_logs.get(call.node)
-    if written is None:
-        return (
-            []
-            if call.get("since")
-            else [{"n": 1, "t": "unable to open file - No such file or directory"}]
-        )
+    written = call.world.firewall_logs.get(call.node, ())
+    if not written and not call.get("since"):  # The recorded cluster had no logger.
+        return [{"n": 1, "t": "unable to open file - No such file or directory"}]
     start, prefix = call.number("start"), f"{call.vmid} " if "vmid" in call.params else ""
     lines = [
         line for at, line in written if at >= call.number("since") and line.startswith(prefix)

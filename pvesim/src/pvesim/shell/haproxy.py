@@ -13,6 +13,7 @@ from pvesim.shell.session import Session, Streams
 _CONFIG = "/etc/haproxy/haproxy.cfg"
 _KEYWORD = re.compile(
     r"#.*|global|defaults|frontend|backend|listen|acl|balance|bind|chroot|compression|cookie|group"
+    r"|localpeer|peers?|table"
     r"|maxconn|mode|no|option|retries|server|stats|timeout|user|log|\w+[-_].+"
 )
 _SET = re.compile(r"set server (\S+) (?:addr (\S+) port (\d+)|state (\w+))")
@@ -41,6 +42,8 @@ def socat(session: Session, _: list[str], streams: Streams) -> int:
         elif command.startswith("show stat"):
             rows = "".join(_row(session, *item) for item in process.servers.items())
             streams.write(f"# pxname,svname,scur,status,lastchg,addr\n{rows}\n")
+        elif command.startswith("show table "):
+            streams.write(f"# table: {command.split()[-1]}, type: ip, size:20480, used:0\n\n")
         elif command.startswith("show ssl cert "):
             dates = "notBefore: Jan  1 00:00:00 2020 GMT\nnotAfter: Jan  1 00:00:00 2099 GMT"
             streams.write(f"Filename: {command.split()[-1]}\n{dates}\n\n")

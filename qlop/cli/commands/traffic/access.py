@@ -49,7 +49,9 @@ def access(
             f"{name} is not a service with allowFrom. These are: {known or 'none'}."
         )
     with contextlib.closing(ProxmoxerApi(settings.api)) as api:
-        undeclared = asyncio.run(undeclared_clients.read(api, result.source, status, days))
+        undeclared = asyncio.run(
+            undeclared_clients.read(api, result.source, status, result.status.subjects, days)
+        )
     if as_json:
         terminal.show_json(access_document(status, undeclared))
     else:

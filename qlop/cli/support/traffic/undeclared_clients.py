@@ -1,33 +1,60 @@
-"""Find the clients that ``allowFrom`` does not allow, in the firewall logs of all nodes."""
+"""Find the clients that ``allowFrom`` does not allow, in the logs of nodes and balancers."""
 
 from collections import Counter
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 
+from qlop.executor.guest_agent import GuestAgent
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.traffic.access import INTERNET, contains, permits
-from qlop.model.observed.firewall import group_name
-from qlop.model.plan.access import AccessStatus
+from qlop.model.desired.traffic.balancer import Route
+from qlop.model.guest.guest import GuestKind
+from qlop.model.observed.firewall import GuestPlace, group_name
+from qlop.model.plan.access import AccessStatus, route_to
 from qlop.model.plan.plan import PlanInput
-from qlop.ports import PortError, PveApi
-from qlop.pve.traffic import read_firewall
+from qlop.model.status import SubjectStatus
+from qlop.ports import ErrorKind, PortError, PveApi
+from qlop.pve.traffic import haproxy_clients, read_firewall
 from qlop.render.traffic.access import Client, Undeclared
+from qlop.telemetry.clock import SystemClock
+
+TIMEOUT_S = 30.0
 
 
-async def read(api: PveApi, source: PlanInput, status: AccessStatus, days: int) -> Undeclared:
+async def read(
+    api: PveApi,
+    source: PlanInput,
+    status: AccessStatus,
+    subjects: Sequence[SubjectStatus],
+    days: int,
+) -> Undeclared:
     """Return the undeclared clients. Guests move, so the log of every node is read."""
     group, since = group_name(status.service), source.cluster_now - timedelta(days=days)
     counts = Counter[tuple[str, str, int]]()
     last: dict[tuple[str, str, int], datetime] = {}
     unread: dict[str, str] = {}
+
+    def note(key: tuple[str, str, int], at: datetime, count: int = 1) -> None:
+        counts[key] += count
+        last[key] = max(at, last.get(key, at))
+
     for node in sorted(source.observed.nodes):
         try:
             async for one in read_firewall.logged(api, node, since):
                 if one.group == group:
-                    key = one.source, one.protocol, one.port
-                    counts[key] += 1
-                    last[key] = max(one.at, last.get(key, one.at))
+                    note((one.source, one.protocol, one.port), one.at)
         except PortError as error:
             unread[node] = str(error)
+    for guest in (guest for guest in subjects if guest.service == status.declared.balancer):
+        route = route_to(source.desired, status.service, guest.service)
+        try:
+            for address, (count, age) in (await _through_balancer(api, guest, route)).items():
+                if age.days < days and not permits(
+                    status.declared.allowed, address, "tcp", (route.port, route.port)
+                ):
+                    note((address, "tcp", route.listen), source.cluster_now - age, count)
+        except (PortError, ValueError) as error:
+            unread[guest.name] = str(error)
     guests = {
         static_address(want): f"guest {name}" for name, want in source.desired.guests.items()
     }
@@ -43,6 +70,18 @@ async def read(api: PveApi, source: PlanInput, status: AccessStatus, days: int) 
         if not permits(status.declared.allowed, address, protocol, (port, port))
     )
     return Undeclared(days=days, clients=clients, unread=unread)
+
+
+async def _through_balancer(
+    api: PveApi, guest: SubjectStatus, route: Route
+) -> Mapping[str, tuple[int, timedelta]]:
+    if guest.vmid is None or guest.node is None:
+        raise PortError(ErrorKind.NOT_FOUND, "the guest does not exist")
+    agent = GuestAgent(
+        api, SystemClock(), GuestPlace(vmid=guest.vmid, kind=GuestKind.VM, node=guest.node)
+    )
+    result = await agent.run(haproxy_clients.read_command(route), timeout_s=TIMEOUT_S)
+    return haproxy_clients.parse_clients(result.output)
 
 
 def _networks_of(source: PlanInput, address: str) -> str:

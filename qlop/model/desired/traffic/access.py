@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from enum import Enum
 from ipaddress import ip_network
 
-from qlop.model.ids import GuestName
+from qlop.model.ids import GuestName, ServiceName
 
 INTERNET = "internet"
 """The network with all addresses."""
@@ -61,6 +61,8 @@ class Access:
 
     mode: AccessMode
     allowed: tuple[Allowed, ...]
+    balancer: ServiceName | None = None
+    """The load balancer that publishes the service."""
     probe_ports: tuple[int, ...] = ()
     probe_addresses: tuple[str, ...] = ()
     public_endpoints: tuple[tuple[str, int], ...] = ()

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from datetime import timedelta
 
+from qlop.model.desired.traffic.access import Allowed
 from qlop.model.ids import ServiceName
 
 CONFIG_FILE = "/etc/haproxy/haproxy.cfg"
@@ -11,6 +12,8 @@ STATE_FILE = "/etc/haproxy/qlop-servers.state"
 SOCKET = "/run/qlop-haproxy.sock"
 STATUS_PORT = 8404
 """HAProxy serves ``/healthz`` and ``/metrics`` here."""
+CLIENTS_KEPT = timedelta(days=7)
+"""How long HAProxy remembers a client of a service with ``allowFrom``."""
 CHALLENGE_PORT = 8402
 """The ACME client answers here, also to the other guests of the balancer."""
 
@@ -27,6 +30,20 @@ class Route:
     certificate: str = ""
     """The file with the certificate in the balancer's guests, empty without TLS."""
     drain_timeout: timedelta = timedelta(minutes=1)
+
+    @property
+    def allow_file(self) -> str:
+        """Return the file with the addresses that may use the service, if it has ``allowFrom``."""
+        return f"/etc/haproxy/qlop-allow.{self.service}"
+
+    @property
+    def client_table(self) -> str:
+        """Return the table of HAProxy with the clients of the service."""
+        return f"qlop/{self.service}"
+
+    def admits(self, allowed: Allowed) -> bool:
+        """Return whether a source of the service may also come through the balancer."""
+        return any(allowed.opens("tcp", (port, port)) for port in (self.listen, self.port))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

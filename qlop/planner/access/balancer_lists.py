@@ -1,0 +1,85 @@
+"""Give load balancers the addresses that may use each published service.
+
+The guests of a service see only the balancer, so HAProxy has to refuse other clients. Its lists
+follow the valid version in PVE, which has passed its approval and its trial.
+"""
+
+from dataclasses import replace
+
+from qlop.model.desired.state import DesiredService
+from qlop.model.desired.traffic.access import EVERY_ADDRESS, Access, AccessMode, canonical
+from qlop.model.desired.traffic.balancer import CONFIG_FILE, Route
+from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_file import DesiredFile, FileLocation, version_of
+from qlop.model.ids import ServiceName
+from qlop.model.observed.reading import Known
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.verdict import Held, Hold
+from qlop.planner.access import security_group
+from qlop.planner.builder.plan_builder import PlanBuilder
+
+
+def with_addresses(
+    source: PlanInput, service: DesiredService, file: DesiredFile
+) -> DesiredFile | Held:
+    """Return a file of a service as it must be written now, or why it must stay as it is."""
+    for route in service.balancer.routes if service.balancer is not None else ():
+        if file.path == route.allow_file:
+            if addresses := _approved(source, route):
+                return replace(file, content="".join(f"{address}\n" for address in addresses))
+            return _waiting(route, "are unknown, or are being changed")
+        is_removed = (
+            route.service in source.history.security_groups
+            and not source.desired.services[route.service].access
+        )
+        if file.path == CONFIG_FILE and is_removed and _approved(source, route) != EVERY_ADDRESS:
+            return _waiting(route, "stay until their removal is approved")
+    return file
+
+
+def is_applied(builder: PlanBuilder, balancer: ServiceName, route: Route) -> bool:
+    """Return whether all running guests of a balancer use the approved list."""
+    source = builder.source
+    service = source.desired.services[balancer]
+    files = [
+        with_addresses(source, service, file)
+        for file in service.files
+        if file.path in {route.allow_file, CONFIG_FILE}
+    ]
+    return all(
+        isinstance(file, DesiredFile)
+        and isinstance(
+            found := source.observed.guest_files.get(
+                FileLocation(vmid=guest.vmid, node=guest.node, path=file.path)
+            ),
+            Known,
+        )
+        and found.value.version == version_of(file)
+        for guest in builder.guests_by_service.get(balancer, ())
+        if guest.power is Power.RUNNING
+        for file in files
+    )
+
+
+def _approved(source: PlanInput, route: Route) -> tuple[str, ...]:
+    """Return who may use a route. Empty if the rules are not exactly those that qlop has written."""
+    reading = source.observed.firewalls.get(route.service)
+    found = reading.found.value if reading and isinstance(reading.found, Known) else None
+    if found is None or found.version is None:
+        return ()
+    if not found.version.is_enforced:
+        return EVERY_ADDRESS
+    access = Access(mode=AccessMode.ENFORCE, allowed=tuple(security_group.allowed_now(found)))
+    if security_group.digest_of(access) != found.version.digest:
+        return ()
+    return canonical(
+        address for one in access.allowed if route.admits(one) for address in one.addresses
+    )
+
+
+def _waiting(route: Route, why: str) -> Held:
+    return Held(
+        reason=Hold.DEPENDENCY,
+        message=f"The file is not changed, because the firewall rules of {route.service} {why}.",
+        remedy=f"See `qlop explain access/{route.service}`.",
+    )
