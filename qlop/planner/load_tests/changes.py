@@ -8,6 +8,7 @@ from qlop.model.action.action import (
     ConfigureGuest,
     CreateGuest,
     MarkForReplacement,
+    ProvisionGuest,
     StartGuest,
     WriteFile,
     nodes_of,
@@ -57,6 +58,8 @@ def _is_change(planned: PlannedAction) -> bool:
             return not file.is_generated
         case MarkForReplacement(build=build):
             return not is_restored(build)
+        case ProvisionGuest():
+            return planned.impact > Impact.NONE
         case _:
             return False
 
@@ -135,6 +138,8 @@ def withhold_new_guests(builder: PlanBuilder, service: DesiredService) -> list[G
 
 def text(change: PlannedAction) -> str:
     """Return a change in a few words: ``cores 2 -> 1``."""
+    if isinstance(change.action, ProvisionGuest):
+        return "provision"
     if isinstance(change.action, WriteFile):
         return change.action.file.path
     if not isinstance(change.action, ConfigureGuest):

@@ -11,7 +11,6 @@ from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.load_tests.changes import Changes
-from qlop.planner.rollback import bad_revision
 
 ENDS_BY_ITSELF = frozenset(
     {Hold.IN_FLIGHT, Hold.VERIFYING, Hold.TASK_RUNNING, Hold.LOCKED, Hold.POWER_UNKNOWN}
@@ -92,7 +91,7 @@ def _runs_failed_revision(builder: PlanBuilder, service: DesiredService) -> bool
         return False
     fingerprint = last.revision.partition("-")[0]
     was_changed = (last.stage, last.name) == (Stage.AFTER, service.guests[0])
-    was_undone = bad_revision.is_bad(builder, service.name, fingerprint)
+    was_undone = any(bad.at >= last.at for bad in builder.source.history.bad.get(service.name, ()))
     return was_changed and not was_undone and fingerprint != service.fingerprint
 
 

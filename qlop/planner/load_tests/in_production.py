@@ -1,14 +1,18 @@
 """Decide whether a guest in use may get the load of a test now."""
 
+from qlop.model.desired.change_policy import PROVISION, ChangeMode
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.load_tests.load_test import OVERTIME
 from qlop.model.desired.state import DesiredService
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.run import RunKind, run_fingerprint
 from qlop.model.history.load_tests import LoadTested, Stage
 from qlop.model.history.restore_tests import TestResult
 from qlop.model.history.trial import TrialJudged, TrialResult
 from qlop.model.ids import GuestName
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.load_tests import Measurement
 from qlop.model.plan.verdict import Held, Hold, held_in
 from qlop.planner.builder.maintenance_windows import instant_text
@@ -17,6 +21,7 @@ from qlop.planner.builder.proposal import replica_of
 from qlop.planner.facets import guest_files
 from qlop.planner.load_tests.due_test import ENDS_BY_ITSELF, DueTest, blocked, working
 from qlop.planner.preconditions.readiness import readiness_of
+from qlop.planner.software.run_steps import run_guest
 
 
 def window_hold(builder: PlanBuilder, due: DueTest) -> Held | None:
@@ -63,15 +68,26 @@ def next_step(builder: PlanBuilder, due: DueTest) -> Measurement | Held:
     if not due.is_measuring:
         if condition is not Condition.HEALTHY:
             return working(f"{first.name} is not ready: {why}")
-        write = guest_files.next_write(builder, first, guest) if due.stage is Stage.AFTER else None
-        if write is not None and (write.steps or write.held):
-            return working(f"{first.name} does not have its new files yet")
+        if due.stage is Stage.AFTER and not _has_software(builder, due, guest):
+            return working(f"{first.name} does not have its new files or software yet")
     return Measurement(
         record=due.beginning(builder, first.name, guest.vmid),
         test=due.test,
         address=static_address(first),
         runner=(runner.node, runner.vmid),
     )
+
+
+def _has_software(builder: PlanBuilder, due: DueTest, guest: ObservedGuest) -> bool:
+    """Return whether ``files`` and ``provision`` are applied. They wait without holding the guest."""
+    write, provision = guest_files.next_write(builder, due.first, guest), due.service.provision
+    if write is not None and (write.steps or write.held):
+        return False
+    mode = due.first.change_policy.of(PROVISION, Impact.DOWNTIME)
+    if provision is None or mode in {ChangeMode.WARN, ChangeMode.IGNORE}:
+        return True
+    last = run_guest(builder, due.first, guest).runs.get(RunKind.PROVISION)
+    return last is not None and last.good_digest == provision.digest
 
 
 def extend_trial(builder: PlanBuilder, name: GuestName) -> None:
@@ -88,7 +104,8 @@ def fail_trial(builder: PlanBuilder, service: DesiredService, verdict: LoadTeste
     trial = builder.source.history.trials.get((service.name, verdict.index))
     if trial is None or trial.applied_at is None or trial.bad is not None:
         return
-    is_same = (trial.vmid, trial.fingerprint) == (verdict.vmid, service.fingerprint)
+    run = run_fingerprint(RunKind.PROVISION, service.provision.digest if service.provision else "")
+    is_same = trial.vmid == verdict.vmid and trial.fingerprint in {service.fingerprint, run}
     if is_same and verdict.result is TestResult.FAILED and trial.applied_at <= verdict.at:
         extend_trial(builder, verdict.name)
         builder.trial_results.append(
