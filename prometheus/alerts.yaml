@@ -127,6 +127,14 @@ groups:
             The last valid commit stays in force, so newer changes have no effect. Run `qlop status`
             for the reason.
 
+      - alert: QlopStandbyNotReady
+        expr: qlop_standby_not_ready == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The hot standby of qlop can't take over.
+          description: The active daemon works. Run `qlop status` on its machine for the reason.
+
       - alert: QlopNotificationsFailing
         expr: qlop_notifications_failing > 0
         for: 30m

@@ -14,10 +14,11 @@ import structlog
 from qlop import __version__, wiring
 from qlop.controller import preview
 from qlop.controller.background import in_background
-from qlop.controller.cluster_lease import ClusterLease, LeaseState
 from qlop.controller.cycle import CycleResult
 from qlop.controller.git_watch import GitWatch
-from qlop.controller.lease import FileLease
+from qlop.controller.lease.cluster_lease import ClusterLease
+from qlop.controller.lease.file_lease import FileLease
+from qlop.controller.lease.standby_setup import StandbySetup
 from qlop.controller.loop import DEFAULT_INTERVAL
 from qlop.controller.manifests.active import KnownManifests
 from qlop.controller.manifests.reader_process import ManifestProcess
@@ -49,7 +50,7 @@ from qlop.telemetry import systemd
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.telemetry.metrics import CycleOutcome, Metrics
 from qlop.trail.writer import Trail
-from qlop.web import secret_requests, server
+from qlop.web import secret_requests, server, standby_requests
 from qlop.web.listening import Listener, LocalSocket, Port, listening
 from qlop.web.tokens import Tokens
 from qlop.web.uptime_kuma import UptimeKuma
@@ -101,6 +102,7 @@ class Daemon:
             settings.notify, settings.journal.with_name("notifications.json")
         )
         self._trail = Trail(settings.log.audit_socket)
+        self._standby = StandbySetup(settings, self._trail)
         self._metrics = Metrics(
             version=__version__,
             endpoints=[endpoint.authority for endpoint in settings.api.endpoints],
@@ -154,13 +156,10 @@ class Daemon:
         """Run cycles, except while a qlop on another machine holds the lease."""
         async with (
             wiring.cluster_lease(self._settings, self._metrics) as lease,
+            self._standby.running(lease) if self._act else contextlib.nullcontext(),
             lease.kept() if self._act else contextlib.nullcontext(),
         ):
-            while await self._wait_for(
-                lambda: (
-                    f"another qlop: {lease.obstacle()}" if lease.state is LeaseState.OTHERS else ""
-                )
-            ):
+            while await self._wait_for(lease.awaited if self._act else str):
                 await self._run_cycles(lease)
 
     async def _run_cycles(self, lease: ClusterLease) -> None:
@@ -203,7 +202,7 @@ class Daemon:
         """Answer requests on the Unix socket and the port until the context ends."""
         settings, loop = self._settings, asyncio.get_running_loop()
         tokens = Tokens(directory=settings.web.tokens, common=settings.web.token, now=loop.time)
-        local = server.local_application(self)
+        local = server.local_application(self, {"take-over": self._standby.take_over})
         secret_requests.add_route(local, self._secrets)
         secret = settings.git.webhook_secret if settings.git is not None else None
         remote = server.network_application(
@@ -212,6 +211,8 @@ class Daemon:
             tokens=tokens,
             webhook_secret=secret,
         )
+        if settings.standby is not None:
+            standby_requests.add_route(remote, self._standby.answer)
         socket = LocalSocket(path=settings.socket_file, group=settings.socket_group)
         port = Port(address=settings.web.listen)
         with contextlib.closing(self._book):
@@ -303,6 +304,7 @@ class Daemon:
         self._trail.write_orders(orders)
         if self._parts is not None:
             self._parts.triggers.request_cycle()
+        await self._standby.confirm_orders()
 
     def _journal_error(self) -> str:
         executor = self._parts.executor if self._parts is not None else None
@@ -397,6 +399,7 @@ class Daemon:
         findings = (*result.status.findings, *not_listening, *self._secrets.findings())
         findings += self._uptime_kuma.findings()
         findings += self._notifier.findings()
+        findings += self._standby.findings()
         findings += self._parts.lease_findings() if self._parts is not None else ()
         status = replace(result.status, findings=findings, dumps=self._dumps())
         if self._parts is not None:
@@ -411,6 +414,7 @@ class Daemon:
         outcome = CycleOutcome.SUCCEEDED if complete else CycleOutcome.STALLED
         self._metrics.cycle_finished(outcome, seconds)
         if self._git is not None:
+            self._standby.note_active(result.status.commit)
             self._git.note_active(result.status.commit)
             self._metrics.git_checked(is_failing=self._git.problem is not None)
         actions = len(result.plan.actions) if result.plan is not None else 0

@@ -13,6 +13,8 @@ SECRETS: Final = Path("/etc/qlop/secrets")
 JOURNAL: Final = Path("/var/lib/qlop/journal.sqlite3")
 SYSLOG: Final = Path("/dev/log")
 SOCKET: Final = Path("/run/qlop/qlop.sock")
+STANDBY_ROUTE = "/standby/records"
+"""Where a standby receives records, on its port."""
 
 
 def orders_of(journal: Path, orders: Path | None) -> Path:

@@ -408,6 +408,34 @@ class Ids(Protocol):
         ...
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LeaseEntry:
+    """The text of the lease, and a digest that changes with it."""
+
+    text: str
+    digest: str
+
+
+class LeaseStore(Protocol):
+    """The place of the lease: PVE or etcd. It writes only with a quorum."""
+
+    async def read(self) -> LeaseEntry:
+        """Return the lease. It may be outdated."""
+        ...
+
+    async def write(self, text: str, digest: str) -> bool:
+        """Write a text. Return False if the digest is not the current one."""
+        ...
+
+    def why_unavailable(self, error: PortError, /) -> str:
+        """Return why this installation has no lease, empty if the error does not show that."""
+        ...
+
+    async def choose_server(self) -> None:
+        """Prepare to use another server after an error."""
+        ...
+
+
 class Journal(Protocol):
     """The record of all actions and their results.
 

@@ -17,6 +17,8 @@ from pydantic import (
     ConfigDict,
     Field,
     SecretStr,
+    ValidationInfo,
+    field_validator,
     model_validator,
 )
 
@@ -113,6 +115,12 @@ def _parse_endpoint(value: object) -> object:
         )
     port = DEFAULT_API_PORT if parts.port is None else parts.port
     return Address(host=parts.hostname, port=port)
+
+
+def _parse_etcd_endpoint(value: object) -> object:
+    if isinstance(value, str) and not re.fullmatch(r"https://[^/@?]+:\d+/?", value):
+        raise ValueError(f"{value!r} is not a valid endpoint of etcd; write https://HOST:2379")
+    return _parse_endpoint(value)
 
 
 def _parse_listen(value: object) -> object:
@@ -218,6 +226,7 @@ def _parse_directory(value: object) -> object:
 
 
 Endpoint = Annotated[Address, BeforeValidator(_parse_endpoint)]
+EtcdEndpoint = Annotated[Address, BeforeValidator(_parse_etcd_endpoint)]
 Listen = Annotated[Address, BeforeValidator(_parse_listen)]
 Span = Annotated[timedelta, BeforeValidator(_parse_span)]
 Interval = Annotated[timedelta, BeforeValidator(_parse_interval)]
@@ -376,6 +385,42 @@ class GitSettings(_Section):
         return self
 
 
+class StandbySettings(_Section):
+    """The other daemon of a [hot standby](standby.md)."""
+
+    peer: Listen
+    """`HOST:PORT` of the other daemon, as in its `web.listen`."""
+    peer_token_id: TokenId
+    """`api.token_id` of the other daemon. The active daemon expires this token."""
+    lease_token_id: TokenId
+    """The API token with which both daemons hold the lease. It needs `User.Modify`, so it [can replace all tokens of its user](standby.md#the-privilege)."""
+    lease_token_secret: SecretStr
+    """Secret of this token. Not allowed in the settings file: use the variable, `lease_token_secret_file`, the systemd credential `lease-token`, or a file `lease-token` beside the settings file."""
+    lease_token_secret_file: Path | None = None
+    """File with this secret on one line. Other users must not be able to read it."""
+
+
+class EtcdSettings(_Section):
+    """An etcd cluster for the lease, instead of the directory mapping in PVE."""
+
+    endpoints: Annotated[tuple[EtcdEndpoint, ...], BeforeValidator(_split)] = Field(min_length=1)
+    """Members of an etcd cluster [for the lease](high-availability.md#the-lease-in-etcd), each as `https://HOST:2379`."""
+    key: str = Field(min_length=1)
+    """Key of the lease, such as `/qlop/hospital`. Each PVE cluster needs its own."""
+    ca_file: Path | None = None
+    """CA certificate of etcd, if it is not one of the system."""
+    cert_file: Path | None = None
+    """Client certificate, if etcd requires one."""
+    key_file: Path | None = None
+    """Private key of this certificate, without a passphrase."""
+    user: str = "qlop"
+    """User in etcd. Only used with a password."""
+    password: SecretStr | None = None
+    """Password of the user. Not allowed in the settings file: use the variable, `password_file`, the systemd credential `etcd-password`, or a file `etcd-password` beside the settings file."""
+    password_file: Path | None = None
+    """File with the password on one line. Other users must not be able to read it."""
+
+
 class UptimeKumaSettings(_Section):
     """A push monitor of Uptime Kuma, which shows whether something is down."""
 
@@ -463,7 +508,9 @@ class Settings(_Section):
     lease_mapping: str = Field(default=LEASE_MAPPING, pattern=r"^[A-Za-z][A-Za-z0-9_-]+$")
     """Directory mapping in PVE with the lease. Installations that manage different guests of one cluster need different ones."""
     standby_wait: Span = timedelta(minutes=10)
-    """How long a second daemon waits after the active one has stopped, before it takes over. It waits at least 30s."""
+    """How long a second daemon waits after the active one has stopped, before it takes over. It waits at least 30s, which is the default of a hot standby."""
+    standby: StandbySettings | None = None
+    etcd: EtcdSettings | None = None
     socket: Path | None = None
     """Unix socket for the commands. Default: `/run/qlop/qlop.sock`, or `qlop.sock` beside the journal if `journal` is set."""
     socket_group: str = "qlop-admin"
@@ -477,6 +524,25 @@ class Settings(_Section):
     """Time between cycles. Default: the value in the `Cluster` manifest."""
     own_guest: OwnGuest | None = None
     """VMID of the guest in which the daemon runs. qlop never stops, reboots or disconnects this guest. Default: found by its network cards."""
+
+    @field_validator("standby")
+    @classmethod
+    def _requires_git(cls, section: object, info: ValidationInfo) -> object:
+        if section is not None and info.data.get("git", "invalid") is None:
+            raise ValueError("git.url is required, so that all daemons have the same manifests")
+        return section
+
+    @field_validator("standby")
+    @classmethod
+    def _has_three_tokens(cls, standby: StandbySettings | None, info: ValidationInfo) -> object:
+        if standby is not None and "api" in info.data:
+            ids = (info.data["api"].token_id, standby.peer_token_id, standby.lease_token_id)
+            if len({*ids}) < len(ids) or len({one.partition("!")[0] for one in ids}) > 1:
+                raise ValueError(
+                    "api.token_id, peer_token_id and lease_token_id must be three different tokens"
+                    " of one user; `qlop setup --standby` prints the steps"
+                )
+        return standby
 
     @property
     def orders_file(self) -> Path:

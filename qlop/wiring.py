@@ -10,14 +10,15 @@ from datetime import timedelta
 from pathlib import Path
 
 from qlop import __version__
-from qlop.controller import lease_setup
 from qlop.controller.cluster_clock import ClusterClock
-from qlop.controller.cluster_lease import ClusterLease, LeaseState
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.dumps.runner import DumpAccess, DumpRunner
 from qlop.controller.git_watch import GitWatch
 from qlop.controller.guest_shells import GuestShellOpener, logins_for_runs
-from qlop.controller.lease import FileLease
+from qlop.controller.lease import lease_setup
+from qlop.controller.lease.cluster_lease import ClusterLease, LeaseState
+from qlop.controller.lease.fence import QuorateApi
+from qlop.controller.lease.file_lease import FileLease
 from qlop.controller.load_tests.k6 import K6
 from qlop.controller.load_tests.runner import LoadTestRunner
 from qlop.controller.loop import Loop
@@ -268,7 +269,9 @@ def read_write_components(
             trail = trail or Trail(settings.log.audit_socket)
             parts.engine.trail = DecisionTrail(trail, ledger.history)
             parts.gateways.trail = GatewayTrail(trail, settings.journal.with_name("gateways.json"))
-            recorded = RecordedApi(api=api, trail=trail, token_id=settings.api.token_id)
+            recorded: PveApi = RecordedApi(api=api, trail=trail, token_id=settings.api.token_id)
+            if lease.fence is not None:
+                recorded = QuorateApi(recorded, lease.obstacle)
             _add_executor(parts, recorded, ledger, metrics, lease, settings=settings)
             parts.engine.load_tests = _load_tests(parts, api, recorded)
             parts.dumps = _dumps(settings, parts, api)

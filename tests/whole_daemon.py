@@ -5,8 +5,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta
 
-from qlop.controller.cluster_lease import ClusterLease
 from qlop.controller.cycle import CycleResult, CycleRunner
+from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.controller.load_tests.runner import LoadTestRunner, Measure
 from qlop.controller.loop import Loop
 from qlop.controller.manifests.active import ManifestSource

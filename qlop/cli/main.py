@@ -65,6 +65,7 @@ COMMANDS: Final[Mapping[str, str]] = {
     "test-copy": "recovery.copy_guest.copy_guest",
     "recreate": "recovery.recreate.recreate",
     "confirm-missing": "recovery.confirm_missing.confirm_missing",
+    "take-over": "recovery.take_over.take_over",
     "dump": "recovery.dump.dump",
     "dumps": "recovery.dumps.dumps",
     "restore-dump": "recovery.restore_dump.restore_dump",

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from qlop.journal import order_json
+from qlop.journal.replica import Replica
 from qlop.journal.sqlite_file import BUSY_TIMEOUT_S, SqliteFile, open_read_only
 from qlop.model.orders import Order, Orders, fold
 
@@ -43,6 +44,11 @@ def identity(path: Path) -> str:
     except OSError:
         return str(path.absolute())
     return f"{folder.st_dev}:{folder.st_ino}/{path.name}"
+
+
+def replica(path: Path) -> Replica:
+    """Return the order book as a file that is copied to or from another machine."""
+    return Replica(path, _FILE, MODE)
 
 
 class SqliteOrderBook:

@@ -15,6 +15,7 @@ from datetime import datetime
 from pathlib import Path
 
 from qlop.journal import compact, record_json
+from qlop.journal.replica import Replica
 from qlop.journal.sqlite_file import BUSY_TIMEOUT_S, SqliteFile, open_read_only
 from qlop.model.history.records import JournalRecord
 from qlop.ports import ErrorKind, PortError
@@ -62,7 +63,7 @@ class SqliteJournal:
             path.parent.mkdir(parents=True, exist_ok=True)
             undo.enter_context(_locked(path))
             if not path.exists():
-                _create(path)
+                _FILE.create(path)
             _make_private(path)
             # A refused file must not change. Even closing a connection that may write would copy
             # the write-ahead log into it.
@@ -209,6 +210,22 @@ def read(path: Path) -> Sequence[JournalRecord]:
         return [entry for _, entry in _FILE.rows(connection, path)]
 
 
+def replica(path: Path) -> Replica:
+    """Return the journal as a file that is copied to or from another machine."""
+    return Replica(path, _FILE, MODE)
+
+
+@contextlib.contextmanager
+def unused(path: Path) -> Iterator[None]:
+    """Keep the journal from being opened for writing.
+
+    Raises:
+        PortError: if it is open.
+    """
+    with _FILE.explained(path), _locked(path):
+        yield
+
+
 @contextlib.contextmanager
 def _locked(path: Path) -> Iterator[None]:
     """Hold a lock file beside ``path``. SQLite releases its own locks after each write."""
@@ -256,23 +273,6 @@ def _content(connection: sqlite3.Connection) -> hashlib.blake2b:
 
 def _add_row(content: hashlib.blake2b, number: int | None, body: str) -> None:
     content.update(f"{number} {body}\n".encode())
-
-
-def _create(path: Path) -> None:
-    """Create an empty journal under another name and rename it, so that it is never incomplete."""
-    new = path.with_name(path.name + ".new")
-    new.unlink(missing_ok=True)
-    with contextlib.closing(sqlite3.connect(new, isolation_level=None)) as connection:
-        for statement in _FILE.schema:
-            connection.execute(statement)
-    with new.open("rb") as written:
-        os.fsync(written.fileno())
-    new.rename(path)
-    directory = os.open(path.parent, os.O_RDONLY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)
 
 
 def _make_private(path: Path) -> None:

@@ -1,6 +1,7 @@
 """Read qlop's SQLite files, and explain why one of them can't be used."""
 
 import contextlib
+import os
 import sqlite3
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -42,6 +43,22 @@ class SqliteFile(Generic[T]):
             f"PRAGMA application_id = {self.application_id}",
             f"PRAGMA user_version = {SCHEMA_VERSION}",
         )
+
+    def create(self, path: Path) -> None:
+        """Create an empty file under another name and rename it, so that it is never incomplete."""
+        new = path.with_name(path.name + ".new")
+        new.unlink(missing_ok=True)
+        with contextlib.closing(sqlite3.connect(new, isolation_level=None)) as connection:
+            for statement in self.schema:
+                connection.execute(statement)
+        with new.open("rb") as written:
+            os.fsync(written.fileno())
+        new.rename(path)
+        directory = os.open(path.parent, os.O_RDONLY)
+        try:
+            os.fsync(directory)
+        finally:
+            os.close(directory)
 
     def check_header(self, connection: sqlite3.Connection, path: Path) -> None:
         """Check that the file is of this kind, and not written by a newer qlop.

@@ -20,6 +20,7 @@ class Feature(Enum):
     AGENT_COMMANDS = "run commands in guests"
     LEASE = "hold the lease"
     FIREWALL = "manage and probe firewall rules"
+    FENCING = "expire the token of the other daemon"
     POOLS = "manage pools"
     SYSTEM_OPTIONS = "set startup, or create privileged containers"
     TEST_NETWORK = "check copies on the test network"
@@ -53,6 +54,7 @@ RUNNER_PATH: Final = "/vms/VMID"
 STORAGE_PATH: Final = "/storage/STORAGE"
 """Paths of the table that contain a name of the site."""
 
+LEASE_HELD: Final = "held by"
 LEASE_MAPPING: Final = "qlop-lease"
 LEASE_MAP: Final = "node=nobody,path=/qlop"
 LEASE_FREE: Final = "free"
@@ -238,6 +240,26 @@ GRANTS: Final = (
         use="`rng: {source: /dev/hwrng}`, in newer versions of PVE 9",
     ),
 )
+
+STANDBY_GROUP: Final = "qlop-daemons"
+FENCING: Final = (
+    Grant(
+        feature=Feature.FENCING,
+        privileges=("User.Modify",),
+        path=f"/access/groups/{STANDBY_GROUP}",
+        role="QlopFence",
+        use="read and set the expiry times of qlop's tokens",
+    ),
+    Grant(
+        feature=Feature.FENCING,
+        privileges=("Sys.Audit",),
+        path="/",
+        role="QlopQuorum",
+        use="find a node with quorum",
+        propagates=False,
+    ),
+)
+"""For the lease token of a hot standby. The token that changes guests must not have these."""
 
 BEFORE_9: Final = {
     "VM.GuestAgent.Audit": "VM.Monitor",

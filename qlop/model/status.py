@@ -23,6 +23,7 @@ from qlop.model.plan.node_failure import NodeFailure
 from qlop.model.plan.plan import Planned, TrippedFuse
 from qlop.model.plan.verdict import Converged, Verdict
 
+STANDBY_NOT_READY = "standby-not-ready"
 NOTIFICATION_FAILED = "notification-failed"
 """The code of the findings about notifications that can't be sent or saved."""
 

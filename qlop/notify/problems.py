@@ -20,7 +20,7 @@ from qlop.model.history.restore_tests import RESTORE_TEST_FAILED
 from qlop.model.orders import BreakGlass, approval_id
 from qlop.model.plan.drain import DrainState
 from qlop.model.plan.verdict import Act, Hold, held_in
-from qlop.model.status import Status, SubjectStatus
+from qlop.model.status import STANDBY_NOT_READY, Status, SubjectStatus
 from qlop.model.text import sentence
 from qlop.render.action import action_text
 from qlop.render.order import order_text
@@ -47,6 +47,7 @@ _NOT_REPORTED: Final = _HIDING | {
 }  # fmt: skip
 """These holds are intended, or end by themselves, or are reported as another problem."""
 _WARNINGS: Final = {
+    STANDBY_NOT_READY: "The standby can't take over.",
     "git-failed": "The git repository can't be fetched.",
     "clock-differs": "The clocks of qlop and the cluster differ.",
     "journal-incomplete": "The journal is incomplete.",

@@ -1,22 +1,13 @@
-"""Read and write the directory mapping whose comment is the lease. Pure."""
+"""The calls of the lease: for its directory mapping, and for the tokens of a standby. Pure."""
 
-from dataclasses import dataclass
 from http import HTTPStatus
 
 from qlop.model.privileges import LEASE_MAP
-from qlop.ports import ErrorKind, Json, Method, PortError, PveCall
+from qlop.ports import ErrorKind, Json, LeaseEntry, Method, PortError, PveCall
 from qlop.pve.payload import FormatError, name_in, row_of, text
 
 ROUTE = "/cluster/mapping/dir/{id}"
 FIRST_VERSION = (8, 4)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LeaseEntry:
-    """The comment of the mapping, and the digest of all directory mappings."""
-
-    text: str
-    digest: str
 
 
 def read(mapping: str) -> PveCall:
@@ -64,3 +55,36 @@ def why_unavailable(error: PortError, mapping: str) -> str:
     if f"mapping '{mapping}' not found" in error.message:
         return f"the directory mapping {mapping} does not exist"
     return ""
+
+
+def tokens(user: str) -> PveCall:
+    """List the API tokens of a user, without their secrets."""
+    return PveCall(method=Method.GET, route="/access/users/{userid}/token", at={"userid": user})
+
+
+def set_expiry(token_id: str, expiry: int) -> PveCall:
+    """Set when an API token expires, in seconds since 1970. 0 means never."""
+    user, _, name = token_id.partition("!")
+    return PveCall(
+        method=Method.PUT,
+        route="/access/users/{userid}/token/{tokenid}",
+        at={"userid": user, "tokenid": name},
+        params={"expire": expiry},
+    )
+
+
+def parse_expiries(user: str, payload: Json) -> dict[str, int]:
+    """Return the expiry time for each token id in the answer to ``tokens``.
+
+    Raises:
+        PortError: if the answer is invalid.
+    """
+    if not isinstance(payload, list):
+        raise PortError(ErrorKind.TRANSIENT, "PVE's answer is not a list of tokens")
+    try:
+        return {
+            f"{user}!{name_in(row, 'tokenid')}": int(str(row.get("expire", 0)))
+            for row in map(row_of, payload)
+        }
+    except (FormatError, ValueError) as error:
+        raise PortError(ErrorKind.TRANSIENT, f"PVE's answer is invalid: {error}") from None

@@ -42,6 +42,18 @@ def role_commands(
     ]
 
 
+def lease_token_commands(token_id: str) -> list[str]:
+    """Return the commands for the token with which two daemons hold the lease and fence."""
+    user, _, name = token_id.partition("!")
+    return [
+        f"secret=$(pveum user token add {user} {name} --privsep 1 --output-format json)",
+        f"pveum group add {privileges.STANDBY_GROUP} 2>/dev/null",
+        f"pveum user modify {user} --append 1 --groups {privileges.STANDBY_GROUP}",
+        *role_commands(privileges.grants_of([Feature.LEASE]) + privileges.FENCING, token_id),
+        'echo "$secret"; unset secret',
+    ]
+
+
 def _new_lease(mapping: str) -> str:
     """Return the command that creates the lease. It fails if the lease exists, or before PVE 8.4."""
     return (

@@ -146,8 +146,36 @@ class GitMirror:
                 if is_known and await self._commit(ACTIVE) != commit:
                     await self._local("update-ref", ACTIVE, commit)
 
+    async def follow(self, commit: str) -> None:
+        """Let ``source`` use the commit of the active daemon. This is for a standby.
+
+        Raises:
+            GitError: if the checked branch or tag does not contain it.
+        """
+        async with self._lock:
+            with self._prepared() as is_ours:
+                if not is_ours:
+                    raise GitError("Another qlop is fetching the repository now.")
+                if commit not in {await self._commit(NEWEST), await self._commit(ACTIVE)}:
+                    newest = await self._checked_newest()
+                    if not await self._contains(newest.commit, commit):
+                        raise GitError(f"The {self.settings.ref_text} does not contain it.")
+                await self._accept(commit)
+                await self._local("update-ref", ACTIVE, commit)
+
     async def _update(self) -> Fetched:
         """Fetch the branch or tag, and use its commit if all checks allow it."""
+        found = await self._checked_newest()
+        await self._accept(found.commit)
+        return found
+
+    async def _accept(self, commit: str) -> None:
+        if not commit == self._accepted() == await self._commit(NEWEST):
+            await self._local("update-ref", NEWEST, commit)
+            self._write("accepted", commit)
+
+    async def _checked_newest(self) -> Fetched:
+        """Fetch the branch or tag, and check its signature and history."""
         before = self._accepted()
         fetched = f"+{self.settings.ref}:{_FETCHED}"
         try:
@@ -172,8 +200,6 @@ class GitMirror:
                 " push. This changes no file",
                 code="git-rewritten",
             )
-        await self._local("update-ref", NEWEST, commit)
-        self._write("accepted", commit)
         return Fetched(commit=commit, rewritten=rewritten)
 
     def _accepted(self) -> str:

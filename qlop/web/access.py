@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from enum import Enum
 from hashlib import sha256
 
+from qlop.paths import STANDBY_ROUTE
 from qlop.web import webhook
 
 OPEN_PATHS = frozenset({"/healthz", "/readyz", "/cluster-ok", "/metrics"})
@@ -86,7 +87,7 @@ def decide(
         return Refusal.FORBIDDEN
     if path in OPEN_PATHS:
         return Caller(right=Right.READ)
-    if path == webhook.PATH:  # It has a secret of its own, and can only start a fetch.
+    if path in {webhook.PATH, STANDBY_ROUTE}:  # Each checks a secret of its own.
         return Caller(right=Right.OPERATE)
     if tokens is not None:
         return _caller(headers.get("Authorization", ""), tokens) or Refusal.TOKEN_NEEDED

@@ -3,8 +3,9 @@
 import asyncio
 import json
 import socket
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from aiohttp import web
 from pydantic import SecretStr
@@ -66,6 +67,8 @@ _HEADERS = {
     "X-Frame-Options": "DENY",
 }
 
+Command = Callable[[str, str], str]
+"""Receives a user's name and an argument, and returns the answer. It may raise ``PortError``."""
 _Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
@@ -90,7 +93,9 @@ def network_application(
     return _application(control, caller, webhook_secret)
 
 
-def local_application(control: Control) -> web.Application:
+def local_application(
+    control: Control, commands: Mapping[str, Command] | None = None
+) -> web.Application:
     """Return the application for the Unix socket. Its file permissions limit the callers."""
 
     async def caller(request: web.Request) -> Caller | Refusal:
@@ -106,7 +111,19 @@ def local_application(control: Control) -> web.Application:
             name = f"uid {uid}"
         return Caller(right=Right.OPERATE, name=f"{name}@{socket.gethostname()}")
 
-    return _application(control, caller)
+    async def run(command: Command, request: web.Request) -> web.Response:
+        sender = await caller(request)
+        assert isinstance(sender, Caller), "the socket refuses nobody"
+        try:
+            answer = command(sender.name, str(await _sent_json(request)))
+        except (PortError, ValueError) as error:
+            return _text(f"{error}\n", 409)
+        return _answer(request, answer, [*map(line.line, answer.splitlines())])
+
+    app = _application(control, caller)
+    for name, command in (commands or {}).items():
+        app.router.add_post(f"/{name}", partial(run, command))
+    return app
 
 
 def _application(

@@ -16,6 +16,7 @@ from qlop.settings import (
     Address,
     ApiSettings,
     DumpSettings,
+    EtcdSettings,
     GitSettings,
     GuestSshSettings,
     LogSettings,
@@ -24,6 +25,7 @@ from qlop.settings import (
     SecretSettings,
     Settings,
     SshSettings,
+    StandbySettings,
     UptimeKumaSettings,
     WebSettings,
 )
@@ -39,6 +41,8 @@ _SECTIONS: Final[tuple[tuple[str, type[BaseModel]], ...]] = (
     ("notify", NotifySettings),
     ("secrets", SecretSettings),
     ("web", WebSettings),
+    ("standby", StandbySettings),
+    ("etcd", EtcdSettings),
     ("uptime_kuma", UptimeKumaSettings),
     ("log", LogSettings),
 )

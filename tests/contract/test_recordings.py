@@ -87,7 +87,7 @@ def test_schema_table_equals_published_schema() -> None:
 
 
 @pytest.mark.slow  # plays 900 exchanges
-@pytest.mark.parametrize("story", ["restore", "backup jobs", "agent"])
+@pytest.mark.parametrize("story", ["restore", "backup jobs", "agent", "lease and lost quorum"])
 def test_each_recording_about_recovery_agrees_by_itself(story: str) -> None:
     shares = play_all(InProcess, [story]).all
 

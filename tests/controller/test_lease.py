@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.controller.lease import FileLease
+from qlop.controller.lease.file_lease import FileLease
 
 
 def test_only_one_process_has_the_lease(tmp_path: Path) -> None:

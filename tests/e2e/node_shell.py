@@ -47,7 +47,7 @@ def run(server: "SimServer", directory: Path, commands: list[str]) -> str:
     return done.stdout
 
 
-def main(arguments: list[str]) -> int:
+def main(arguments: list[str]) -> int:  # noqa: C901 - one case for each command
     """Carry out one command like ``pveum``, and return its exit code."""
     words, options = _split(arguments)
     output_format = options.pop("output-format", "")
@@ -56,6 +56,10 @@ def main(arguments: list[str]) -> int:
             status, data = _call("POST", "/access/users", {"userid": user, **options})
         case ["user", "token", "add", user, name]:
             status, data = _call("POST", f"/access/users/{quote(user)}/token/{name}", options)
+        case ["user", "modify", user]:
+            status, data = _call("PUT", f"/access/users/{quote(user)}", options)
+        case ["group", "add", group]:
+            status, data = _call("POST", "/access/groups", {"groupid": group})
         case ["role", "add", role]:
             status, data = _call("POST", "/access/roles", {"roleid": role, **options})
         case ["role", "modify", role]:

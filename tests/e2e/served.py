@@ -364,7 +364,7 @@ class Daemon:
 @contextlib.contextmanager
 def run_daemon(site: Site | Mapping[str, str], **changes: str) -> Iterator[Daemon]:
     """Run the daemon while the context lasts. ``site`` may also be its settings."""
-    port = free_port()
+    port = int(changes.get("QLOP_WEB_LISTEN", ":0").rpartition(":")[2]) or free_port()
     settings = site.environment if isinstance(site, Site) else site
     environment = clean_environment(
         {**settings, "QLOP_WEB_LISTEN": f"127.0.0.1:{port}", **changes}

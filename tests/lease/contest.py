@@ -1,6 +1,10 @@
-"""Let three daemons compete for the lease during accidents, and count how often two of them act.
+"""Let daemons compete for the lease during accidents, and count how often two of them act.
 
-python -m tests.lease.contest 2000
+python -m tests.lease.contest 2000             three daemons with the lease alone
+python -m tests.lease.contest 2000 --standby   a daemon and its hot standby
+
+A term lasts as long as one process writes the lease. A change is late if PVE accepts it after a
+daemon of a later term was allowed to act.
 """
 
 import asyncio
@@ -8,20 +12,25 @@ import random
 import sys
 from collections import Counter
 from dataclasses import dataclass, field
+from functools import partial
 from statistics import quantiles
 
 from pvesim.accidents.commands import do
+from qlop.ports import PortError, PveCall
+from qlop.pve import lease_calls
 from tests import virtual_time
-from tests.lease.machines import NODES, Machine, cluster_with_lease, set_lease
+from tests.lease.machines import NODES, PAIR, WITH_GUESTS, Machine, cluster_with_lease, set_lease
 from tests.virtual_time import BEGAN, now_s
 
 ACTION_S = 8.0
 """The longest time from the last check of the lease until PVE has the change."""
+PAUSED, PAUSED_AND_CUT_OFF = "paused", "paused, and its node is cut off"
 ACCIDENTS = (
     "kill",
     "stop",
     "pause",
     "pause-vm",
+    "pause-at-change",
     "cut",
     "isolate",
     "lost",
@@ -36,10 +45,10 @@ class Result:
     """The sums of all runs."""
 
     actions: int = 0
-    overlaps: int = 0
-    """Actions that began while another daemon was acting, or had taken over."""
-    paused_in_action: int = 0
-    """The same, by a VM that was paused together with its clock during that very action."""
+    late: Counter[str] = field(default_factory=Counter)
+    """Late changes, by what had happened to their sender."""
+    fenced: int = 0
+    """Changes that were sent late, and that PVE refused because of their token."""
     takeovers_s: list[float] = field(default_factory=list)
     accidents: Counter[str] = field(default_factory=Counter)
 
@@ -47,18 +56,30 @@ class Result:
 class Contest:
     """One run. The same seed gives the same accidents."""
 
-    def __init__(self, seed: int, group: asyncio.TaskGroup, result: Result) -> None:
+    def __init__(
+        self, seed: int, group: asyncio.TaskGroup, result: Result, *, is_hot: bool
+    ) -> None:
         self._random, self._group, self._result = random.Random(seed), group, result
-        self._cluster = cluster_with_lease()
+        self._cluster = cluster_with_lease(WITH_GUESTS)
+        self._is_hot = is_hot
         self._tasks: dict[Machine, list[asyncio.Task[None]]] = {}
-        self._acted_at: dict[Machine, float] = {}
+        self._terms: dict[Machine, int] = {}
+        self._acting_term = 0
+        self._began: dict[Machine, tuple[int, float]] = {}
+        """The term and the time in which the last change of each machine was allowed."""
+        self._next_pause_s = 0.0
+        self._isolated: str | None = None
 
     async def run(self) -> None:
-        for node in NODES:
-            self._start(node)
+        for node, pair in zip(
+            NODES, [PAIR, PAIR[::-1]] if self._is_hot else [None] * 3, strict=False
+        ):
+            self._start(node, pair)
         for _ in range(3):
             await asyncio.sleep(self._random.uniform(1, 40))
             await self._accident(self._random.choice(ACCIDENTS))
+        await asyncio.sleep(ACTION_S)
+        self._next_pause_s = 0
         ends = [
             max(one.paused_until, one.cut_until, one.loses_answers_until) for one in self._tasks
         ]
@@ -80,8 +101,10 @@ class Contest:
                 await asyncio.sleep(0.25)
         return found
 
-    def _start(self, node: str | None) -> None:
-        machine = Machine(self._cluster, node=node, standby_wait_s=30)
+    def _start(self, node: str | None, pair: tuple[str, str] | None) -> None:
+        machine = Machine(self._cluster, node=node, standby_wait_s=30, pair=pair)
+        machine.on_send = partial(self._on_send, machine)
+        machine.on_arrival = partial(self._on_arrival, machine)
         machine.speed = self._random.uniform(0.97, 1.03)
         machine.offset_s = self._random.uniform(-1e6, 1e6)
         work = (machine.lease.run(), self._act(machine))
@@ -96,25 +119,40 @@ class Contest:
         while True:
             await asyncio.sleep(self._random.uniform(1, ACTION_S))
             await machine.awake()
-            offset_s = machine.offset_s
+            began_at = now_s()
             if machine.lease.obstacle() or await machine.lease.confirm():
                 continue
-            await asyncio.sleep(
-                3 * machine.delay_s
-            )  # The executor reads the guest and the quorum.
+            term = self._terms[machine]
+            self._began[machine], self._acting_term = (
+                (term, began_at),
+                max(term, self._acting_term),
+            )
+            await asyncio.sleep(3 * machine.delay_s)  # The executor reads the guest.
             await machine.awake()
-            if machine.lease.obstacle():
-                continue
-            self._result.actions += 1
-            others = (at for one, at in self._acted_at.items() if one is not machine)
-            overlaps = any(now_s() - at < ACTION_S for at in others)
-            if machine.offset_s != offset_s:
-                self._result.paused_in_action += overlaps
-            else:
-                self._result.overlaps += overlaps
-                self._acted_at[machine] = now_s()
+            try:
+                if not machine.lease.obstacle():
+                    await machine.stop_guest()
+            except PortError as error:
+                self._result.fenced += error.status == 401 and term < self._acting_term
 
-    async def _accident(self, name: str) -> None:
+    def _on_send(self, machine: Machine, call: PveCall) -> None:
+        """Pause a VM at the worst moment: after all checks, before it changes a guest or token."""
+        if self._next_pause_s and call.is_mutation and call.route != lease_calls.ROUTE:
+            machine.pause(self._next_pause_s, stops_clock=True)
+            self._next_pause_s = 0
+
+    def _on_arrival(self, machine: Machine, call: PveCall) -> None:
+        if call.is_mutation and call.route == lease_calls.ROUTE:
+            newest = max(self._terms.values(), default=0)
+            self._terms[machine] = newest + (self._terms.get(machine) != newest)
+        elif "vmid" in call.at:
+            self._result.actions += 1
+            term, began_at = self._began[machine]
+            if term < self._acting_term:
+                cause = PAUSED_AND_CUT_OFF if machine.node == self._isolated else PAUSED
+                self._result.late[cause if machine.paused_until > began_at else "other"] += 1
+
+    async def _accident(self, name: str) -> None:  # noqa: C901 - one case for each accident
         self._result.accidents[name] += 1
         anyone, seconds = self._random.choice([*self._tasks]), self._random.uniform(5, 60)
         machine = self._random.choice([anyone, *[self._holder() or anyone] * 3])
@@ -124,16 +162,20 @@ class Contest:
                 if name == "stop":
                     await asyncio.sleep(ACTION_S)
                     await machine.lease.release()
-                self._start(machine.node)
+                self._start(machine.node, machine.pair)
             case "pause" | "pause-vm":
                 machine.pause(self._random.choice([seconds, 600]), stops_clock=name == "pause-vm")
+            case "pause-at-change":
+                self._next_pause_s = self._random.choice([seconds, 600])
             case "cut":
                 machine.cut_until = now_s() + seconds
             case "lost":
                 machine.loses_answers_until = now_s() + seconds
             case "isolate":
                 do(self._cluster, f"node {machine.node} isolate", BEGAN.timestamp() + now_s())
+                self._isolated = machine.node
                 await asyncio.sleep(seconds)
+                self._isolated = None
                 do(self._cluster, f"node {machine.node} rejoin", BEGAN.timestamp() + now_s())
             case "slow":
                 before, machine.delay_s = machine.delay_s, seconds / 4
@@ -147,13 +189,13 @@ class Contest:
                 set_lease(self._cluster, "edited by hand")
 
 
-def contests(seeds: range) -> Result:
+def contests(seeds: range, *, is_hot: bool) -> Result:
     """Run one contest for each seed."""
     result = Result()
 
     async def one(seed: int) -> None:
         async with asyncio.TaskGroup() as group:
-            await Contest(seed, group, result).run()
+            await Contest(seed, group, result, is_hot=is_hot).run()
 
     for seed in seeds:
         virtual_time.run(one(seed))
@@ -161,14 +203,15 @@ def contests(seeds: range) -> Result:
 
 
 def main() -> int:
-    result = contests(range(int(sys.argv[1])))
+    is_hot = "--standby" in sys.argv
+    result = contests(range(int(sys.argv[1])), is_hot=is_hot)
     times = quantiles(result.takeovers_s, n=100)
     sys.stdout.write(
         f"{len(result.takeovers_s)} runs, {result.actions} actions, {dict(result.accidents)}\n"
-        f"two daemons acted: {result.overlaps}; after a VM was paused in the middle of an action:"
-        f" {result.paused_in_action}\ntakeover: p50 {times[49]:.1f} s, p99 {times[98]:.1f} s\n"
+        f"late changes: {dict(result.late)}; refused by PVE: {result.fenced}\n"
+        f"takeover: p50 {times[49]:.1f} s, p99 {times[98]:.1f} s\n"
     )
-    return bool(result.overlaps)
+    return bool(result.late["other"] or (is_hot and result.late[PAUSED]))
 
 
 if __name__ == "__main__":

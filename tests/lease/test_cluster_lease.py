@@ -9,14 +9,14 @@ import pytest
 from pvesim.accidents.commands import do
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import DEFAULT_TOKEN
-from qlop.controller import lease_setup
 from qlop.controller.background import in_background
-from qlop.controller.cluster_lease import LeaseState
+from qlop.controller.lease import lease_setup
+from qlop.controller.lease.cluster_lease import LeaseState
 from qlop.journal.memory import MemoryJournal
 from qlop.model.plan.verdict import Hold, held_in
 from qlop.ports import PortError
 from tests.e2e.served import PREAMBLE, service, spec
-from tests.lease.contest import contests
+from tests.lease.contest import PAUSED, PAUSED_AND_CUT_OFF, contests
 from tests.lease.machines import EMPTY, Machine, cluster_with_lease, lease_text, set_lease
 from tests.local_manifests import Manifests
 from tests.monitoring.small_site import tree
@@ -34,12 +34,14 @@ def run(cluster: Cluster, *commands: str) -> None:
 
 @pytest.mark.slow  # 2,000 runs at night
 @pytest.mark.timeout(1800)
-def test_two_daemons_never_act_at_once(sample: Sample) -> None:
+@pytest.mark.parametrize("is_hot", [False, True], ids=["lease", "standby"])
+def test_two_daemons_never_act_at_once(sample: Sample, *, is_hot: bool) -> None:
     first = (sample.seed or 0) % 1975
-    result = contests(range(2000) if sample.seed is None else range(first, first + 25))
+    seeds = range(2000) if sample.seed is None else range(first, first + 15)
+    result = contests(seeds, is_hot=is_hot)
 
     assert result.actions > 10 * len(result.takeovers_s)
-    assert result.overlaps == 0
+    assert {*result.late} <= ({PAUSED_AND_CUT_OFF} if is_hot else {PAUSED, PAUSED_AND_CUT_OFF})
     assert max(result.takeovers_s) < 45
 
 

@@ -14,6 +14,7 @@ NEEDED = {
     "socat": "socat",
     "lego": "lego",
     "pebble": "pebble",
+    "etcd": "etcd-server",
     "curl": "curl",
     "git": "git",
     "sshd": "openssh-server",
@@ -86,7 +87,7 @@ def test_all_missing_packages_are_in_one_command(machine: Path) -> None:
     program(machine / "bin" / "sshd")
 
     assert set_up(machine, "--test").stderr.endswith(
-        "apt-get install chromium socat lego pebble"
+        "apt-get install chromium etcd-server socat lego pebble"
         " curl git openssh-client prometheus prometheus-alertmanager"
         " man-db procps openssl systemd postgresql mariadb-client zstd"
         " age fakeroot\n"

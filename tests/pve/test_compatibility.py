@@ -45,6 +45,12 @@ def test_lease_is_available_from_its_first_version(version: str) -> None:
         )
 
 
+@pytest.mark.parametrize("version", VERSIONS)
+def test_tokens_can_be_expired_in_each_version(version: str) -> None:
+    for call in (lease_calls.tokens("qlop@pve"), lease_calls.set_expiry("qlop@pve!daemon", 1)):
+        assert compatibility.errors_in(call, compatibility.load(version)) == []
+
+
 def test_oldest_and_newest_supported_versions_were_checked() -> None:
     checked = [parsed(version)[:2] for version in VERSIONS]
 

@@ -18,6 +18,7 @@ from qlop.cli.doctor import (
 )
 from qlop.cli.doctor.connection import Connection
 from qlop.cli.support import read_site
+from qlop.controller.lease import lease_setup
 from qlop.controller.manifests.active import ActiveManifests
 from qlop.model.check_result import CheckedArea, CheckResult, failure, passed, skipped, warning
 from qlop.model.finding import Finding, Severity
@@ -35,16 +36,20 @@ FIRST_VERSION_WITH_AGENT_PRIVILEGES = 9
 
 async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
     """Return the results of all areas. Nothing is changed."""
+    about_lease, is_standby = await lease.check_options(settings)
     connected, manifests, ssh, notify = await asyncio.gather(
-        connection.check(settings.api),
+        connection.check((lease_setup.api_settings(settings) if is_standby else settings).api),
         _read_manifests(settings),
         machine.check_ssh(settings),
         notifications.check(settings),
     )
     areas = [CheckedArea(name="the connection", results=connected.results)]
     observed = None
-    if connected.version is None:
-        skip = skipped("No endpoint can be used, so the cluster is not checked.")
+    if about_lease:
+        areas.append(CheckedArea(name="the lease", results=tuple(about_lease)))
+    if connected.version is None or is_standby:
+        reason = "This machine is the standby" if is_standby else "No endpoint can be used"
+        skip = skipped(f"{reason}, so the cluster is not checked.")
         areas.append(CheckedArea(name="the cluster", results=(skip,)))
     else:
         found, observed = await _cluster_areas(settings, connected, manifests)

@@ -1,21 +1,28 @@
 """Check that the lease is set up, which keeps a second qlop from changing the cluster."""
 
+import contextlib
 from collections.abc import Mapping
 from dataclasses import replace
 
+from qlop.controller.lease import fence, lease_setup
 from qlop.model import privileges
 from qlop.model.check_result import CheckResult, failure, passed, warning
 from qlop.model.privileges import Feature
 from qlop.ports import PortError, PveApi
 from qlop.pve import lease_calls
+from qlop.pve.http.client import ProxmoxerApi
 from qlop.render import pveum
 from qlop.settings import Settings
+
+_STEPS = "Compare the installation with the steps of `qlop setup --standby`."
 
 
 async def check(
     api: PveApi, settings: Settings, listed: Mapping[str, frozenset[str]], version: tuple[int, ...]
 ) -> list[CheckResult]:
     """Return the result, or none for a token that only reads. ``listed`` are its privileges."""
+    if settings.standby is not None or settings.etcd is not None:
+        return []  # See ``check_options``.
     if not any("VM.PowerMgmt" in given for given in listed.values()):
         return []
     risk = "A second qlop could change guests at the same time."
@@ -37,3 +44,26 @@ async def check(
     grants = [replace(grant, path=path) for grant in privileges.grants_of([Feature.LEASE])]
     commands = ["As root on any node:", *pveum.role_commands(grants, settings.api.token_id)]
     return [warning(f"The lease is not set up: {reason}. {risk}", "\n".join(commands))]
+
+
+async def check_options(settings: Settings) -> tuple[list[CheckResult], bool]:
+    """Return the results for etcd and a hot standby, and whether this machine is the standby."""
+    if settings.standby is None and settings.etcd is None:
+        return [], False
+    try:
+        with contextlib.closing(ProxmoxerApi(lease_setup.api_settings(settings).api)) as api:
+            entry = await lease_setup.store_for(settings, api).read()
+            tokens = lease_setup.fence_for(settings, api)
+            expiries = await tokens.expiries() if tokens is not None else {}
+    except (PortError, OSError) as error:
+        remedy = _STEPS if settings.standby is not None else "Check the settings of etcd."
+        return [
+            failure(f"The lease can't be used, so qlop changes nothing: {error}", remedy)
+        ], False
+    results = [passed(f"The lease is set up: {entry.text.partition(' #')[0]!r:.120}.")]
+    for name in (tokens.own, tokens.peer) if tokens is not None else ():
+        if name not in expiries:
+            results.append(failure(f"The API token {name} does not exist.", _STEPS))
+        elif fence.is_fenced(expiries[name]):
+            results.append(passed(f"The API token {name} is expired until its daemon takes over."))
+    return results, fence.is_fenced(expiries.get(settings.api.token_id, 0))

@@ -35,6 +35,18 @@ SECRETS: Final = (
     AGE_KEY,
     Secret(path="notify.urls", credential="notify-urls", is_beside_settings=True, has_lines=True),
     Secret(path="api.token_secret", credential="api-token", is_beside_settings=True),
+    Secret(
+        path="standby.lease_token_secret",
+        credential="lease-token",
+        is_beside_settings=True,
+        only_with="standby.peer",
+    ),
+    Secret(
+        path="etcd.password",
+        credential="etcd-password",
+        is_beside_settings=True,
+        only_with="etcd.endpoints",
+    ),
     Secret(path="web.token", credential="web-token"),
     Secret(path="uptime_kuma.url", credential="uptime-kuma-url", is_beside_settings=True),
     Secret(path="git.token", credential="git-token", is_beside_settings=True, only_with="git.url"),

@@ -28,6 +28,7 @@ from qlop.secrets.secret_file import RotatingSecret
 from qlop.settings import (
     ApiSettings,
     DumpSettings,
+    EtcdSettings,
     GitSettings,
     GuestSshSettings,
     LogSettings,
@@ -37,6 +38,7 @@ from qlop.settings import (
     SecretSettings,
     Settings,
     SshSettings,
+    StandbySettings,
     UptimeKumaSettings,
     WebSettings,
 )
@@ -53,6 +55,8 @@ _SECTIONS: Final[Mapping[str, type[BaseModel]]] = {
     "guest_ssh": GuestSshSettings,
     "dumps": DumpSettings,
     "git": GitSettings,
+    "standby": StandbySettings,
+    "etcd": EtcdSettings,
     "notify": NotifySettings,
     "secrets": SecretSettings,
     "web": WebSettings,

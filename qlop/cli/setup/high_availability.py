@@ -1,4 +1,4 @@
-"""List the steps after which PVE HA starts qlop's VM on another node if its node fails."""
+"""List the steps after which qlop survives its node: under PVE HA, or with a hot standby."""
 
 from qlop.model import privileges
 from qlop.model.privileges import Feature
@@ -42,10 +42,47 @@ def steps(token_id: str) -> list[tuple[str, list[str]]]:
     ]
 
 
-def steps_text(token_id: str) -> list[str]:
+def standby_steps(token_id: str) -> list[tuple[str, list[str]]]:
+    """Return each step for a hot standby, with its commands or settings."""
+    user = token_id.partition("!")[0]
+    second, lease = f"{user}!standby", f"{user}!lease"
+
+    def settings(peer: str, peer_token: str) -> list[str]:
+        return [
+            "web: {listen: '0.0.0.0:9650'}",
+            f"standby: {{peer: '{peer}:9650', peer_token_id: '{peer_token}', lease_token_id: '{lease}'}}",
+        ]
+
+    return [
+        ("Begin with one qlop that runs, and has its manifests in git.", []),
+        (
+            (
+                f"The token {lease} gets User.Modify, to expire the token of a failed daemon.\n"
+                f"   With it, this token can also replace, create and delete all tokens of {user}.\n"
+                f"   So its secret is worth all privileges of {user}. Add no other user to the group.\n"
+                "   If you accept this, run as root on a node. The last command prints the secret:"
+            ),
+            pveum.lease_token_commands(lease),
+        ),
+        (
+            (
+                f"Install qlop on a second machine, on another node. Create its token with\n"
+                f"   `qlop setup NODE --token-id '{second}' --no-import --no-start`.\n"
+                "   Copy all other settings, keys and secrets from the first machine."
+            ),
+            [],
+        ),
+        (f"On both machines, write the secret of {lease} to /etc/qlop/lease-token, mode 600.", []),
+        ("Add these settings on the first machine, and restart qlop:", settings("SECOND", second)),
+        ("Add these on the second machine, and start qlop:", settings("FIRST", token_id)),
+        ("Stop the first qlop once. Run `qlop doctor` on the second, which is active then.", []),
+    ]
+
+
+def steps_text(listed: list[tuple[str, list[str]]]) -> list[str]:
     """Return the steps as numbered lines."""
     return [
         row
-        for number, (text, commands) in enumerate(steps(token_id), start=1)
+        for number, (text, commands) in enumerate(listed, start=1)
         for row in (f"{number}. {text}", *(f"     {command}" for command in commands))
     ]

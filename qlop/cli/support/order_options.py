@@ -164,6 +164,9 @@ def deliver(orders: Iterable[Order], given: OrderOptions) -> tuple[Order, ...]:
     )
     if answer is not None:
         return _orders_in(answer, daemon)
+    if options.path_of("standby.peer", given.config, given.overrides):
+        message = "No daemon answers here. Give the order on the machine of the active daemon."
+        raise PortError(ErrorKind.DENIED, message)
     file = options.orders_of(given.config, given.overrides)
     terminal.show_note(
         f"No daemon answers. The order was written to {file}, which qlop reads when it starts."

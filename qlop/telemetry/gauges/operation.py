@@ -2,7 +2,7 @@
 
 from qlop.model.finding import Severity
 from qlop.model.orders import OrderKind, kind_of
-from qlop.model.status import NOTIFICATION_FAILED, Status
+from qlop.model.status import NOTIFICATION_FAILED, STANDBY_NOT_READY, Status
 from qlop.telemetry.gauges.gauge import Series, StatusGauge, counting, single, timestamp
 
 
@@ -29,6 +29,11 @@ GAUGES = (
         lambda status: bool(status.stalled),
     ),
     single("leading", "1 while this qlop holds the lease.", lambda status: status.leading),
+    single(
+        "standby_not_ready",
+        "1 while the hot standby of this qlop could not take over.",
+        lambda status: any(finding.code == STANDBY_NOT_READY for finding in status.findings),
+    ),
     StatusGauge(
         "desired_revision_info",
         "Always 1; the label is the active revision of the manifests.",

@@ -74,6 +74,9 @@ class StepOptions:
     ha: Annotated[
         bool, typer.Option("--ha", help="Only print the steps to run qlop under PVE HA.")
     ] = False
+    standby: Annotated[
+        bool, typer.Option("--standby", help="Only print the steps to add a hot standby.")
+    ] = False
 
 
 Hosts = Annotated[
@@ -96,8 +99,9 @@ def setup(
     `qlop doctor`. It can be interrupted and run again. Existing settings are changed
     only after a question, and a copy is kept.
     """
-    if steps.ha:
-        typer.echo("\n".join(high_availability.steps_text(connection.token_id)))
+    if steps.ha or steps.standby:
+        listed = high_availability.steps if steps.ha else high_availability.standby_steps
+        typer.echo("\n".join(high_availability.steps_text(listed(connection.token_id))))
         return 0
     if not hosts:
         raise typer.BadParameter("The name of a node is required, for example: qlop setup pve1")

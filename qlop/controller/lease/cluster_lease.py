@@ -1,6 +1,6 @@
 """Make sure that only one qlop changes the cluster, also if they run on different machines.
 
-The lease is a text in the cluster, which PVE replaces only if nobody has changed it since it was
+The lease is a text in PVE or etcd, which is replaced only if nobody has changed it since it was
 read. The holder writes a new text every few seconds, and before each change. Another qlop takes
 over if the text stays the same for long, by its own steady clock. No times are compared between
 machines. See decision 27.
@@ -10,16 +10,16 @@ import asyncio
 import secrets
 import time
 from collections import deque
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from datetime import timedelta
 from enum import Enum
 
 from qlop.controller.background import in_background
+from qlop.controller.lease.fence import Fence
 from qlop.model.finding import Finding, Severity
-from qlop.model.privileges import LEASE_FREE
-from qlop.ports import ErrorKind, PortError, PveApi
-from qlop.pve import calls, lease_calls
+from qlop.model.privileges import LEASE_FREE, LEASE_HELD
+from qlop.ports import ErrorKind, LeaseStore, PortError
 
 RENEW_S = 5.0
 VALID_S = 20.0
@@ -35,6 +35,8 @@ RELEASE_S = 2.0
 
 WRITE_ATTEMPTS = 3
 """A change of any other directory mapping makes a write fail, too."""
+FENCE_STEPS = 2
+"""One token is expired, and one is made valid. The lease is renewed before and after each."""
 TEXTS_OF_LIVE_HOLDER = 3
 """Two texts do not prove that their writer runs: its last write may have arrived late."""
 OWN_TEXTS_KEPT = 16
@@ -55,16 +57,18 @@ class ClusterLease:
 
     def __init__(
         self,
-        api: PveApi,
+        store: LeaseStore,
         *,
-        mapping: str,
         holder: str,
         standby_wait: timedelta,
+        fence: Fence | None = None,
         steady: Callable[[], float] = time.monotonic,
     ) -> None:
         """Prepare. ``holder`` names this process for people, in one line of ASCII."""
-        self._api = api
-        self._mapping = mapping
+        self._store = store
+        self.fence = fence
+        """None without a hot standby."""
+        self.process = secrets.token_hex(4)
         self._holder = holder
         self._standby_wait_s = max(standby_wait.total_seconds(), TAKEOVER_S)
         self._steady = steady
@@ -78,11 +82,42 @@ class ClusterLease:
         self._other: tuple[str, float] | None = None
         """The last text of another qlop, and when it was first read."""
         self._other_texts = 0
-        self._error = "PVE has not answered yet"
+        self._error = "there is no answer yet"
+        self._lacks = ""
         self.state = LeaseState.UNKNOWN
         self.on_change: Callable[[], None] = lambda: None
         self.on_loss: Callable[[], None] = lambda: None
         """Called when the lease turns out to belong to another qlop."""
+        self.note: Callable[[], Awaitable[str]] | None = None
+        """Returns what a successor must know, for the end of each text."""
+        self.missing: Callable[[str], str] = lambda _: ""
+        """Returns why this qlop can't succeed the writer of a text, empty if it can."""
+
+    def is_held_by(self, process: str) -> bool:
+        """Return whether this other process wrote the text that was read last."""
+        text = self._other[0] if self.state is LeaseState.OTHERS and self._other else ""
+        return f" #{process}." in text
+
+    def abandoned_text(self) -> str | None:
+        """Return the text of another qlop if it may be replaced by now, else None."""
+        if self._other is None:
+            return None
+        text, since = self._other
+        is_new_process = self._other_texts == 1 and self._valid_until is None
+        if text.partition(" #")[0] == LEASE_FREE and (is_new_process or self.fence is not None):
+            return text
+        wait_s = self._standby_wait_s if self.is_standby else TAKEOVER_S
+        return text if self._steady() - since >= wait_s else None
+
+    def awaited(self) -> str:
+        """Return what the daemon must wait for before its cycles, empty if nothing.
+
+        A standby has no valid API token, so it also waits if the holder is unknown.
+        """
+        if self.state is LeaseState.OTHERS:
+            return f"another qlop: {self.obstacle()}"
+        must_wait = self.fence is not None and self.state is not LeaseState.OURS
+        return f"the lease: {self._error}" if must_wait else ""
 
     @property
     def is_standby(self) -> bool:
@@ -97,6 +132,11 @@ class ClusterLease:
             return f"the lease can't be confirmed: {self._error}"
         if self.state is LeaseState.OTHERS and self._other is not None:
             text = "".join(filter(str.isprintable, self._other[0].partition(" #")[0][:120]))
+            if self._lacks:
+                return (
+                    f"the lease says '{text}'; this qlop can't take over, because {self._lacks}."
+                    " If the other machine is lost, run `qlop take-over`"
+                )
             wait_s = self._standby_wait_s if self.is_standby else TAKEOVER_S
             return f"the lease says '{text}'; this qlop takes over {wait_s:.0f} s after its last change"
         is_valid = self._valid_until is not None and self._steady() < self._valid_until
@@ -171,46 +211,53 @@ class ClusterLease:
         with suppress(PortError, TimeoutError):
             async with asyncio.timeout(RELEASE_S):
                 for _ in range(WRITE_ATTEMPTS if was_ours else 0):
-                    entry = await self._read()
-                    text = f"{LEASE_FREE} #{secrets.token_hex(8)}"
-                    if entry.text not in self._own or await self._write(text, entry.digest):
+                    entry = await self._store.read()
+                    text = await self._new_text(LEASE_FREE)
+                    if entry.text not in self._own or await self._store.write(text, entry.digest):
                         return
 
     async def _take_or_renew(self) -> None:
-        for _ in range(WRITE_ATTEMPTS):
-            entry = await self._read()
+        for _ in range(WRITE_ATTEMPTS + (FENCE_STEPS if self.fence is not None else 0)):
+            entry = await self._store.read()
             if entry.text in self._own:
                 self._own.remove(entry.text)  # Failed writes must not push it out.
                 self._own.append(entry.text)
             elif not self._may_take(entry.text):
                 self.state = LeaseState.OTHERS
                 return
-            # An equal text would keep the digest, and two writers could both succeed.
-            text, sent_at = f"held by {self._holder} #{secrets.token_hex(8)}", self._steady()
+            change = await self.fence.next_change() if self.fence is not None else None
+            if change is not None:
+                self._error = "the API tokens are being switched"
+            text, sent_at = await self._new_text(f"{LEASE_HELD} {self._holder}"), self._steady()
             self._own.append(text)
-            if await self._write(text, entry.digest):
+            if not await self._store.write(text, entry.digest):
+                continue
+            self._other, self._other_texts = None, 0
+            self._own.clear()
+            self._own.append(text)
+            if self.fence is None or change is None:
                 self.state, self._valid_until = LeaseState.OURS, sent_at + VALID_S
-                self._other, self._other_texts = None, 0
-                self._own.clear()
-                self._own.append(text)
                 return
-        raise PortError(ErrorKind.CONFLICT, "the directory mappings are being changed by others")
+            await self.fence.send(change)
+        raise PortError(ErrorKind.CONFLICT, "others are changing it, or other directory mappings")
+
+    async def _new_text(self, head: str) -> str:
+        """Return a unique text. An equal one would keep the digest, and two writers could succeed."""
+        note = await self.note() if self.note is not None else ""
+        return f"{head} #{self.process}.{secrets.token_hex(6)}{note}"
 
     def _may_take(self, text: str) -> bool:
         """Note the text of another qlop, and return whether it may be replaced now."""
-        is_new_process = self._other is None and self._valid_until is None
-        if is_new_process and text.partition(" #")[0] == LEASE_FREE:
-            return True
         if self._other is None or self._other[0] != text:
             self._other = text, self._steady()
             self._other_texts += 1
-        wait_s = self._standby_wait_s if self.is_standby else TAKEOVER_S
-        return self._steady() - self._other[1] >= wait_s
+        self._lacks = self.missing(text)
+        return not self._lacks and self.abandoned_text() is not None
 
     async def _note_error(self, error: PortError) -> None:
-        reason = lease_calls.why_unavailable(error, self._mapping)
-        is_in_use = self._valid_until is not None or self._other is not None
-        if reason and not is_in_use:
+        reason = self._store.why_unavailable(error)
+        is_in_use = self._valid_until is not None or self.state is LeaseState.OTHERS
+        if reason and not is_in_use and self.fence is None:
             self.state, self._error = LeaseState.UNAVAILABLE, reason
         elif self.state is not LeaseState.UNAVAILABLE:
             self._error = f"{reason}. Run `qlop doctor`" if reason else str(error)
@@ -218,19 +265,4 @@ class ClusterLease:
             # The holder may have the same problem. It gets the time to come back.
             self._other = self._other[0], self._steady()
         if self._own and not reason:
-            # With this answer the client leaves an endpoint that has no quorum.
-            with suppress(PortError):
-                await self._api.call(calls.cluster_status())
-
-    async def _read(self) -> lease_calls.LeaseEntry:
-        return lease_calls.parse_entry(await self._api.call(lease_calls.read(self._mapping)))
-
-    async def _write(self, text: str, digest: str) -> bool:
-        """Write a text. Return False if the digest is not the current one."""
-        try:
-            await self._api.call(lease_calls.write(self._mapping, text, digest))
-        except PortError as error:
-            if error.kind is not ErrorKind.CONFLICT:
-                raise
-            return False
-        return True
+            await self._store.choose_server()

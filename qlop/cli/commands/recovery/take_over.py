@@ -1,0 +1,17 @@
+"""``qlop take-over``: make a standby active although its copy is not complete."""
+
+from qlop.cli.commands.state.status import show_reply
+from qlop.cli.support import daemon_client, options
+from qlop.cli.support.terminal import CommandError
+
+
+def take_over(*, config: options.Config = None, overrides: options.Overrides = None) -> int:
+    """Make this standby active, although it lacks records or orders of the other daemon.
+
+    Use this only if the other machine is lost. All changes are frozen, so that you can give the
+    lost orders again. A standby with a complete copy takes over by itself.
+    """
+    reply = daemon_client.send(options.socket_of(config, overrides), "", "take-over")
+    if reply is None:
+        raise CommandError("No daemon runs on this machine.", "Run `systemctl start qlop`.")
+    return show_reply(reply, as_json=False)

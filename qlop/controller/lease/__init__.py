@@ -1,0 +1,1 @@
+"""Decide which of several daemons may change the cluster."""

@@ -1,0 +1,83 @@
+"""Connect the lease to the cluster, for the daemon and for commands."""
+
+import asyncio
+import os
+import socket
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from datetime import timedelta
+
+from qlop.controller.lease.cluster_lease import RETRY_S, TAKEOVER_S, ClusterLease, LeaseState
+from qlop.controller.lease.fence import Fence
+from qlop.controller.lease.mapping_store import MappingStore
+from qlop.ports import ErrorKind, LeaseStore, PortError, PveApi
+from qlop.settings import Settings
+from qlop.trail.recorded_api import RecordedApi
+from qlop.trail.writer import Trail
+
+CALL_TIMEOUT = timedelta(seconds=5)
+"""If a node hangs, the next one must be asked before the lease expires."""
+
+
+def api_settings(settings: Settings) -> Settings:
+    """Return the settings for the lease's own client. Busy cycles must not delay a renewal."""
+    api = settings.api.model_copy(update={"timeout": min(settings.api.timeout, CALL_TIMEOUT)})
+    if (standby := settings.standby) is not None:
+        token = {"token_id": standby.lease_token_id, "token_secret": standby.lease_token_secret}
+        api = api.model_copy(update=token)
+    return settings.model_copy(update={"api": api})
+
+
+def lease_for(settings: Settings, api: PveApi) -> ClusterLease:
+    """Return the lease for this process."""
+    host = socket.gethostname().encode("ascii", errors="replace").decode()
+    is_hot = settings.standby is not None and "standby_wait" not in settings.model_fields_set
+    return ClusterLease(
+        store_for(settings, api),
+        holder=f"{host}, process {os.getpid()}",
+        standby_wait=timedelta(seconds=TAKEOVER_S) if is_hot else settings.standby_wait,
+        fence=fence_for(settings, api),
+    )
+
+
+def store_for(settings: Settings, api: PveApi) -> LeaseStore:
+    """Return the place of the lease."""
+    if settings.etcd is None:
+        return MappingStore(api, settings.lease_mapping)
+    from qlop.controller.lease.etcd_store import EtcdStore  # noqa: PLC0415 - few sites use it
+
+    return EtcdStore(settings.etcd)
+
+
+def fence_for(settings: Settings, api: PveApi) -> Fence | None:
+    """Return the fence of a hot standby, None without one. Its calls are in the audit trail."""
+    if (standby := settings.standby) is None:
+        return None
+    trail = Trail(settings.log.audit_socket)
+    recorded = RecordedApi(api=api, trail=trail, token_id=standby.lease_token_id)
+    return Fence(api=recorded, own=settings.api.token_id, peer=standby.peer_token_id)
+
+
+@asynccontextmanager
+async def for_command(lease: ClusterLease) -> AsyncIterator[None]:
+    """Keep the lease during a command. Wait for the lease of a dead qlop to expire.
+
+    Raises:
+        PortError: if another qlop holds it, or if only daemons may hold it.
+    """
+    if lease.fence is not None:
+        message = "With a hot standby, only the active daemon makes changes. Use that daemon."
+        raise PortError(ErrorKind.DENIED, message)
+    for _ in range(int(2 * TAKEOVER_S / RETRY_S)):
+        await lease.refresh()
+        if lease.state is not LeaseState.OTHERS or lease.is_standby:
+            break
+        await asyncio.sleep(RETRY_S)
+    if lease.state is LeaseState.OTHERS:
+        raise PortError(
+            ErrorKind.DENIED,
+            f"Another qlop manages this cluster: {lease.obstacle().partition(';')[0]}. Use that"
+            " qlop, or stop it first.",
+        )
+    async with lease.kept():
+        yield
