@@ -127,6 +127,14 @@ groups:
             The last valid commit stays in force, so newer changes have no effect. Run `qlop status`
             for the reason.
 
+      - alert: QlopFleetReportsFailing
+        expr: qlop_fleet_reports_failing == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: qlop can't exchange reports with the other clusters.
+          description: New commits may not reach later rings. Run `qlop status` for the reason.
+
       - alert: QlopStandbyNotReady
         expr: qlop_standby_not_ready == 1
         for: 10m

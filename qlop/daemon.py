@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
+from typing import TYPE_CHECKING
 
 import structlog
 
@@ -55,6 +56,9 @@ from qlop.web.listening import Listener, LocalSocket, Port, listening
 from qlop.web.tokens import Tokens
 from qlop.web.uptime_kuma import UptimeKuma
 from qlop.web.view import View
+
+if TYPE_CHECKING:
+    from qlop.controller.fleet.member import FleetMember
 
 STANDBY_POLL = timedelta(seconds=2)
 """How often a qlop without the lease tries to get it."""
@@ -112,6 +116,7 @@ class Daemon:
         self._clock = SystemClock()
         self._manifests = ManifestProcess(settings.desired_state, self._clock)
         self._git: GitWatch | None = None
+        self._fleet: FleetMember | None = None
         self._asked: GitMirror | None = None
         """The copy of the repository for revisions that are only planned."""
         if settings.git is not None:
@@ -190,6 +195,7 @@ class Daemon:
             if self._git is not None:
                 self._comments = self._comments_on_pull_requests()
                 wiring.add_git(parts, self._git, self._comments)
+                self._fleet = parts.fleet = wiring.fleet_member(self._settings, self._git)
             try:
                 await parts.run(on_cycle=self._on_cycle, on_error=self._on_error)
             finally:
@@ -202,7 +208,9 @@ class Daemon:
         """Answer requests on the Unix socket and the port until the context ends."""
         settings, loop = self._settings, asyncio.get_running_loop()
         tokens = Tokens(directory=settings.web.tokens, common=settings.web.token, now=loop.time)
-        local = server.local_application(self, {"take-over": self._standby.take_over})
+        local = server.local_application(
+            self, {"take-over": self._standby.take_over, "promote": self._promote}
+        )
         secret_requests.add_route(local, self._secrets)
         secret = settings.git.webhook_secret if settings.git is not None else None
         remote = server.network_application(
@@ -225,7 +233,7 @@ class Daemon:
             if text != self._waits_for:
                 log.warning("standby", waiting_for=text)
             self._started_at, self._waits_for = self._clock.now(), text
-            self._last = self._parts = None
+            self._last = self._parts = self._fleet = None
             self._metrics.publish(BEFORE_FIRST_CYCLE, queued=0)
             self._notify_systemd(f"waiting for {text}")
             try:
@@ -280,6 +288,7 @@ class Daemon:
             orders=self._book.records,
             order_book=lambda: orderbook.identity(self._settings.orders_file),
             metrics=self._metrics.render,
+            fleet=self._fleet.status if self._fleet is not None else None,
         )
 
     def trigger(self) -> None:
@@ -305,6 +314,15 @@ class Daemon:
         if self._parts is not None:
             self._parts.triggers.request_cycle()
         await self._standby.confirm_orders()
+
+    def _promote(self, by: str, commit: str) -> str:
+        if self._fleet is None:
+            raise PortError(
+                ErrorKind.INVALID, "This daemon is not active, or not part of a fleet."
+            )
+        commit = self._fleet.promote(commit)
+        self._trail.write("commit-promoted", {"commit": commit, "by": by})
+        return f"Commit {commit:.10} is being fetched. `qlop status` shows when it is in force."
 
     def _journal_error(self) -> str:
         executor = self._parts.executor if self._parts is not None else None
@@ -400,6 +418,7 @@ class Daemon:
         findings += self._uptime_kuma.findings()
         findings += self._notifier.findings()
         findings += self._standby.findings()
+        findings += self._fleet.findings() if self._fleet is not None else ()
         findings += self._parts.lease_findings() if self._parts is not None else ()
         status = replace(result.status, findings=findings, dumps=self._dumps())
         if self._parts is not None:
@@ -410,6 +429,8 @@ class Daemon:
         if self._act:
             name = result.source.desired.cluster.name if result.source is not None else "qlop"
             self._notifier.note(status, name)
+            if self._fleet is not None:
+                self._fleet.note(status)
         complete = result.source is not None and result.source.observed.complete
         outcome = CycleOutcome.SUCCEEDED if complete else CycleOutcome.STALLED
         self._metrics.cycle_finished(outcome, seconds)

@@ -34,6 +34,7 @@ SPAN_MIN = timedelta(seconds=1)
 INTERVAL_MAX = timedelta(minutes=2)
 """systemd restarts the daemon if no cycle finishes within five minutes."""
 
+FLEET_NAME = r"[a-z0-9][a-z0-9-]{0,62}"
 _TOKEN_ID = re.compile(r"[^@!/:\s]+@[A-Za-z][A-Za-z0-9._-]+![A-Za-z][A-Za-z0-9._-]+")
 _SCP_URL = re.compile(r"[A-Za-z0-9._-]+@[A-Za-z0-9.-]+:[^\s]+")
 """The short form of SSH: ``git@host:path``."""
@@ -233,6 +234,7 @@ Interval = Annotated[timedelta, BeforeValidator(_parse_interval)]
 Fingerprint = Annotated[str, BeforeValidator(_parse_fingerprint)]
 OwnGuest = Annotated[VmId, Field(ge=100, le=999_999_999)]
 TokenId = Annotated[str, BeforeValidator(_parse_token_id)]
+FleetName = Annotated[str, Field(pattern=f"^{FLEET_NAME}$")]
 GitUrl = Annotated[str, BeforeValidator(_parse_git_url)]
 GitRef = Annotated[str, BeforeValidator(_parse_ref)]
 GitDirectory = Annotated[str, BeforeValidator(_parse_directory)]
@@ -385,6 +387,29 @@ class GitSettings(_Section):
         return self
 
 
+class FleetSettings(_Section):
+    """This cluster among [many that share a repository](fleet.md)."""
+
+    name: FleetName
+    """Name of this cluster in the [fleet](fleet.md), in lower case."""
+    after: Annotated[tuple[FleetName, ...], BeforeValidator(_split)] = ()
+    """Clusters of the ring before. A commit is used only after it has passed in all of them."""
+    soak: Span = timedelta(minutes=15)
+    """How long a commit must work in this cluster before it has passed."""
+    reports_url: GitUrl
+    """The git repository to which all clusters push their reports. SSH uses `git.known_hosts`. HTTPS uses `git.token`, on the same server."""
+    key_file: Path
+    """Private SSH key of this cluster, without a passphrase. It signs the reports, and logs in to their repository."""
+    signers: Path
+    """File with one line for each cluster: its name, and its public key."""
+
+    @model_validator(mode="after")
+    def _is_not_after_itself(self) -> "FleetSettings":
+        if self.name in self.after:
+            raise ValueError(f"{self.name} would wait for itself; remove it from fleet.after")
+        return self
+
+
 class StandbySettings(_Section):
     """The other daemon of a [hot standby](standby.md)."""
 
@@ -499,6 +524,7 @@ class Settings(_Section):
     desired_state: Path = paths.DESIRED_STATE
     """Directory of the manifests. Not used if `git.url` is set."""
     git: GitSettings | None = None
+    fleet: FleetSettings | None = None
     journal: Path = paths.JOURNAL
     """Record of all actions. Do not delete it: qlop needs it after a restart."""
     orders: Path | None = None
@@ -525,12 +551,20 @@ class Settings(_Section):
     own_guest: OwnGuest | None = None
     """VMID of the guest in which the daemon runs. qlop never stops, reboots or disconnects this guest. Default: found by its network cards."""
 
-    @field_validator("standby")
+    @field_validator("standby", "fleet")
     @classmethod
     def _requires_git(cls, section: object, info: ValidationInfo) -> object:
         if section is not None and info.data.get("git", "invalid") is None:
             raise ValueError("git.url is required, so that all daemons have the same manifests")
         return section
+
+    @field_validator("fleet")
+    @classmethod
+    def _knows_the_server(cls, fleet: FleetSettings | None, info: ValidationInfo) -> object:
+        is_ssh = fleet is not None and not fleet.reports_url.startswith(("/", "https:"))
+        if is_ssh and (git := info.data.get("git")) and git.known_hosts is None:
+            raise ValueError("for SSH, set git.known_hosts")
+        return fleet
 
     @field_validator("standby")
     @classmethod

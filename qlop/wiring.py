@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
 from datetime import timedelta
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from qlop import __version__
 from qlop.controller.cluster_clock import ClusterClock
@@ -63,6 +64,9 @@ from qlop.trail.decisions import DecisionTrail
 from qlop.trail.recorded_api import RecordedApi
 from qlop.trail.writer import Trail
 
+if TYPE_CHECKING:
+    from qlop.controller.fleet.member import FleetMember
+
 SEND_PATIENCE = timedelta(seconds=6)
 """How long a stopping daemon waits for answers to its last calls. The whole stop takes less than
 ten seconds, so that systemd does not kill the daemon."""
@@ -103,6 +107,7 @@ class Components:
     """None if the manifests are in a directory, or if this is a command."""
     comments: PullRequestComments | None = None
     """None if qlop does not comment on pull requests."""
+    fleet: "FleetMember | None" = None
     tidy: Callable[[], object] = field(default=tuple)
     """Removes old records from the journal."""
     lease_findings: Callable[[], tuple[Finding, ...]] = field(default=tuple)
@@ -144,6 +149,8 @@ class Components:
                     group.create_task(self.dumps.run(), name="dumps")
                 if self.engine.load_tests is not None:
                     group.create_task(self.engine.load_tests.run(), name="load tests")
+                if self.fleet is not None:
+                    group.create_task(self.fleet.run(), name="fleet")
                 if self.git is not None:
                     group.create_task(self.git.run(), name="git")
                     await self.git.await_first()
@@ -218,6 +225,11 @@ async def read_write(
         )
     metrics = Metrics(version=__version__)
     try:
+        if settings.fleet is not None and settings.fleet.after:
+            message = (
+                "Only the daemon waits for the rings in fleet.after. Start the daemon instead."
+            )
+            raise PortError(ErrorKind.DENIED, message)
         async with (
             manifests_for_command(settings) as manifests,
             cluster_lease(settings, metrics) as shared,
@@ -514,6 +526,15 @@ def git_watch(settings: Settings, clock: SystemClock) -> GitWatch | None:
     if settings.git is None:
         return None
     return GitWatch(mirror=GitMirror(settings.git, settings.git_directory), clock=clock)
+
+
+def fleet_member(settings: Settings, watch: GitWatch) -> "FleetMember | None":
+    """Return what exchanges reports with other clusters, None without a fleet."""
+    if settings.fleet is None:
+        return None
+    from qlop.controller.fleet.member import FleetMember  # noqa: PLC0415 - few sites use it
+
+    return FleetMember(settings, watch)
 
 
 def add_git(parts: Components, watch: GitWatch, comments: PullRequestComments | None) -> None:

@@ -33,6 +33,7 @@ COMMANDS: Final[Mapping[str, str]] = {
     "history": "state.history.history",
     "output": "state.output.output",
     "heal": "state.heal.application",
+    "fleet": "state.fleet.application",
     "docs": "state.docs.docs",
     "mcp": "state.mcp.mcp",
     "import": "ownership.import_.import_guests",
@@ -76,7 +77,7 @@ COMMANDS: Final[Mapping[str, str]] = {
 
 The folder of a command is its heading in the help text.
 Only the module of the command that runs is imported. To import all takes over a second."""
-_GROUPS: Final = frozenset({"heal", "notify", "secret", "sim", "vpn"})
+_GROUPS: Final = frozenset({"fleet", "heal", "notify", "secret", "sim", "vpn"})
 """Commands with subcommands. Their functions return a ``typer.Typer``."""
 
 

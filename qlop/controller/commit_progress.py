@@ -42,7 +42,7 @@ def changed_services(before: Desired | None, now: Desired) -> tuple[ServiceName,
 
 def is_complete(active: CommitActive, status: Status) -> bool:
     """Return whether all guests of the changed services match their manifests and work."""
-    return all(map(_is_settled, guests_of(active, status)))
+    return all(map(is_settled, guests_of(active, status)))
 
 
 def guests_of(active: CommitActive, status: Status) -> tuple[SubjectStatus, ...]:
@@ -50,7 +50,8 @@ def guests_of(active: CommitActive, status: Status) -> tuple[SubjectStatus, ...]
     return tuple(one for one in status.subjects if one.service in active.services)
 
 
-def _is_settled(subject: SubjectStatus) -> bool:
+def is_settled(subject: SubjectStatus) -> bool:
+    """Return whether a guest matches its manifest and works."""
     if subject.inflight is not None:
         return False
     if subject.orphan:  # A removed guest may be kept for ever.

@@ -30,6 +30,10 @@ class GitWatch:
     on_commit: Callable[[], None] = lambda: None
     on_problem: Callable[[], None] = lambda: None
     """Called when a problem begins, changes or ends."""
+    allowed: Callable[[], frozenset[str]] | None = None
+    """Returns the commits that the ring before has passed. None allows all."""
+    waiting: str = ""
+    """The newest commit, if it is not allowed yet."""
     fetched_at: datetime | None = None
     """The time of the last successful fetch."""
     problem: Finding | None = None
@@ -84,11 +88,12 @@ class GitWatch:
         try:
             if self._active is not None:
                 await self.mirror.keep(self._active.id)
-            found = await self.mirror.fetch()
+            found = await self.mirror.fetch(self.allowed() if self.allowed else None)
         except GitError as error:
             self.problem = self._problem(error)
         else:
             self.problem, self.fetched_at = None, self.clock.now()
+            self.waiting = found.waiting if found is not None else self.waiting
             if found is not None and found.commit != self._commit:
                 self._commit = found.commit
                 self._note = self._rewritten(found.rewritten) if found.rewritten else None

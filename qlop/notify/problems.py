@@ -13,6 +13,7 @@ from qlop.model import outage
 from qlop.model.action.action_id import approval_key
 from qlop.model.backup_status import BackupState
 from qlop.model.finding import Severity
+from qlop.model.fleet.report import REPORTS_FAILED
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.history.load_tests import LOAD_TEST_FAILED
@@ -48,6 +49,7 @@ _NOT_REPORTED: Final = _HIDING | {
 """These holds are intended, or end by themselves, or are reported as another problem."""
 _WARNINGS: Final = {
     STANDBY_NOT_READY: "The standby can't take over.",
+    REPORTS_FAILED: "The reports of the clusters can't be exchanged.",
     "git-failed": "The git repository can't be fetched.",
     "clock-differs": "The clocks of qlop and the cluster differ.",
     "journal-incomplete": "The journal is incomplete.",

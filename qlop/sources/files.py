@@ -17,6 +17,9 @@ from qlop.model.secret import name_of_file
 from qlop.sources import git
 
 SUFFIXES: Final = (".yaml", ".yml")
+CLUSTERS: Final = "clusters"
+SHARED: Final = "../_shared"
+"""The manifests in ``clusters/NAME`` include those in ``clusters/_shared``."""
 DEPTH_MAX = 32
 """The maximum depth of directories."""
 TOTAL_BYTES_MAX = 32 * 1024**2
@@ -65,6 +68,11 @@ def is_read(path: str) -> bool:
 def may_be_empty(path: str) -> bool:
     """Return whether an empty file is normal at ``path``, as in the roles of Ansible."""
     return path.startswith(FOLDER)
+
+
+def includes_shared(root: Path) -> bool:
+    """Return whether ``root`` is the directory of one of many clusters."""
+    return root.parent.name == CLUSTERS and root.name != Path(SHARED).name
 
 
 def is_hidden(name: str) -> bool:
@@ -134,7 +142,16 @@ class _Walk:
             OSError: if the root can't be listed.
         """
         top = self.root.stat()
-        yield from self._below("", ((top.st_dev, top.st_ino),))
+        own = [*self._below("", ((top.st_dev, top.st_ino),))]
+        yield from own
+        shared = self.root / SHARED
+        if own and includes_shared(self.root.resolve()):
+            if shared.is_symlink():
+                self._refuse(
+                    SHARED, "manifest-outside", _OUTSIDE.format(path=SHARED), _OUTSIDE_HINT
+                )
+            elif shared.exists():
+                yield from self._descend(SHARED, shared.stat(), ())
 
     def _below(self, prefix: str, above: tuple[tuple[int, int], ...]) -> Iterator[str]:
         for name in self._names(prefix):

@@ -100,6 +100,8 @@ def _load(source: GitSource, commit: Commit) -> SourceTree:
         hint = "correct the setting git.path, or restore the directory"
         return files.refused(name, "manifests-missing", message, hint)
     entries = _entries(listed)
+    if any(map(files.is_read, entries)):
+        entries = {**entries, **_shared(source, commit)}
     problems = [*_links(source, entries)]
     manifests = {
         path: entry
@@ -126,6 +128,17 @@ def _load(source: GitSource, commit: Commit) -> SourceTree:
         content = contents.get(entry.blob, b"")
         found.append(SourceFile(path=path, content=content, size_bytes=entry.size))
     return SourceTree(root=name, files=tuple(found), findings=tuple(problems))
+
+
+def _shared(source: GitSource, commit: Commit) -> Mapping[str, _Entry]:
+    """Return the files that many clusters share, with paths from the directory of this cluster."""
+    root = source.repository.resolve() if source.is_of_user else Path(source.path)
+    if not files.includes_shared(root):
+        return {}
+    parent = f"{commit.id}:{'../' if source.is_of_user else root.parent}"
+    name = posixpath.basename(files.SHARED)
+    listed = _git(source, "ls-tree", "--full-tree", "-r", "-z", "-l", parent, name)
+    return {f"../{path}": entry for path, entry in _entries(listed).items()}
 
 
 def _entries(listed: bytes) -> Mapping[str, _Entry]:

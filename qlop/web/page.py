@@ -17,7 +17,7 @@ from qlop.ports import PortError
 from qlop.render import event, history, plan
 from qlop.render.formats import line
 from qlop.render.formats.json_value import Plain, json_value
-from qlop.render.page import decisions, guests, overview
+from qlop.render.page import decisions, fleet, guests, overview
 from qlop.render.page.situation import Fields, Situation, first_rows, situation_of
 from qlop.web import health, page_orders
 from qlop.web.access import Caller, Refusal, Right
@@ -73,7 +73,7 @@ class Page:
             web.get("/", self._file, name="public.index"),
             web.get("/static/{name:.+}", self._file, name="public.file"),
             web.get("/page/caller", self._caller, name="public.caller"),
-            web.get("/page/{view:overview|guest|plan|events}", self._view),
+            web.get("/page/{view:overview|guest|plan|events|fleet}", self._view),
             web.get("/page/changes", self._changes),
             web.get("/page/plots", self._plots),
             web.post("/page/orders", self._give),
@@ -98,6 +98,7 @@ class Page:
             "cluster": view.source.desired.cluster.name if view.source is not None else "",
             "version": __version__,
             "has_status": view.status is not None,
+            "has_fleet": view.fleet is not None,
             "hangs": hangs,
             "problem": health.why_not_ready(view),
             "planned": len(view.plan.actions) + len(view.plan.awaiting_approval)
@@ -212,11 +213,18 @@ def _events(view: View, _situation: Situation, _: Mapping[str, str]) -> Fields:
     }
 
 
+def _fleet(view: View, _situation: Situation, _: Mapping[str, str]) -> Fields:
+    if view.fleet is None:
+        return {"clusters": [], "problem": ""}
+    return {"clusters": fleet.cluster_rows(view.fleet, view.now), "problem": view.fleet.problem}
+
+
 _VIEWS: Mapping[str, Callable[[View, Situation, Mapping[str, str]], Fields]] = {
     "overview": _overview,
     "guest": _guest,
     "plan": _plan,
     "events": _events,
+    "fleet": _fleet,
 }
 
 

@@ -28,10 +28,11 @@ from qlop.render import (
     subject_names,
 )
 from qlop.render.formats import line
-from qlop.render.formats.json_value import Plain
+from qlop.render.formats.json_value import Plain, json_value
 from qlop.render.formats.line import Line
 from qlop.render.formats.time_zone import in_zone
 from qlop.render.load_tests import report as load_report
+from qlop.render.page import fleet
 from qlop.render.recovery import backups, dumps, healing, restore_report
 from qlop.render.traffic import vpn, waf
 from qlop.settings import Address
@@ -153,6 +154,7 @@ def _application(
             web.get("/load-tests/{name}", pages.load_test),
             web.get("/restore-tests", pages.restore_tests),
             web.get("/{kind:vpn|waf}", pages.gateways),
+            web.get("/fleet", pages.fleet),
             web.get("/healing", pages.healing),
             assistant.route(control, find_caller),
             web.post("/trigger", pages.post_trigger),
@@ -350,6 +352,14 @@ class _Pages:
         return _answer(
             request, [*healing.report_document(found)], self._local(healing.report_lines(found))
         )
+
+    async def fleet(self, request: web.Request) -> web.Response:
+        view = self.control.view()
+        if view.fleet is None:
+            return _text("This daemon is not active, or not part of a fleet.\n", 404)
+        rows, problem = fleet.cluster_rows(view.fleet, view.now), view.fleet.problem
+        document = json_value({"clusters": rows, "problem": problem})
+        return _answer(request, document, self._local(fleet.fleet_lines(rows, problem)))
 
     async def post_trigger(self, _: web.Request) -> web.Response:
         self.control.trigger()

@@ -8,6 +8,7 @@ from typing import Protocol
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.dump_status import DumpRequest, DumpStatus, DumpTask
 from qlop.model.event import Event
+from qlop.model.fleet.report import FleetStatus
 from qlop.model.history.records import JournalRecord
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
@@ -48,6 +49,8 @@ class View:
     """Returns the identity of the order book (``journal.orderbook.identity``)."""
     metrics: Callable[[], bytes]
     """Returns the metrics in the text format 0.0.4 of Prometheus."""
+    fleet: FleetStatus | None = None
+    """The reports of all clusters, None if this daemon is not part of a fleet."""
 
 
 class Control(Protocol):

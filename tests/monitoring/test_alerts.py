@@ -159,6 +159,7 @@ CAUSES: dict[str, Scrape] = {
     "ClocksDiffer": {"qlop_clock_difference_seconds": -90},
     "EndpointDown": {'qlop_api_endpoint_up{endpoint="pve1:8006"}': 0},
     "CommandsUnreachable": {'qlop_listening{at="socket"}': 0},
+    "FleetReportsFailing": {"qlop_fleet_reports_failing": 1},
     "StandbyNotReady": {"qlop_standby_not_ready": 1},
     "NotificationsFailing": {"qlop_notifications_failing": 1},
     "GitFailing": {"qlop_git_failing": 1},

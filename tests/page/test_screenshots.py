@@ -4,15 +4,19 @@
 """
 
 import os
+from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
 from playwright.sync_api import Browser, expect
 
+from qlop.model.desired.commit import Commit
+from qlop.model.fleet.report import ClusterReport, FleetStatus, Reports
 from tests.page.browser import PHONE, Visit, visiting
 from tests.page.fixed_daemon import large_cluster, serving
 from tests.page.hospital import VMIDS, declare, running_hospital
-from tests.web.views import Obedient
+from tests.web.views import VIEW, Obedient
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(600)]  # runs a browser
 
@@ -101,3 +105,29 @@ def test_large_cluster_is_searched_with_small_updates(browser: Browser, images: 
 
         page.get_by_role("article", name="pve01").get_by_role("button").click()
         expect(page.get_by_role("cell", name="pve01")).to_have_count(50)
+
+
+def test_page_shows_all_clusters_by_ring(browser: Browser, images: Path) -> None:
+    at = VIEW.now - timedelta(minutes=2)
+    old = Commit(id="8b41d07c55", author="Ani", at=at, subject="Add a third web server")
+    new = replace(old, id="3f2a9c1e07", subject="Give the pharmacy more memory")
+    good = ClusterReport(at=at, commit=old, passed={old.id: ""}, guests=12, ready=12)
+    down = "Guest pharmacy is unhealthy."
+    waiting = f"Commit {new.id} has not passed in cluster lab. {down}"
+    reports: Reports = {
+        "clinic-bantul": replace(good, after=("hospital",), approvals=1, page_url="javascript:1"),
+        "clinic-sleman": replace(good, after=("hospital",), at=at - timedelta(hours=3)),
+        "hospital": replace(good, after=("lab",), waiting=waiting, page_url="https://qlop.test"),
+        "lab": replace(good, commit=new, ready=11, outages=(down,), objection=down),
+        "clinic-wates": "The cluster has not sent a report yet.",
+    }
+    daemon = Obedient(seen=replace(VIEW, fleet=FleetStatus(reports=reports)))
+    with serving(daemon) as url, visiting(browser, url) as visit:
+        visit.page.get_by_role("link", name="Clusters").click()
+        rows = visit.page.get_by_role("listitem")
+        states = ["lab Something is", "hospital Nothing is", "bantul Needs", "sleman Unknown"]
+        expect(rows).to_contain_text([*states, "wates Unknown"])
+        expect(rows.get_by_role("link")).to_have_text(["hospital"])
+        photograph(visit, images / "page-fleet.png")
+        visit.page.set_viewport_size(PHONE["viewport"])
+        visit.check_accessibility()

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from typing_extensions import override
 
-from qlop.sources import git_mirror
+from qlop.sources import git_copy
 from qlop.sources.git_mirror import Fetched
 from tests.pve.http.https_server import make_certificate
 from tests.remote import sshd
@@ -129,7 +129,7 @@ def test_last_good_commit_stays_in_force(
         signed = mirror_of(tmp_path, url, signers=signers, **settings)
         assert refusal(signed).code == "git-unsigned"
 
-        monkeypatch.setattr(git_mirror, "BYTES_MAX", 1_500_000)
+        monkeypatch.setattr(git_copy, "BYTES_MAX", 1_500_000)
         clone.push({"disk.img": os.urandom(2_000_000).hex()})
         assert refusal(mirror).code == "git-too-large"
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from qlop.settings import GitSettings
-from qlop.sources import git_mirror, git_tree
+from qlop.sources import git_copy, git_tree
 from qlop.sources.git_command import GitError
 from qlop.sources.git_mirror import Fetched, GitMirror
 from tests.pve.http.https_server import make_certificate
@@ -243,7 +243,7 @@ def test_repository_that_is_too_large_is_not_fetched(
 ) -> None:
     mirror = mirror_of(tmp_path, clone.origin)
     fetch(mirror)
-    monkeypatch.setattr(git_mirror, "BYTES_MAX", 1_000_000)
+    monkeypatch.setattr(git_copy, "BYTES_MAX", 1_000_000)
     monkeypatch.setattr("qlop.sources.git_command.WATCH_S", 0.001)
     (clone.directory / "disk.img").write_bytes(os.urandom(30_000_000))
     clone.push({})

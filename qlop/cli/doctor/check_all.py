@@ -8,6 +8,7 @@ from qlop.cli.doctor import (
     cluster,
     connection,
     firewall,
+    fleet,
     guest_agents,
     lease,
     machine,
@@ -57,6 +58,7 @@ async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
     local = await asyncio.to_thread(_machine_results, settings)
     about_manifests = cluster.check_manifests(manifests.desired, manifests.findings, observed)
     about_manifests += secrets.check(settings.secrets, manifests.desired)
+    about_manifests += await fleet.check(settings)
     if settings.git is not None:
         if manifests.commit is not None:
             text = f"{settings.git.url} can be fetched. The newest commit is {manifests.commit.id[:12]}."

@@ -40,6 +40,9 @@ class Refusal:
     message: str
 
 
+NO_DAEMON: Final = Refusal(message="No daemon runs on this machine. Run `systemctl start qlop`.")
+
+
 def ask(socket: Path, *parts: str) -> DaemonReply | Refusal | None:
     """Return the answer to ``GET /parts…``; None if no daemon runs."""
     return _exchange(socket, "GET", parts, b"")

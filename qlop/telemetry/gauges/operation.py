@@ -1,6 +1,7 @@
 """The gauges of qlop's own work: cycles, manifests and orders."""
 
 from qlop.model.finding import Severity
+from qlop.model.fleet.report import COMMIT_WAITING, REPORTS_FAILED
 from qlop.model.orders import OrderKind, kind_of
 from qlop.model.status import NOTIFICATION_FAILED, STANDBY_NOT_READY, Status
 from qlop.telemetry.gauges.gauge import Series, StatusGauge, counting, single, timestamp
@@ -45,6 +46,16 @@ GAUGES = (
         "Always 1; the labels have the commit with the active manifests, and its author.",
         ("commit", "author"),
         lambda status: [((status.commit.id, status.commit.author), 1)] if status.commit else [],
+    ),
+    single(
+        "commit_waiting",
+        "1 while the newest commit has not passed in the ring before this cluster.",
+        lambda status: any(finding.code == COMMIT_WAITING for finding in status.findings),
+    ),
+    single(
+        "fleet_reports_failing",
+        "1 while reports can't be exchanged with the other clusters.",
+        lambda status: any(finding.code == REPORTS_FAILED for finding in status.findings),
     ),
     counting(
         "findings",

@@ -1,6 +1,18 @@
 // The Indonesian text for each English one. A test checks that none is missing.
 
 export default {
+  // Many clusters
+  "Clusters": "Cluster",
+  "All clusters": "Semua cluster",
+  "Ring {number}": "Ring {number}",
+  "Ring unknown": "Ring tidak diketahui",
+  "No reports yet.": "Belum ada laporan.",
+  "Something is down": "Ada gangguan",
+  "Passed": "Lulus",
+  "Not passed yet": "Belum lulus",
+  "{ready} guests ready": "{ready} guest siap",
+  "Reported {when}": "Dilaporkan {when}",
+
   // The frame
   "Overview": "Ringkasan",
   "Plan": "Rencana",

@@ -1,6 +1,7 @@
 // Draw the page: its header, the sign-in form, and the current view.
 
 import { Icon, Lines, Message, Section, html, moreText } from "./elements.js";
+import { Fleet } from "./fleet.js";
 import { ago, t, time } from "./format.js";
 import { Guest } from "./guest.js";
 import { Approvals, OrderDialog } from "./orders.js";
@@ -9,7 +10,7 @@ import { isCurrent, isDark, prefer, signIn, signOut, start, state, storedToken, 
 import { ShortSummary, headline } from "./summary.js";
 import { Component, render } from "./vendor/preact.js";
 
-const VIEWS = { overview: Overview, guest: Guest, plan: Plan, events: Events };
+const VIEWS = { overview: Overview, guest: Guest, plan: Plan, events: Events, fleet: Fleet };
 
 function Page() {
   const skip = () => document.querySelector("main").focus();
@@ -28,7 +29,8 @@ function Page() {
 }
 
 function view() {
-  const hasSummary = state.route.view === "overview" && state.content;
+  // Above all clusters, the summary of this one would mislead.
+  const hasSummary = state.content && (state.route.view === "overview" || (state.route.view === "fleet" && !state.isLost));
   return html`
     ${!hasSummary && html`<${ShortSummary} site=${state.site} />`}
     ${state.content && html`<${VIEWS[state.route.view]} ...${state.content} />`}
@@ -41,7 +43,7 @@ function navigation() {
   </a>`;
   return html`<nav>
     ${link("overview", "#/", t("Overview"))} ${link("plan", "#/plan", t("Plan"), state.site.planned)}
-    ${link("events", "#/events", t("Events"))}
+    ${link("events", "#/events", t("Events"))} ${state.site.has_fleet && link("fleet", "#/fleet", t("Clusters"))}
   </nav>`;
 }
 

@@ -127,5 +127,5 @@ function currentRoute() {
   const [path, parameters] = location.hash.slice(2).split("?");
   const [view, name = ""] = path.split("/");
   if (view === "guest") return { view, query: new URLSearchParams(`name=${name}`) };
-  return { view: ["plan", "events"].includes(view) ? view : "overview", query: new URLSearchParams(parameters) };
+  return { view: ["plan", "events", "fleet"].includes(view) ? view : "overview", query: new URLSearchParams(parameters) };
 }

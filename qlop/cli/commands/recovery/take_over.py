@@ -2,7 +2,6 @@
 
 from qlop.cli.commands.state.status import show_reply
 from qlop.cli.support import daemon_client, options
-from qlop.cli.support.terminal import CommandError
 
 
 def take_over(*, config: options.Config = None, overrides: options.Overrides = None) -> int:
@@ -12,6 +11,4 @@ def take_over(*, config: options.Config = None, overrides: options.Overrides = N
     lost orders again. A standby with a complete copy takes over by itself.
     """
     reply = daemon_client.send(options.socket_of(config, overrides), "", "take-over")
-    if reply is None:
-        raise CommandError("No daemon runs on this machine.", "Run `systemctl start qlop`.")
-    return show_reply(reply, as_json=False)
+    return show_reply(reply or daemon_client.NO_DAEMON, as_json=False)

@@ -1,0 +1,1 @@
+"""Let many clusters follow one repository, one ring after another."""

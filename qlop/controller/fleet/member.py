@@ -1,0 +1,166 @@
+"""Report the state of this cluster, and allow only commits that the ring before has passed."""
+
+import asyncio
+from dataclasses import replace
+from datetime import timedelta
+from typing import Final
+
+from qlop.controller.fleet.soak import Soak
+from qlop.controller.git_watch import GitWatch
+from qlop.model.finding import Finding, Severity
+from qlop.model.fleet.report import (
+    COMMIT_WAITING,
+    REPORT_EVERY,
+    REPORTS_FAILED,
+    ClusterReport,
+    FleetStatus,
+)
+from qlop.model.outage import outages
+from qlop.model.status import Status
+from qlop.ports import ErrorKind, PortError
+from qlop.settings import Settings
+from qlop.sources.git_command import GitError
+from qlop.sources.git_reports import GitReports
+
+PAUSE_MAX: Final = timedelta(minutes=1)
+OUTAGES_SENT: Final = 5
+TEXT_LENGTH_MAX: Final = 500
+ID_LENGTH_MIN: Final = 7
+
+
+class FleetMember:
+    """This cluster in its fleet. It decides which commits ``watch`` may use."""
+
+    def __init__(self, settings: Settings, watch: GitWatch) -> None:
+        assert settings.fleet is not None, "only created for a fleet"
+        self._fleet, self._watch = settings.fleet, watch
+        directory = settings.git_directory / "reports"
+        self._git = GitReports(settings.fleet, watch.mirror.settings, directory)
+        self._page_url = settings.notify.page_url or ""
+        self._soak: Soak | None = None
+        """None until the last report of this cluster was read."""
+        self._report: ClusterReport | None = None
+        self._promoted = ""
+        self.status = FleetStatus(reports={})
+        watch.allowed = self.allowed if settings.fleet.after else None
+
+    def allowed(self) -> frozenset[str]:
+        """Return the commits that may be used. The own one counts, in case the local copy is lost."""
+        before = map(self._report_of, self._fleet.after)
+        passed = [frozenset(report.passed if report else ()) for report in before]
+        own = self._report_of(self._fleet.name)
+        used = own.commit.id if own is not None and own.commit is not None else ""
+        return frozenset.intersection(*passed or [frozenset()]) | {used, self._promoted}
+
+    def promote(self, commit: str) -> str:
+        """Allow the waiting commit without the ring before, and return its id.
+
+        Raises:
+            PortError: if ``commit`` is not the beginning of its id.
+        """
+        waiting = self._watch.waiting
+        if len(commit) < ID_LENGTH_MIN or not waiting.startswith(commit.lower()):
+            message = (
+                f"The waiting commit is {waiting:.10}." if waiting else "No commit is waiting."
+            )
+            raise PortError(ErrorKind.CONFLICT, f"Nothing was changed. {message}")
+        self._promoted = waiting
+        self._watch.request()
+        return waiting
+
+    def note(self, status: Status) -> None:
+        """Judge the status of a cycle, and prepare the next report."""
+        if self._soak is None:
+            return
+        objection, down = self._soak.judge(status), [one.message for one in outages(status)]
+        if len(down) > OUTAGES_SENT:
+            down[OUTAGES_SENT:] = [f"And {len(down) - OUTAGES_SENT} more."]
+        commit, refusal = status.commit, self._watch.problem
+        self._report = ClusterReport(
+            at=status.at,
+            after=self._fleet.after,
+            commit=commit and replace(commit, subject=commit.subject[:TEXT_LENGTH_MAX]),
+            passed=self._soak.passed,
+            objection=objection[:TEXT_LENGTH_MAX],
+            waiting=self._waiting(),
+            guests=len(status.subjects),
+            ready=status.ready,
+            approvals=len(status.awaiting_approval),
+            outages=tuple(down),
+            problem=(status.stalled or (refusal.message if refusal else ""))[:TEXT_LENGTH_MAX],
+            page_url=self._page_url,
+        )
+
+    def findings(self) -> tuple[Finding, ...]:
+        """Return warnings about a waiting commit, and about the exchange of reports."""
+        promote = f"`qlop fleet promote {self._watch.waiting:.10}`"
+        found = (
+            (
+                COMMIT_WAITING,
+                self._waiting(),
+                f"See `qlop fleet status`. In an emergency: {promote}",
+            ),
+            (
+                REPORTS_FAILED,
+                self.status.problem,
+                "Later rings may wait. Check the settings `fleet`.",
+            ),
+        )
+        return tuple(
+            Finding(severity=Severity.WARNING, code=code, message=message, hint=hint)
+            for code, message, hint in found
+            if message
+        )
+
+    async def run(self) -> None:
+        """Exchange reports regularly. Never returns."""
+        while True:
+            await self.exchange()
+            pause = min(self._watch.mirror.settings.interval, PAUSE_MAX)
+            await asyncio.sleep(pause.total_seconds())
+
+    async def exchange(self) -> None:
+        """Read all reports, and publish the own one if it has news or is due."""
+        before, problem = self.allowed(), ""
+        try:
+            reports = await self._git.read()
+            self.status = replace(self.status, reports=reports)
+            sent, new = self._report_of(self._fleet.name), self._report
+            if self._soak is None:
+                self._soak = Soak(
+                    duration=self._fleet.soak, passed=dict(sent.passed if sent else {})
+                )
+            if new is not None and _is_due(new, sent):
+                await self._git.publish(new)
+                self.status = FleetStatus(reports={**reports, self._fleet.name: new})
+        except GitError as error:
+            problem = f"Reports can't be exchanged through {self._fleet.reports_url}: {error}"
+        self.status = replace(self.status, problem=problem)
+        if self.allowed() != before and self._fleet.after:
+            self._watch.request()
+
+    def _report_of(self, name: str) -> ClusterReport | None:
+        found = self.status.reports.get(name)
+        return found if isinstance(found, ClusterReport) else None
+
+    def _waiting(self) -> str:
+        """Return why the newest commit is not in force, empty if no ring prevents this."""
+        commit = self._watch.waiting
+        for name in self._fleet.after if commit else ():
+            report = self.status.reports.get(name, "Its report was not read yet.")
+            if isinstance(report, str):
+                reason = report
+            elif commit in report.passed:
+                continue
+            elif report.is_outdated(self._watch.clock.now()):
+                reason = "Its last report is outdated."
+            elif report.commit is None or report.commit.id != commit:
+                reason = "The commit is not in force there."
+            else:
+                reason = report.objection
+            return f"Commit {commit:.10} has not passed in cluster {name}. {reason}"
+        return ""
+
+
+def _is_due(new: ClusterReport, sent: ClusterReport | None) -> bool:
+    return sent is None or replace(sent, at=new.at) != new or abs(new.at - sent.at) >= REPORT_EVERY

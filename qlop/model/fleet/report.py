@@ -1,0 +1,52 @@
+"""Describe the report of a cluster, and the overview of all reports."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+
+from qlop.model.desired.commit import Commit
+
+REPORT_EVERY = timedelta(minutes=5)
+"""A report without news is repeated, to show that its daemon is alive."""
+OUTDATED_AFTER = 3 * REPORT_EVERY
+COMMIT_WAITING = "commit-waiting"
+REPORTS_FAILED = "fleet-reports-failed"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClusterReport:
+    """The state of a cluster. Other versions of qlop read it, so new fields need defaults."""
+
+    at: datetime
+    after: tuple[str, ...] = ()
+    """The clusters of the ring before."""
+    commit: Commit | None = None
+    passed: Mapping[str, str] = field(default_factory=dict)
+    """The last commits that have passed here, each with its revision."""
+    objection: str = ""
+    """Why ``commit`` has not passed, empty if it has."""
+    waiting: str = ""
+    """Why a newer commit is not in force, empty if there is none."""
+    guests: int = 0
+    ready: int = 0
+    approvals: int = 0
+    outages: tuple[str, ...] = ()
+    problem: str = ""
+    """Why qlop can't make changes or use new commits, empty if it can."""
+    page_url: str = ""
+
+    def is_outdated(self, now: datetime) -> bool:
+        """Return whether the report says nothing about the present. Its clock may be wrong."""
+        return abs(now - self.at) > OUTDATED_AFTER
+
+
+Reports = Mapping[str, ClusterReport | str]
+"""For each cluster its report, or a sentence about why there is none."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FleetStatus:
+    """The last known reports. ``problem`` says why they can't be exchanged now."""
+
+    reports: Reports
+    problem: str = ""

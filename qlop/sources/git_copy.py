@@ -1,0 +1,245 @@
+"""Keep a bare copy of a git repository: lock it, fetch into it, push from it, repair it."""
+
+import asyncio
+import contextlib
+import fcntl
+import os
+import shutil
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from hashlib import sha256
+from pathlib import Path
+from typing import Final
+from urllib.parse import quote, urlsplit
+
+from qlop.settings import GitSettings
+from qlop.sources import git_command, git_configuration
+from qlop.sources.git_command import GitError
+
+FETCH_S: Final = 300.0
+"""The time limit of a fetch. Usually it takes less than a second."""
+LOCAL_S: Final = 60.0
+"""The time limit of a command that only uses the local copy."""
+BYTES_MAX: Final = 1024**3
+"""The maximum size of the local copy. Manifests need less than a thousandth of it."""
+
+FETCHED: Final = "refs/qlop/fetched"
+"""The newest commit on the server. It was not checked yet."""
+_HINTS: Final = {
+    "Host key verification failed": "Add the host key of the server to git.known_hosts:"
+    " `ssh-keyscan HOST`, and compare it with the one on the server",
+    "Permission denied": "Add the public key of git.key_file to the repository as a deploy key,"
+    " and let only qlop's user read the private key",
+    "could not read Username": "Set git.token_file: the server requires a token",
+    "Authentication failed": "Check git.token_file and git.user: the server refuses the token",
+    "certificate": "Set git.ca_file to the CA certificate of the server, and check the clock of"
+    " this machine",
+    "No space left": "Free space on the disk of qlop",
+    "Could not resolve host": "Check the name in git.url, and the DNS server",
+    "not found": "Check git.url, and whether the token or key may read the repository",
+    "does not appear to be a git repository": "Check git.url, and whether qlop may read it",
+    "couldn't find remote ref": "Check git.branch or git.tag, or restore it on the server",
+}
+"""What a person can do about messages of git, ssh and curl."""
+
+
+class GitCopy:
+    """The copy, in a directory below ``directory``. Commands require ``locked`` or ``prepared``."""
+
+    def __init__(self, settings: GitSettings, directory: Path) -> None:
+        self.settings = settings
+        # Another repository or branch gets another copy, so their commits are never compared.
+        place = sha256(f"{settings.url}\0{settings.ref}".encode()).hexdigest()[:12]
+        self.directory = directory / place
+        self.repository = self.directory / "repository.git"
+        self.lock = asyncio.Lock()
+        self._descriptor = -1
+        """The open lock file, while this process holds the lock."""
+
+    @contextlib.asynccontextmanager
+    async def locked(self) -> AsyncIterator[None]:
+        """Use the copy alone.
+
+        Raises:
+            GitError: if another process uses it.
+        """
+        async with self.lock:
+            with self.prepared() as is_ours:
+                if not is_ours:
+                    raise GitError("Another qlop is fetching the repository now. Try again.")
+                yield
+
+    def size(self) -> int:
+        """Return the size of the copy in bytes."""
+        return _bytes_in(self.repository)
+
+    async def push(self, refspec: str) -> None:
+        """Push one ref."""
+        with self._credentials():
+            await self._run(("push", "--quiet", "--", self.settings.url, refspec), FETCH_S)
+
+    async def fetch_or_repair(self, refspec: str) -> None:
+        """Fetch, and replace the copy if it is damaged."""
+        try:
+            await self.fetch(refspec)
+        except GitError:
+            if not await self._is_damaged():
+                raise
+            await self._replace_copy(refspec)
+
+    async def fetch(self, refspec: str, deadline_s: float = FETCH_S) -> None:
+        """Fetch one ref.
+
+        Raises:
+            GitError: with a hint what to do.
+        """
+        await self._clean_up()
+        options = ("--no-tags", "--no-recurse-submodules", "--no-write-fetch-head", "--force")
+        arguments = ("fetch", "--quiet", *options, "--", self.settings.url, refspec)
+        try:
+            with self._credentials():
+                await self._run(
+                    arguments, deadline_s, lambda: _bytes_in(self.repository) > BYTES_MAX
+                )
+        except GitError as error:
+            if error.code == git_command.TOO_LARGE:
+                await self._discard_fetched()
+            text = str(error)
+            hint = next((hint for part, hint in _HINTS.items() if part in text), error.hint)
+            raise GitError(text, hint, code=error.code) from error
+
+    async def _discard_fetched(self) -> None:
+        """Delete all files that were not accepted. Otherwise the copy would stay too large."""
+        with contextlib.suppress(GitError):
+            await self._clean_up()
+            await self.local("update-ref", "-d", FETCHED)
+            await self.local("gc", "--quiet", "--prune=now")
+
+    async def local(self, *arguments: str) -> str:
+        """Return the output of a command that does not use the server."""
+        return await self._run(arguments, LOCAL_S)
+
+    async def _run(
+        self,
+        arguments: Sequence[str],
+        deadline_s: float,
+        is_too_large: Callable[[], bool] = lambda: False,
+    ) -> str:
+        environment = git_command.isolated(self.directory / "config")
+        environment |= git_configuration.ssh_variables(self.settings)
+        return await git_command.run(
+            ["--git-dir", str(self.repository), *arguments],
+            environment,
+            deadline_s=deadline_s,
+            lock=self._descriptor,
+            is_too_large=is_too_large,
+        )
+
+    async def _is_damaged(self) -> bool:
+        """Return whether the local copy is the reason why a fetch has failed."""
+        try:
+            await self.local("fsck", "--connectivity-only", "--no-dangling", "--no-progress")
+        except GitError:
+            return True
+        return False
+
+    async def _replace_copy(self, refspec: str) -> None:
+        """Fetch into a new copy. If this fails, the damaged one stays: it may still be readable."""
+        damaged = self.repository.with_name("damaged.git")
+        shutil.rmtree(damaged, ignore_errors=True)
+        if self.repository.exists():
+            self.repository.rename(damaged)
+        try:
+            await self.fetch(refspec)
+        except GitError:
+            if damaged.exists():
+                shutil.rmtree(self.repository, ignore_errors=True)
+                damaged.rename(self.repository)
+            raise
+        shutil.rmtree(damaged, ignore_errors=True)
+
+    async def _clean_up(self) -> None:
+        """Delete the files of a killed fetch. Create the local copy if it is missing."""
+        for pattern in ("objects/pack/tmp_*", "objects/??/tmp_obj_*", "**/*.lock"):
+            for left in self.repository.glob(pattern):
+                left.unlink(missing_ok=True)
+        if not (self.repository / "HEAD").exists():
+            await self.start_again()
+
+    async def start_again(self) -> None:
+        """Delete the local copy and create an empty one."""
+        shutil.rmtree(self.repository, ignore_errors=True)
+        await self.local("init", "--quiet", "--bare", "--template=")
+
+    @contextlib.contextmanager
+    def prepared(self) -> Iterator[bool]:
+        """Create the directory and lock it. Yield False if another process has locked it.
+
+        Raises:
+            GitError: if the directory can't be written.
+        """
+        try:
+            self.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+            lock = os.open(self.directory / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        except OSError as error:
+            raise _unwritable(error) from error
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            yield False
+        else:
+            self._descriptor = lock
+            try:
+                credentials = self.directory / "credentials"
+                self.write("config", git_configuration.file_text(self.settings, credentials))
+                yield True
+            except OSError as error:
+                raise _unwritable(error) from error
+        finally:
+            os.close(lock)
+
+    @contextlib.contextmanager
+    def _credentials(self) -> Iterator[None]:
+        """Write the token to a file that only this user can read, as long as git needs it."""
+        settings, file = self.settings, self.directory / "credentials"
+        if settings.token is None:
+            yield
+            return
+        secret = (
+            f"{quote(settings.user, safe='')}:{quote(settings.token.get_secret_value(), safe='')}"
+        )
+        self.write(file.name, f"https://{secret}@{urlsplit(settings.url).netloc}\n")
+        try:
+            yield
+        finally:
+            file.unlink(missing_ok=True)
+            file.with_suffix(".lock").unlink(missing_ok=True)  # A killed git has left it.
+
+    def write(self, name: str, text: str) -> None:
+        """Replace a file in the directory.
+
+        Raises:
+            GitError: if this fails.
+        """
+        new = self.directory / f"{name}.new"
+        try:
+            new.unlink(missing_ok=True)
+            descriptor = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+            with os.fdopen(descriptor, "w", encoding="utf-8") as stream:
+                stream.write(text)
+            new.replace(self.directory / name)
+        except OSError as error:
+            raise _unwritable(error) from error
+
+
+def _bytes_in(directory: Path) -> int:
+    """Return the size of all files in ``directory``, as far as they still exist."""
+    total = 0
+    for file in directory.rglob("*"):
+        with contextlib.suppress(OSError):
+            total += file.lstat().st_size
+    return total
+
+
+def _unwritable(error: OSError) -> GitError:
+    hint = "Free space on the disk of qlop, or give its user write access"
+    return GitError(f"{error.filename}: {error.strerror}", hint)
