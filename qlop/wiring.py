@@ -18,8 +18,8 @@ from qlop.controller.git_watch import GitWatch
 from qlop.controller.guest_shells import GuestShellOpener, logins_for_runs
 from qlop.controller.lease import lease_setup
 from qlop.controller.lease.cluster_lease import ClusterLease, LeaseState
-from qlop.controller.lease.fence import QuorateApi
 from qlop.controller.lease.file_lease import FileLease
+from qlop.controller.lease.quorate_api import QuorateApi
 from qlop.controller.load_tests.k6 import K6
 from qlop.controller.load_tests.runner import LoadTestRunner
 from qlop.controller.loop import Loop
@@ -275,15 +275,13 @@ def read_write_components(
 
         tidy()
         ledger = Ledger(journal, clock.now(), problem=journal.problem)
-        with _api(settings, metrics) as api:
+        with _api(settings, metrics) as api, _for_changes(api, settings, metrics, lease) as acting:
             parts = _assemble(settings, api, ledger, on_event, manifests=manifests, clock=clock)
             parts.records, parts.tidy = journal.records, tidy
             trail = trail or Trail(settings.log.audit_socket)
             parts.engine.trail = DecisionTrail(trail, ledger.history)
             parts.gateways.trail = GatewayTrail(trail, settings.journal.with_name("gateways.json"))
-            recorded: PveApi = RecordedApi(api=api, trail=trail, token_id=settings.api.token_id)
-            if lease.fence is not None:
-                recorded = QuorateApi(recorded, lease.obstacle)
+            recorded = RecordedApi(api=acting, trail=trail, token_id=settings.api.token_id)
             _add_executor(parts, recorded, ledger, metrics, lease, settings=settings)
             parts.engine.load_tests = _load_tests(parts, api, recorded)
             parts.dumps = _dumps(settings, parts, api)
@@ -463,6 +461,18 @@ def _api(settings: Settings, metrics: Metrics) -> Iterator[ProxmoxerApi]:
         ) from error
     with contextlib.closing(api):
         yield api
+
+
+@contextmanager
+def _for_changes(
+    api: PveApi, settings: Settings, metrics: Metrics, lease: ClusterLease
+) -> Iterator[PveApi]:
+    """Yield the API for the executor. With a standby, it chooses the node for each change."""
+    with contextlib.ExitStack() as stack:
+        each = (
+            stack.enter_context(_api(one, metrics)) for one in lease_setup.per_endpoint(settings)
+        )
+        yield api if lease.fence is None else QuorateApi(api, each, lease.obstacle)
 
 
 def node_shell(settings: Settings) -> NodeShell | None:

@@ -6,7 +6,7 @@ in the last list, the guest has not changed. So in most cycles the list costs on
 
 import sys
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, PoolId, StorageId, VmId
@@ -96,6 +96,7 @@ class ClusterStatus:
 
     quorate: bool
     online: Mapping[NodeName, bool]
+    answered_by: str = field(default="", compare=False)
 
 
 def guest_key(row: Row) -> RowKey:
@@ -240,4 +241,5 @@ def parse_cluster_status(payload: Json) -> ClusterStatus:
     return ClusterStatus(
         quorate=flag(clusters[0], "quorate") if clusters else len(nodes) == 1,
         online={NodeName(name_in(row, "name")): flag(row, "online") for row in nodes},
+        answered_by=next((name_in(row, "name") for row in nodes if flag(row, "local")), ""),
     )

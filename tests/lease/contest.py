@@ -24,7 +24,7 @@ from tests.virtual_time import BEGAN, now_s
 
 ACTION_S = 8.0
 """The longest time from the last check of the lease until PVE has the change."""
-PAUSED, PAUSED_AND_CUT_OFF = "paused", "paused, and its node is cut off"
+PAUSED = "paused"
 ACCIDENTS = (
     "kill",
     "stop",
@@ -68,7 +68,6 @@ class Contest:
         self._began: dict[Machine, tuple[int, float]] = {}
         """The term and the time in which the last change of each machine was allowed."""
         self._next_pause_s = 0.0
-        self._isolated: str | None = None
 
     async def run(self) -> None:
         for node, pair in zip(
@@ -131,7 +130,7 @@ class Contest:
             await machine.awake()
             try:
                 if not machine.lease.obstacle():
-                    await machine.stop_guest()
+                    await machine.stop_guest(self._random.choice([machine.node, *NODES]))
             except PortError as error:
                 self._result.fenced += error.status == 401 and term < self._acting_term
 
@@ -149,8 +148,7 @@ class Contest:
             self._result.actions += 1
             term, began_at = self._began[machine]
             if term < self._acting_term:
-                cause = PAUSED_AND_CUT_OFF if machine.node == self._isolated else PAUSED
-                self._result.late[cause if machine.paused_until > began_at else "other"] += 1
+                self._result.late[PAUSED if machine.paused_until > began_at else "other"] += 1
 
     async def _accident(self, name: str) -> None:  # noqa: C901 - one case for each accident
         self._result.accidents[name] += 1
@@ -173,9 +171,7 @@ class Contest:
                 machine.loses_answers_until = now_s() + seconds
             case "isolate":
                 do(self._cluster, f"node {machine.node} isolate", BEGAN.timestamp() + now_s())
-                self._isolated = machine.node
                 await asyncio.sleep(seconds)
-                self._isolated = None
                 do(self._cluster, f"node {machine.node} rejoin", BEGAN.timestamp() + now_s())
             case "slow":
                 before, machine.delay_s = machine.delay_s, seconds / 4

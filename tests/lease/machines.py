@@ -9,8 +9,9 @@ from pvesim.cluster import Cluster
 from pvesim.cluster_spec import DEFAULT_TOKEN, ClusterSpec, GuestSpec, NodeSpec, root
 from pvesim.core.access import Token
 from qlop.controller.lease.cluster_lease import ClusterLease
-from qlop.controller.lease.fence import Fence, QuorateApi
+from qlop.controller.lease.fence import Fence
 from qlop.controller.lease.mapping_store import MappingStore
+from qlop.controller.lease.quorate_api import QuorateApi
 from qlop.model.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
 from qlop.ports import ErrorKind, Json, Method, PortError, PveApi, PveCall
 from tests.simulated.api import InProcessApi
@@ -73,12 +74,18 @@ class Machine:
         )
         self._acting: PveApi = self
         if pair is not None:
-            own = InProcessApi(cluster, VirtualClock(), node=node, token=f"{pair[0]}=s")
-            self._acting = QuorateApi(_WithToken(self, own), self.lease.obstacle)
+            nodes = sorted(NODES, key=lambda name: name != node)
+            own = (
+                InProcessApi(cluster, VirtualClock(), node=name, token=f"{pair[0]}=s")
+                for name in nodes
+            )
+            self._acting = QuorateApi(
+                self, (_WithToken(self, api) for api in own), self.lease.obstacle
+            )
 
-    async def stop_guest(self) -> None:
+    async def stop_guest(self, node: str | None = None) -> None:
         """Make a change that a node also accepts without quorum."""
-        node, route = self.node or NODES[0], "/nodes/{node}/qemu/{vmid}/status/stop"
+        node, route = node or self.node or NODES[0], "/nodes/{node}/qemu/{vmid}/status/stop"
         await self._acting.call(
             PveCall(method=Method.POST, route=route, at={"node": node, "vmid": GUESTS[node]})
         )

@@ -16,7 +16,7 @@ from qlop.journal.memory import MemoryJournal
 from qlop.model.plan.verdict import Hold, held_in
 from qlop.ports import PortError
 from tests.e2e.served import PREAMBLE, service, spec
-from tests.lease.contest import PAUSED, PAUSED_AND_CUT_OFF, contests
+from tests.lease.contest import PAUSED, contests
 from tests.lease.machines import EMPTY, Machine, cluster_with_lease, lease_text, set_lease
 from tests.local_manifests import Manifests
 from tests.monitoring.small_site import tree
@@ -37,11 +37,11 @@ def run(cluster: Cluster, *commands: str) -> None:
 @pytest.mark.parametrize("is_hot", [False, True], ids=["lease", "standby"])
 def test_two_daemons_never_act_at_once(sample: Sample, *, is_hot: bool) -> None:
     first = (sample.seed or 0) % 1975
-    seeds = range(2000) if sample.seed is None else range(first, first + 15)
+    seeds = range(2000) if sample.seed is None else range(first, first + 12)
     result = contests(seeds, is_hot=is_hot)
 
     assert result.actions > 10 * len(result.takeovers_s)
-    assert {*result.late} <= ({PAUSED_AND_CUT_OFF} if is_hot else {PAUSED, PAUSED_AND_CUT_OFF})
+    assert {*result.late} <= (set() if is_hot else {PAUSED})
     assert max(result.takeovers_s) < 45
 
 

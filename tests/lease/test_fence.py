@@ -24,6 +24,21 @@ async def test_vm_that_was_paused_after_its_last_check_is_refused() -> None:
     assert refused.value.status == 401
 
 
+@pytest.mark.parametrize("cut_off", ["pve1", "pve2"], ids=["node-of-guest", "node-that-forwards"])
+async def test_paused_change_is_refused_although_a_node_is_cut_off(cut_off: str) -> None:
+    cluster = cluster_with_lease(WITH_GUESTS)
+    first, second = Machine(cluster, pair=PAIR), Machine(cluster, node="pve3", pair=PAIR[::-1])
+    await first.lease.refresh()
+    first.on_send = lambda call: first.pause(90 if call.is_mutation else 0, stops_clock=True)
+    asyncio.get_running_loop().call_later(10, run, cluster, f"node {cut_off} isolate")
+
+    async with second.lease.kept():
+        with pytest.raises(PortError) as refused:
+            await first.stop_guest("pve1")
+
+    assert refused.value.status in {401, 595}
+
+
 async def test_node_that_is_cut_off_gets_no_change() -> None:
     cluster = cluster_with_lease(WITH_GUESTS)
     first, second = Machine(cluster, node="pve3", pair=PAIR), Machine(cluster, pair=PAIR[::-1])

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from qlop.controller.lease import fence, lease_setup
+from qlop.controller.lease.quorate_api import ENDPOINTS_MIN
 from qlop.model import privileges
 from qlop.model.check_result import CheckResult, failure, passed, warning
 from qlop.model.privileges import Feature
@@ -66,4 +67,7 @@ async def check_options(settings: Settings) -> tuple[list[CheckResult], bool]:
             results.append(failure(f"The API token {name} does not exist.", _STEPS))
         elif fence.is_fenced(expiries[name]):
             results.append(passed(f"The API token {name} is expired until its daemon takes over."))
+    if tokens is not None and len(settings.api.endpoints) < ENDPOINTS_MIN:
+        risk = "A node that is cut off could accept a late change of the other daemon."
+        results.append(warning(risk, "List at least three nodes in api.endpoints."))
     return results, fence.is_fenced(expiries.get(settings.api.token_id, 0))

@@ -4,13 +4,11 @@ A daemon can be paused between its last check of the lease and a change. Only PV
 change. See decision 35.
 """
 
-from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 
-from qlop.executor import live_guest
 from qlop.ports import ErrorKind, Json, PortError, PveApi, PveCall
-from qlop.pve import calls, lease_calls, parse_resources
+from qlop.pve import calls, lease_calls
 
 FENCED_MAX = 100_000_000
 """Expiry times up to this one, in 1973, were set by qlop. All others were set by a person."""
@@ -64,28 +62,3 @@ class Fence:
                 await self.api.call(calls.cluster_status())
             message = f"the other daemon's API token can't be expired: {error}"
             raise PortError(error.kind, message) from error
-
-
-@dataclass(frozen=True, slots=True)
-class QuorateApi:
-    """Asks the node for its quorum before each change, also within one action.
-
-    A node that is cut off still accepts an expired token, and stops or resets its guests.
-    """
-
-    api: PveApi
-    obstacle: Callable[[], str]
-
-    async def call(self, call: PveCall) -> Json:
-        """Send the call. A change that is not sent raises an error with ``is_unsent``."""
-        if call.is_mutation and (reason := await self._lacks_quorum() or self.obstacle()):
-            raise PortError(ErrorKind.TRANSIENT, reason)
-        return await self.api.call(call)
-
-    async def _lacks_quorum(self) -> str:
-        try:
-            answer = await self.api.call(calls.cluster_status())
-            status = live_guest.value_of(parse_resources.parse_cluster_status(answer))
-        except PortError as error:
-            return f"the quorum can't be checked: {error}"
-        return "" if status.quorate else "the node that answers has no quorum"

@@ -3,7 +3,7 @@
 import asyncio
 import os
 import socket
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from datetime import timedelta
 
@@ -26,6 +26,13 @@ def api_settings(settings: Settings) -> Settings:
         token = {"token_id": standby.lease_token_id, "token_secret": standby.lease_token_secret}
         api = api.model_copy(update=token)
     return settings.model_copy(update={"api": api})
+
+
+def per_endpoint(settings: Settings) -> Iterator[Settings]:
+    """Yield the settings once for each endpoint of the API, with only this endpoint."""
+    for endpoint in settings.api.endpoints:
+        api = settings.api.model_copy(update={"endpoints": (endpoint,)})
+        yield settings.model_copy(update={"api": api})
 
 
 def lease_for(settings: Settings, api: PveApi) -> ClusterLease:
