@@ -1,6 +1,7 @@
 """Read guests: choose the next ones, limit parallel reads, and keep the latest answer."""
 
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from typing import TypeVar
@@ -158,6 +159,8 @@ class GuestReader:
                 override=seen.override,
                 power_known=self._is_reachable(seen) and (stale is None or stale.is_answered),
             )
+            if seen.guest is not None and seen.guest.template and not self._is_reachable(seen):
+                guest = replace(guest, template=True)  # PVE's list forgets this after minutes.
             if guest != seen.guest:
                 seen.guest = guest
                 changed = True
