@@ -22,6 +22,9 @@ from qlop.sources.git_tree import GitSource
 from qlop.telemetry.clock import SystemClock
 from tests.fleet.clusters import fleet_settings, repositories
 from tests.monitoring.small_site import DB, small_site
+from tests.pve.http.https_server import make_certificate
+from tests.remote import sshd
+from tests.sources import git_server
 from tests.sources.git_server import CLUSTER, clone
 from tests.virtual_time import BEGAN
 
@@ -121,3 +124,36 @@ def test_git_and_directories_share_the_same_files(
 
     for tree in (files.load(work.directory / path), git_tree.load(own), git_tree.load(fetched)):
         assert sorted(file.path for file in tree.files) == read
+
+
+@pytest.mark.real
+def test_reports_travel_over_ssh_and_https(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reports, server, certificate = (
+        tmp_path / "reports.git",
+        tmp_path / "ssh",
+        make_certificate(tmp_path),
+    )
+    repositories(tmp_path).git("--git-dir", str(reports), "config", "http.receivepack", "true")
+    monkeypatch.setenv("NO_PROXY", "127.0.0.1")
+    server.mkdir()
+    with sshd.listening(server, "restrict") as ssh, git_server.https(tmp_path, certificate) as web:
+        (tmp_path / "signers").write_text(f"lab {ssh.key_file.with_suffix('.pub').read_text()}")
+        access = {
+            "token": git_server.TOKEN,
+            "ca_file": certificate.ca_file,
+            "known_hosts": ssh.known_hosts,
+        }
+        git = GitSettings.model_validate({"url": f"{web}/origin.git", **access})
+        for url in (
+            f"ssh://{ssh.login().user}@127.0.0.1:{ssh.port}{reports}",
+            f"{web}/reports.git",
+        ):
+            own = {**fleet_settings(tmp_path, "lab"), "reports_url": url, "key_file": ssh.key_file}
+            exchange = GitReports(FleetSettings.model_validate(own), git, tmp_path / "lab")
+            report = ClusterReport(at=BEGAN, problem=f"{url} é\n")
+            asyncio.run(exchange.read())
+            asyncio.run(exchange.publish(report))
+
+            assert asyncio.run(exchange.read()) == {"lab": report}

@@ -133,10 +133,11 @@ class ClusterLease:
         if self.state is LeaseState.OTHERS and self._other is not None:
             text = "".join(filter(str.isprintable, self._other[0].partition(" #")[0][:120]))
             if self._lacks:
-                return (
-                    f"the lease says '{text}'; this qlop can't take over, because {self._lacks}."
-                    " If the other machine is lost, run `qlop take-over`"
+                reason = (
+                    f"the lease says '{text}'; this qlop can't take over, because {self._lacks}"
                 )
+                remedy = ". If the other machine is lost, run `qlop take-over`"
+                return reason + (remedy if self.abandoned_text() is not None else "")
             wait_s = self._standby_wait_s if self.is_standby else TAKEOVER_S
             return f"the lease says '{text}'; this qlop takes over {wait_s:.0f} s after its last change"
         is_valid = self._valid_until is not None and self._steady() < self._valid_until
