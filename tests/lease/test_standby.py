@@ -160,7 +160,8 @@ async def test_only_the_holder_can_replace_the_copy(tmp_path: Path) -> None:
             second.standby.receive(update)
             assert second.known() == ["old"]
         assert second.settings.standby is not None
-        for body in (b"", update.model_dump_json().encode()):
+        unsealed = Update(process=holder, tokens=PAIR, batches={})
+        for body in (b"", unsealed.model_dump_json().encode()):
             assert PeerLink(second.settings.standby).answer(body, second.standby.receive) is None
 
 

@@ -71,7 +71,9 @@ class EtcdStore:
 
     async def _post(self, path: str, sent: Json) -> dict[str, Json]:
         member = self._members[0]
-        self._context = self._context or await asyncio.to_thread(_context_for, self._settings)
+        if self._context is None:
+            context = await asyncio.to_thread(_context_for, self._settings)
+            self._context = context
         try:
             async with (
                 asyncio.timeout(TIMEOUT_S),
