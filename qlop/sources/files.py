@@ -5,8 +5,8 @@ Every unreadable file has a finding. If it were left out, its services would see
 
 import os
 import stat
-from collections.abc import Iterator
-from dataclasses import dataclass, field
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
@@ -62,17 +62,33 @@ def load(root: Path) -> SourceTree:
 
 def is_read(path: str) -> bool:
     """Return whether the file at ``path`` below the root is a manifest, a secret, or for guests."""
+    path = _own_path(path)
     return path.startswith(FOLDER) or path.endswith(SUFFIXES) or name_of_file(path) is not None
 
 
 def may_be_empty(path: str) -> bool:
     """Return whether an empty file is normal at ``path``, as in the roles of Ansible."""
-    return path.startswith(FOLDER)
+    return _own_path(path).startswith(FOLDER)
 
 
 def includes_shared(root: Path) -> bool:
     """Return whether ``root`` is the directory of one of many clusters."""
     return root.parent.name == CLUSTERS and root.name != Path(SHARED).name
+
+
+def merged(found: Sequence[SourceFile]) -> tuple[SourceFile, ...]:
+    """Give shared secrets and playbooks the paths that manifests use. A cluster's own ones win."""
+    paths = {file.path for file in found}
+    return tuple(
+        file if path == file.path else replace(file, path=path)
+        for file in found
+        if (path := _own_path(file.path)) == file.path or path not in paths
+    )
+
+
+def _own_path(path: str) -> str:
+    own = path.removeprefix(f"{SHARED}/")
+    return own if own.startswith(FOLDER) or name_of_file(own) is not None else path
 
 
 def is_hidden(name: str) -> bool:
@@ -123,7 +139,7 @@ def _load_once(root: Path) -> SourceTree:
         files.append(found)
     _check_unchanged(walk)
     busy = busy or git.unfinished_work(root)
-    return SourceTree(root=str(root), files=tuple(files), findings=tuple(findings), busy=busy)
+    return SourceTree(root=str(root), files=merged(files), findings=tuple(findings), busy=busy)
 
 
 @dataclass(slots=True, kw_only=True)

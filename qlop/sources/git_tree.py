@@ -127,7 +127,7 @@ def _load(source: GitSource, commit: Commit) -> SourceTree:
             continue
         content = contents.get(entry.blob, b"")
         found.append(SourceFile(path=path, content=content, size_bytes=entry.size))
-    return SourceTree(root=name, files=tuple(found), findings=tuple(problems))
+    return SourceTree(root=name, files=files.merged(found), findings=tuple(problems))
 
 
 def _shared(source: GitSource, commit: Commit) -> Mapping[str, _Entry]:

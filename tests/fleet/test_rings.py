@@ -109,7 +109,10 @@ def test_cluster_follows_only_signed_results_and_never_goes_back(tmp_path: Path)
 @pytest.mark.parametrize(
     ("path", "read"),
     [
-        ("clusters/lab", ["../_shared/web/app.yaml", "c.yaml"]),
+        (
+            "clusters/lab",
+            ["../_shared/web/app.yaml", "c.yaml", "provision/a.sh", "secrets/db.age"],
+        ),
         ("clusters/emptied", []),
         ("other/lab", ["c.yaml"]),
     ],
@@ -119,11 +122,14 @@ def test_git_and_directories_share_the_same_files(
 ) -> None:
     work, names = clone(tmp_path), ("_shared/web/app.yaml", "lab/c.yaml", "emptied/README")
     work.push({f"{top}/{name}": CLUSTER for top in ("clusters", "other") for name in names})
+    more = {"_shared/provision/a.sh": "", "_shared/secrets/db.age": "x", "lab/secrets/db.age": "y"}
+    work.push({f"clusters/{name}": text for name, text in more.items()})
     own = GitSource(repository=work.directory / path, path="./", revision="main", is_of_user=True)
     fetched = GitSource(repository=work.origin, path=path, revision="main")
 
     for tree in (files.load(work.directory / path), git_tree.load(own), git_tree.load(fetched)):
         assert sorted(file.path for file in tree.files) == read
+        assert b"x" not in [file.content for file in tree.files]
 
 
 @pytest.mark.real
