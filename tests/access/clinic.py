@@ -9,6 +9,9 @@ from pvesim.cluster import Cluster
 from pvesim.cluster_spec import DEFAULT_TOKEN
 from pvesim.firewall import incoming
 from qlop.controller.cycle import CycleResult
+from qlop.model.desired.traffic.access import Access, AccessMode
+from qlop.model.ids import ServiceName
+from qlop.model.plan.access import AccessStatus
 from qlop.model.plan.verdict import Held, held_in
 from qlop.ports import Json, Method, PveCall
 from tests.e2e import served
@@ -23,6 +26,19 @@ WEB, WARD, OFFICE, STRANGER = "10.0.20.11", "10.0.30.5", "10.0.40.5", "192.0.2.9
 GUESTS = {"web": WEB, "ward": WARD, "desk": OFFICE}
 GUEST = "/nodes/pve1/qemu/10000/firewall"
 GROUP = "/cluster/firewall/groups/qlop-web"
+UNPROBED = AccessStatus(
+    service=ServiceName("web"),
+    declared=Access(mode=AccessMode.ENFORCE, allowed=()),
+    is_enforced=True,
+    switched_off=(),
+    paths=(),
+    gaps=(),
+    setup="",
+    proof=None,
+    blocked_at=None,
+    internet="",
+    is_due=True,
+)
 
 
 def manifests(
@@ -121,7 +137,8 @@ class Clinic:
     def clients(self, port: int = 80) -> set[str]:
         """Return who can connect to the web server, besides qlop, which always must."""
         world = self.cluster.world
-        assert incoming.connect(world, world.guests[10000], OWN_ADDRESS, WEB, port)
+        if not incoming.connect(world, world.guests[10000], OWN_ADDRESS, WEB, port):
+            return {"qlop is locked out"}
         return {
             one
             for one in (WARD, OFFICE, STRANGER)

@@ -12,10 +12,10 @@ from qlop.model.desired.traffic.access import Access, AccessMode, Allowed
 from qlop.model.guest.health import Answer, Reply
 from qlop.model.ids import ServiceName
 from qlop.model.observed.firewall import group_name, version_in
-from qlop.model.plan.access import AccessStatus, Place, ProbePath
-from qlop.planner.access.security_group import content_of
+from qlop.model.plan.access import Place, ProbePath
+from qlop.planner.access_rules.security_group import content_of
 from qlop.pve.traffic.read_firewall import parse_log_line
-from tests.access.clinic import manifests
+from tests.access.clinic import UNPROBED, manifests
 
 NOW = datetime(2026, 12, 25, 3, tzinfo=UTC)
 EARLIER = NOW - timedelta(hours=1)
@@ -78,19 +78,7 @@ def test_long_names_fit_into_pve_and_stay_different() -> None:
 def test_date_of_the_proof(inside: Reply, outside: Reply, blocked_at: datetime | None) -> None:
     own = ProbePath(place=Place(name="qlop"), address="10.0.0.1", port=80, is_declared=True)
     public = replace(own, place=Place(name="internet"), address="203.0.113.5", is_declared=False)
-    status = AccessStatus(
-        service=ServiceName("web"),
-        declared=Access(mode=AccessMode.ENFORCE, allowed=()),
-        is_enforced=True,
-        switched_off=(),
-        paths=(own, public),
-        gaps=(),
-        setup="",
-        proof=None,
-        blocked_at=EARLIER,
-        internet="",
-        is_due=True,
-    )
+    status = replace(UNPROBED, paths=(own, public), blocked_at=EARLIER)
     proof = judge(status, {own: Answer(reply=inside), public: Answer(reply=outside)}, NOW)
 
     assert (proof.blocked_at, bool(proof.wrong)) == (blocked_at, outside is Reply.GOOD)

@@ -8,12 +8,14 @@ import pytest
 
 from pvesim.cluster_spec import Timing
 from qlop.model.backup_status import BackupState
+from qlop.model.history.access_proof import AccessProbed
 from qlop.model.ids import NodeName, ObjectId, StorageId
 from qlop.model.plan.drain import DrainState, NodeDrain
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.status import ObjectStatus, Status
 from qlop.ports import Method, PveCall
 from qlop.telemetry.metrics import Metrics
+from tests.access.clinic import UNPROBED
 from tests.gateways.examples import FAILING, WITH_REMOVED_PEER
 from tests.monitoring.promtool import EVER, EXPORTER, RULES, USED, case, check, expect
 from tests.monitoring.small_site import DB, LAB, WEB, Scrape, scrape, small_site
@@ -211,6 +213,17 @@ def bad_statuses(good: Status) -> dict[str, Status]:
         **{alert: replace(good, subjects=(guest,)) for alert, guest in guests.items()},
         **{alert: replace(good, usage=found) for alert, found in usages.items()},
         **{f"{alert} guest=db": replace(good, backups=(one,)) for alert, one in backups.items()},
+        "AccessWrong service=web": replace(
+            good,
+            access=(
+                replace(
+                    UNPROBED,
+                    proof=AccessProbed(
+                        at=good.at, service=UNPROBED.service, setup="", wrong=("a path",)
+                    ),
+                ),
+            ),
+        ),
         "DrainBlocked node=pve3": replace(
             good, drains=(NodeDrain(node=NodeName("pve3"), state=DrainState.BLOCKED),)
         ),

@@ -23,7 +23,7 @@ from qlop.model.observed.archive import PruneRequest
 from qlop.model.observed.firewall import GuestPlace
 from qlop.model.plan.access import group_rule
 from qlop.model.subject import SubjectKind
-from qlop.planner.access.security_group import PASSING_OPTIONS
+from qlop.planner.access_rules.security_group import PASSING_OPTIONS
 from qlop.ports import PveCall, Scalar
 from qlop.pve import calls, object_calls
 from qlop.pve.traffic import firewall_calls

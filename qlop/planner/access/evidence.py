@@ -11,7 +11,8 @@ from qlop.model.observed.firewall import ServiceFirewall, Version, group_name
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.access import AccessStatus, route_to
 from qlop.model.plan.verdict import Converged, Held, Hold
-from qlop.planner.access import balancer_lists, probe_paths, security_group
+from qlop.planner.access import probe_paths
+from qlop.planner.access_rules import balancer_lists, security_group
 from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.ownership.ownership import config_of

@@ -29,12 +29,13 @@ from qlop.model.plan.access import RULES, UNDONE, AccessChange, GuestEdit, inclu
 from qlop.model.plan.plan import Change, PlannedObject
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold, Verdict
-from qlop.planner.access import evidence, probe_paths, security_group
+from qlop.planner.access import evidence, probe_paths
+from qlop.planner.access_rules import security_group
 from qlop.planner.builder import approvals
 from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.facets.cluster_objects import object_hold
 from qlop.planner.ownership.ownership import config_of
 from qlop.planner.preconditions import suspend
-from qlop.planner.preconditions.in_flight import object_hold
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

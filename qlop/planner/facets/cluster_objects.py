@@ -13,6 +13,7 @@ from qlop.model.action.action_id import action_id, approval_key
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired
 from qlop.model.guest.impact import Impact
+from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import ObjectId, ServiceName
 from qlop.model.observed.backup_job import job_of
 from qlop.model.observed.cluster_object import DesiredObject, ObservedObject, is_ours, with_mark
@@ -26,7 +27,6 @@ from qlop.model.subject import Subject, SubjectKind
 from qlop.planner.builder import approvals
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.facets import backup_jobs
-from qlop.planner.preconditions.in_flight import object_hold
 
 Objects = Mapping[ObjectId, ObservedObject]
 
@@ -289,6 +289,18 @@ def _planned(
         after=tuple(parents),
         impact=impact,
     )
+
+
+def object_hold(in_flight: Inflight[ObjectIntended]) -> Held:
+    """Return the hold of an object with an action in flight."""
+    action = in_flight.intended.summary
+    if in_flight.ambiguous:
+        return Held(
+            reason=Hold.AMBIGUOUS,
+            message=f"The answer to '{action}' was lost, so the result is not known yet.",
+            remedy="No action needed: qlop checks the result.",
+        )
+    return Held(reason=Hold.IN_FLIGHT, message=f"Running: {action}")
 
 
 def _unread(kind: SubjectKind, why: str) -> Held:

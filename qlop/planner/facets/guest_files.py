@@ -27,7 +27,7 @@ from qlop.model.plan.plan import Change
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.text import sentence
-from qlop.planner.access import balancer_lists
+from qlop.planner.access_rules import balancer_lists
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of, replica_of
 from qlop.planner.config import allowed_changes

@@ -2,7 +2,7 @@
 
 from qlop.model.action.action import Verb
 from qlop.model.guest.guest import Power
-from qlop.model.history.records import Inflight, ObjectIntended
+from qlop.model.history.records import Inflight
 from qlop.model.ids import GuestName, ReplicaId, VmId
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
@@ -81,15 +81,3 @@ def _reserve_memory(builder: PlanBuilder, subject: GuestName, in_flight: Infligh
     elif intended.verb is Verb.MIGRATE and guest.node != intended.target:
         memory = promised_bytes(guest, want)
         builder.capacity.add_guest(intended.target, want.service, memory)
-
-
-def object_hold(in_flight: Inflight[ObjectIntended]) -> Held:
-    """Return the hold of an object with an action in flight."""
-    action = in_flight.intended.summary
-    if in_flight.ambiguous:
-        return Held(
-            reason=Hold.AMBIGUOUS,
-            message=f"The answer to '{action}' was lost, so the result is not known yet.",
-            remedy="No action needed: qlop checks the result.",
-        )
-    return Held(reason=Hold.IN_FLIGHT, message=f"Running: {action}")

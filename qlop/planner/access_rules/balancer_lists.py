@@ -15,7 +15,7 @@ from qlop.model.ids import ServiceName
 from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import Held, Hold
-from qlop.planner.access import security_group
+from qlop.planner.access_rules import security_group
 from qlop.planner.builder.plan_builder import PlanBuilder
 
 

@@ -1,0 +1,1 @@
+"""Which rules in PVE and HAProxy stand for ``allowFrom``?"""
