@@ -213,7 +213,7 @@ def bad_statuses(good: Status) -> dict[str, Status]:
         **{alert: replace(good, subjects=(guest,)) for alert, guest in guests.items()},
         **{alert: replace(good, usage=found) for alert, found in usages.items()},
         **{f"{alert} guest=db": replace(good, backups=(one,)) for alert, one in backups.items()},
-        "AccessWrong service=web": replace(
+        "AccessWrong": replace(
             good,
             access=(
                 replace(
