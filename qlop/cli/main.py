@@ -43,6 +43,8 @@ COMMANDS: Final[Mapping[str, str]] = {
     "not-ours": "ownership.claim.not_ours",
     "rename": "ownership.rename.rename",
     "rename-cluster": "ownership.rename.rename_cluster",
+    "copy-server": "moving_in.copy_server.copy_server",
+    "copy-vms": "moving_in.copy_vms.copy_vms",
     "approve": "orders.approve.approve",
     "acknowledge": "orders.approve.acknowledge",
     "suspend": "orders.suspend.suspend",
@@ -96,7 +98,7 @@ def application(names: Collection[str] = COMMANDS.keys()) -> typer.Typer:
     )
     for name in names:
         module, _, function = COMMANDS[name].rpartition(".")
-        heading = module.partition(".")[0].capitalize()
+        heading = module.partition(".")[0].capitalize().replace("_", " ")
         command = getattr(importlib.import_module(f"qlop.cli.commands.{module}"), function)
         if name in _GROUPS:
             app.add_typer(command(), name=name, rich_help_panel=heading)

@@ -320,6 +320,7 @@ class CycleRunner:
             observed_at=observed_at,
             reconciled_at=reconciled_at,
             leading=leading,
+            acting=self.executor is not None,
             stalled=self._file_error()
             or _stalled(active, observed, plan, leading=leading)
             or self.lease_obstacle(),

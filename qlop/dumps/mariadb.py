@@ -49,6 +49,10 @@ SELECT hex(concat('`', replace(TABLE_NAME, '`', '``'), '`')), ENGINE = 'InnoDB'
 FROM information_schema.TABLES
 WHERE TABLE_SCHEMA = database() AND TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') ORDER BY 1
 """
+_PROPERTIES: Final = """
+SELECT concat(DEFAULT_CHARACTER_SET_NAME, ' ', DEFAULT_COLLATION_NAME)
+FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = database()
+"""
 _CHANGES: Final = """
 SELECT VARIABLE_NAME, VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS
 WHERE VARIABLE_NAME IN ('HANDLER_WRITE', 'HANDLER_DELETE')
@@ -105,10 +109,7 @@ class Mariadb(DatabaseServer):
             "--default-character-set=utf8mb4", "--", database,
         )  # fmt: skip
         async with self._connected(database) as before, self._connected(database) as after:
-            properties = await before.value(
-                "SELECT concat(DEFAULT_CHARACTER_SET_NAME, ' ', DEFAULT_COLLATION_NAME)"
-                " FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = database()"
-            )
+            properties = await before.value(_PROPERTIES)
             tables = await _tables(before)
             # A snapshot does not include tables of other storage engines.
             plain = [table for table, has_snapshots in tables.items() if not has_snapshots]
@@ -131,6 +132,11 @@ class Mariadb(DatabaseServer):
             in_all = await _changes(after) - at_first
         rows = meanwhile.limits(*counts) | in_all.limits(plain_before, plain_after)
         return DumpedDatabase(rows=rows, properties=properties)
+
+    async def properties(self, database: str) -> str:
+        """Return what ``create`` needs for a database like this one."""
+        async with self._connected(database) as session:
+            return await session.value(_PROPERTIES)
 
     @override
     async def dump_accounts(self, store: Store) -> None:

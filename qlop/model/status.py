@@ -161,6 +161,8 @@ class Status:
     """The commit with the active manifests, None if they come from a directory."""
     zone: str = "UTC"
     """The time zone of the site."""
+    acting: bool = True
+    """False if qlop only observes and plans (``--dry-run``)."""
     has_lost_quorum: bool = False
     """PVE has reported that there is no quorum. ``quorate`` is also False if this is unknown."""
 

@@ -33,6 +33,8 @@ class Login:
     name: str = ""
     host_key: str = ""
     """The public key that the guest itself has reported. It replaces ``known_hosts``."""
+    known_as: str | None = None
+    """The host under which ``known_hosts`` has the key, if the machine has changed its address."""
 
     @property
     def title(self) -> str:
@@ -56,6 +58,7 @@ async def connect(login: Login) -> asyncssh.SSHClientConnection:
             username=login.user,
             client_keys=[str(login.key_file)],
             known_hosts=known_hosts,
+            host_key_alias=login.known_as,
             config=None,
             agent_path=None,
             preferred_auth="publickey",

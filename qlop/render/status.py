@@ -327,6 +327,7 @@ def status_document(status: Status) -> Document:
         "observed_at": json_value(status.observed_at),
         "reconciled_at": json_value(status.reconciled_at),
         "leading": status.leading,
+        "acting": status.acting,
         "stalled": status.stalled,
         "quorate": status.quorate,
         "ready": status.ready,

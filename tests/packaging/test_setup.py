@@ -31,6 +31,8 @@ NEEDED = {
     "mariadbd": "mariadb-server-core",
     "mariadb-dump": "mariadb-client",
     "openssl": "openssl",
+    "rsync": "rsync",
+    "arping": "iputils-arping",
     "zstd": "zstd",
     "age": "age",
     "fakeroot": "fakeroot",
@@ -89,6 +91,6 @@ def test_all_missing_packages_are_in_one_command(machine: Path) -> None:
     assert set_up(machine, "--test").stderr.endswith(
         "apt-get install chromium etcd-server socat lego pebble"
         " curl git openssh-client prometheus prometheus-alertmanager"
-        " man-db procps openssl systemd postgresql mariadb-client zstd"
+        " man-db procps openssl rsync iputils-arping systemd postgresql mariadb-client zstd"
         " age fakeroot\n"
     )

@@ -21,6 +21,11 @@ def write(path: Path, text: str, mode: int) -> None:
         os.fchmod(descriptor, mode)
         os.fsync(descriptor)
     part.replace(path)
+    folder = os.open(path.parent, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        os.fsync(folder)
+    finally:
+        os.close(folder)
 
 
 def keep_copy(path: Path, now: datetime) -> Path:

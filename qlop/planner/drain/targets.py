@@ -7,6 +7,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.hotplug import cores_of
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.verdict import Held
 from qlop.model.units import rounded_size
 from qlop.planner.builder.capacity import promised_bytes, storage_on
@@ -34,7 +35,7 @@ def room_of(builder: PlanBuilder) -> Room:
 def demand_of(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]) -> Demand:
     """Return what a guest needs, and which of ``nodes`` could run it if they had room."""
     guest, service = move.guest, move.want.service if move.want is not None else None
-    needs = _needs(move)
+    needs = needs_of(move.guest)
     return Demand(
         vmid=guest.vmid,
         memory_bytes=promised_bytes(guest, move.want),
@@ -42,7 +43,7 @@ def demand_of(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]) -> De
             node: _rank(builder, move, node)
             for node in nodes
             if node != guest.node
-            and not (_rule_refusal(builder, move, node) or _node_refusal(builder, needs, node))
+            and not (_rule_refusal(builder, move, node) or node_refusal(builder, needs, node))
         },
         space=migration.bytes_copied(guest, config_of(guest), builder.source.observed),
         service=service,
@@ -70,7 +71,7 @@ def no_place(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName], left: 
             choose_node.unavailable(node, observed, capacity)
             or ("" if node in left.memory else "is not in spec.nodes")
             or _rule_refusal(builder, move, node)
-            or _node_refusal(builder, _needs(move), node)
+            or node_refusal(builder, needs_of(move.guest), node)
         )
         if not why:
             size, what = _lack(builder, move, node, left)
@@ -120,7 +121,7 @@ def _rule_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Needs:
+class Needs:
     """What a node must have for a guest, as the guest is configured now."""
 
     cores: int
@@ -128,10 +129,11 @@ class _Needs:
     nics: Sequence[Mapping[str, str]]
 
 
-def _needs(move: Move) -> _Needs:
-    have = config_of(move.guest)
-    return _Needs(
-        cores=cores_of(have.options) if move.guest.kind is GuestKind.VM else 0,
+def needs_of(guest: ObservedGuest) -> Needs:
+    """Return what a guest with a known configuration needs."""
+    have = config_of(guest)
+    return Needs(
+        cores=cores_of(have.options) if guest.kind is GuestKind.VM else 0,
         storages=sorted(
             {disk.storage for disk in have.disks.values() if disk.storage is not None}
         ),
@@ -143,7 +145,8 @@ def _needs(move: Move) -> _Needs:
     )
 
 
-def _node_refusal(builder: PlanBuilder, needs: _Needs, node: NodeName) -> str:
+def node_refusal(builder: PlanBuilder, needs: Needs, node: NodeName) -> str:
+    """Return what a node lacks, as a text after its name. Empty if it has everything."""
     observed, site = builder.source.observed, builder.capacity.site()
     if 0 < (cores := observed.nodes[node].cores) < needs.cores:
         return f"has {cores} processor cores, {needs.cores} are required"

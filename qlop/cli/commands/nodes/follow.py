@@ -43,6 +43,7 @@ class DaemonStatus(BaseModel):
 
     cycle: str
     stalled: str
+    acting: bool = True
     orders: list[_Order]
     drains: list[NodeDrain]
     asks: list[_Ask]

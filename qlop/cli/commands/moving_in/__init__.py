@@ -1,0 +1,1 @@
+"""Commands that copy existing machines into the cluster."""

@@ -1,0 +1,197 @@
+"""``qlop copy-vms URL VMID...``: copy VMs of another PVE by backup and restore."""
+
+import asyncio
+import contextlib
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Annotated
+
+import typer
+from pydantic import ValidationError
+
+from qlop.cli.commands.moving_in import permission, records
+from qlop.cli.commands.moving_in.copy_server import say
+from qlop.cli.commands.recovery.restore_dump import Confirm
+from qlop.cli.support import options, read_cluster
+from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.support.terminal import CommandError
+from qlop.controller.cycle import CycleResult
+from qlop.controller.moving_in import vm_copy, vm_plan
+from qlop.controller.moving_in.failure import CopyError
+from qlop.controller.moving_in.vm_copy import AT_ONCE, VmCopies
+from qlop.controller.moving_in.vm_plan import VmRequest
+from qlop.controller.moving_in.vm_record import VmRecord, VmStep
+from qlop.controller.preview import problem_of
+from qlop.model.ids import StorageId, VmId
+from qlop.model.plan.questions import Questions
+from qlop.pve.http.client import ProxmoxerApi
+from qlop.pve.upid import vmid_of
+from qlop.secrets import secret_file
+from qlop.settings import ApiSettings, Settings
+from qlop.telemetry.clock import SystemClock, SystemIds
+from qlop.trail.recorded_api import RecordedApi
+from qlop.trail.writer import Trail
+
+Url = Annotated[str, typer.Argument(help="The other PVE: https://HOST:8006.")]
+Vms = Annotated[
+    list[str], typer.Argument(help="VMIDs there. OLD:NEW gives the copy another VMID.")
+]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VmOptions:
+    """The options of the command."""
+
+    token_id: Annotated[str, typer.Option("--token-id", help="API token of the other PVE.")]
+    token_file: Annotated[Path, typer.Option("--token-file", help="File with its secret.")]
+    via: Annotated[
+        str,
+        typer.Option(
+            "--via", metavar="STORAGE", help="A backup storage that both have, with the same name."
+        ),
+    ]
+    storage: Annotated[str, typer.Option("--storage", help="Storage for the new disks.")]
+    ca_file: Annotated[
+        Path | None, typer.Option("--ca-file", help="CA certificate of the other PVE.")
+    ] = None
+    at_once: Annotated[
+        int,
+        typer.Option(
+            "--at-once", min=1, max=AT_ONCE, help="How many VMs may be down at the same time."
+        ),
+    ] = AT_ONCE
+    undo: Annotated[
+        bool, typer.Option("--undo", help="Shut the copies down, and start the old VMs.")
+    ] = False
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Check both clusters, and change nothing.")
+    ] = False
+    confirm: Confirm = None
+
+
+def copy_vms(url: Url, vms: Vms, *, chosen: VmOptions, given: OrderOptions) -> int:
+    """Copy VMs of another PVE into this cluster, by backup and restore.
+
+    The old VMs are shut down and kept. After an interruption, run the same command again.
+    """
+    vmids, other = _vmids(vms), _other_api(url, chosen)
+    settings = options.settings_of(given.config, given.overrides)
+    trail, host = Trail(settings.log.audit_socket), other.endpoints[0].host
+    with contextlib.ExitStack() as stack:
+        files = {
+            vmid: stack.enter_context(
+                records.locked(settings, f"vm-{host}-{vmid}", VmRecord, trail)
+            )
+            for vmid in vmids
+        }
+        there, here = (
+            RecordedApi(
+                api=stack.enter_context(contextlib.closing(ProxmoxerApi(api))),
+                trail=trail,
+                token_id=api.token_id,
+            )
+            for api in (other, settings.api)
+        )
+        saved = (file.read() for file in files.values())
+        run = VmCopies(
+            other=there,
+            here=here,
+            clock=SystemClock(),
+            records={one.old_vmid: one for one in saved if one and one.step is not VmStep.UNDONE},
+            save=lambda record: files[record.old_vmid].save(record),
+            say=say,
+            check_allowed=partial(
+                permission.check_no_freeze if chosen.undo else permission.check_daemon, given
+            ),
+            at_once=chosen.at_once,
+        )
+        request = VmRequest(
+            id=SystemIds().cycle_id(),
+            vmids={
+                old: new
+                for old, new in vmids.items()
+                if old not in run.records and not chosen.undo
+            },
+            backup_storage=StorageId(chosen.via),
+            storage=StorageId(chosen.storage),
+        )
+        try:
+            problems = asyncio.run(_carry_out(run, request, settings, chosen))
+        except (CopyError, KeyboardInterrupt) as error:
+            problems = [str(error) or "Interrupted."]
+    say("\n".join(f"VM {vmid}: {_state_text(run.records.get(vmid))}" for vmid in vmids))
+    if problems:
+        raise CommandError("Not all VMs are done.", "\n".join(problems))
+    return options.CONVERGED
+
+
+async def _carry_out(
+    run: VmCopies, request: VmRequest, settings: Settings, chosen: VmOptions
+) -> list[str]:
+    work = [one for one in run.records.values() if chosen.undo or one.step is not VmStep.DONE]
+    if request.vmids:
+        needed = Questions(site=True, vmid_uses=True)
+        seen = await asyncio.to_thread(
+            read_cluster.read_more, settings, _check_complete, lambda _: needed
+        )
+        _check_complete(seen)
+        assert seen.source is not None, "the cluster was read"
+        for one in vm_plan.planned(
+            request, await vm_copy.observe(run.other, run.clock), seen.source
+        ):
+            await run.check_storage(one)
+            say(
+                f"{one.name} ({one.old_vmid} on {one.old_node}) becomes VM {one.vmid} on {one.node}."
+            )
+            work.append(one)
+    if chosen.dry_run or not work:
+        return []
+    run.check_allowed()
+    if chosen.undo:
+        permission.confirm("undo", "go back to the old VMs, with their old data", chosen.confirm)
+        return await run.undo(work)
+    permission.confirm("copy", "shut these VMs down and copy them", chosen.confirm)
+    return await run.copy(work)
+
+
+def _check_complete(seen: CycleResult) -> None:
+    if problem := problem_of(seen):
+        raise CopyError(problem)
+
+
+def _vmids(texts: Sequence[str]) -> dict[VmId, VmId]:
+    found: dict[VmId, VmId] = {}
+    for text in texts:
+        first, _, second = text.partition(":")
+        old, new = vmid_of(first), vmid_of(second or first)
+        if old is None or new is None or old in found or new in found.values():
+            raise typer.BadParameter(f"{text!r} is invalid or repeated. Write 101, or 101:4101.")
+        found[old] = new
+    return found
+
+
+def _other_api(url: str, chosen: VmOptions) -> ApiSettings:
+    secret = secret_file.read(
+        secret_file.SecretFile(path=chosen.token_file, name="the secret of the token")
+    )
+    if secret.refusal:
+        raise CommandError(secret.refusal, secret.remedy)
+    values = {"endpoints": url, "token_id": chosen.token_id, "ca_file": chosen.ca_file}
+    try:
+        return ApiSettings.model_validate({**values, "token_secret": secret.text})
+    except ValidationError:
+        raise typer.BadParameter(
+            "write the URL as https://HOST:8006, and --token-id as USER@REALM!TOKEN"
+        ) from None
+
+
+def _state_text(record: VmRecord | None) -> str:
+    if record is None or record.step is VmStep.UNDONE:
+        return "stays in the other cluster, as before."
+    if record.step is VmStep.DONE:
+        return (
+            f"is now VM {record.vmid} of this cluster. To manage it: `qlop import {record.vmid}`."
+        )
+    return f"has stopped at '{record.step.value}', and may be down. Run the command again, or with --undo."

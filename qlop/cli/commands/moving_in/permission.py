@@ -1,0 +1,42 @@
+"""Check that a command may change the site now."""
+
+import signal
+
+from qlop.cli.commands.nodes import follow
+from qlop.cli.support import daemon_client, options, order_options, terminal
+from qlop.cli.support.order_options import OrderOptions
+from qlop.controller.moving_in.failure import CopyError
+
+
+def check_daemon(given: OrderOptions) -> None:
+    """Check that the daemon may act: it has the lease, a quorum and no freeze.
+
+    Raises:
+        CopyError: with the reason.
+    """
+    check_no_freeze(given)
+    if daemon_client.ask(options.socket_of(given.config, given.overrides), "orders") is None:
+        raise CopyError("No daemon is running. Start it: `systemctl start qlop`.")
+    status = follow.daemon_status(given)
+    if status.stalled or not status.acting:
+        raise CopyError(
+            f"qlop may not change anything now: {status.stalled or 'the daemon runs with --dry-run'}."
+        )
+
+
+def check_no_freeze(given: OrderOptions) -> None:
+    """Raise ``CopyError`` during a freeze."""
+    for order in order_options.active_orders(given).freezes:
+        raise CopyError(f"{order.by} has frozen all changes. To end the freeze: `qlop thaw`.")
+
+
+def confirm(word: str, purpose: str, given: str | None) -> None:
+    """Raise ``CommandError`` unless the person types ``word``, or has given it with ``--confirm``."""
+    if given == word:
+        return
+    handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # asyncio delays Ctrl-C.
+    try:
+        if not terminal.is_confirmed(word, f"To {purpose}, type {word}", flag=f"--confirm {word}"):
+            raise terminal.CommandError("Nothing was changed.")
+    finally:
+        signal.signal(signal.SIGINT, handler)

@@ -1,0 +1,67 @@
+"""Keep the record of a copy in a file beside the journal."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Generic, TypeVar
+
+from pydantic import TypeAdapter, ValidationError
+
+from qlop.cli.setup import files
+from qlop.cli.support import order_options
+from qlop.cli.support.terminal import CommandError
+from qlop.controller.lease import FileLease
+from qlop.render.formats.json_value import json_value
+from qlop.settings import Settings
+from qlop.trail.writer import Trail
+
+Record = TypeVar("Record")
+
+
+@dataclass(frozen=True, slots=True)
+class RecordFile(Generic[Record]):
+    """The file of one copy. Only one process has it at a time."""
+
+    path: Path
+    form: TypeAdapter[Record]
+    trail: Trail
+
+    def read(self) -> Record | None:
+        """Return the record, None if this copy has not begun."""
+        try:
+            return self.form.validate_json(self.path.read_bytes())
+        except FileNotFoundError:
+            return None
+        except ValidationError:
+            raise CommandError(
+                f"{self.path} is damaged, so the state of the copy is unknown.",
+                "docs/moving-in.md shows how to go back without this file.",
+            ) from None
+
+    def save(self, record: Record) -> None:
+        """Write the record to the disk, and to the audit trail."""
+        files.write(self.path, self.form.dump_json(record, indent=1).decode(), files.SECRET_MODE)
+        self.trail.write(
+            "copy-step", {"by": order_options.claimed_author(), "copy": json_value(record)}
+        )
+
+
+@contextmanager
+def locked(
+    settings: Settings, name: str, kind: type[Record], trail: Trail
+) -> Iterator[RecordFile[Record]]:
+    """Yield the file of the copy ``name``.
+
+    Raises:
+        CommandError: if another process works on this copy.
+    """
+    folder = settings.journal.with_name("moving-in")
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    lock = FileLease(folder / f"{name}.lock")
+    if not lock.acquire():
+        raise CommandError(f"Another command is working on {name}.", "Wait for it, or end it.")
+    try:
+        yield RecordFile(folder / f"{name}.json", TypeAdapter(kind), trail)
+    finally:
+        lock.release()

@@ -1,0 +1,93 @@
+"""Decide which files of a server are copied, and which files of a guest count as data. Pure."""
+
+import re
+from collections.abc import Iterable, Mapping
+from pathlib import PurePosixPath
+
+from qlop.controller.moving_in.server_record import ServerRecord
+
+_LOCAL = frozenset({
+    "ext2", "ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "jfs", "reiserfs", "vfat", "exfat", "ntfs",
+    "ntfs3", "fuseblk",
+})  # fmt: skip
+_WITHOUT_DATA = frozenset({"tmpfs", "squashfs", "overlay", "nsfs", "rpc_pipefs", "fuse.lxcfs"})
+
+_NEVER = ("/dev", "/proc", "/sys", "/run", "/tmp", "/var/tmp", "/boot")  # noqa: S108 - not used
+_OF_THE_MACHINE = (
+    # Disks and boot
+    "lost+found/", "/swapfile", "/swap.img", "/vmlinuz*", "/initrd.img*", "/lib/modules",
+    "/usr/lib/modules", "/etc/fstab", "/etc/crypttab", "/etc/mtab", "/etc/mdadm*", "/etc/lvm",
+    "/etc/default/grub*", "/etc/grub.d", "/etc/initramfs-tools", "/etc/dracut.conf*", "/etc/modules",
+    "/etc/udev/rules.d",
+    # Network
+    "/etc/network", "/etc/netplan", "/etc/NetworkManager", "/etc/systemd/network", "/etc/resolv.conf",
+    "/etc/sysconfig/network*", "/var/lib/dhcp", "/var/lib/NetworkManager",
+    "/etc/systemd/system/**NetworkManager*", "/etc/systemd/system/**networking.service",
+    "/etc/systemd/system/**systemd-networkd*",
+    # Identity, and the ways into the guest
+    "/etc/hostname", "/etc/machine-id", "/var/lib/dbus/machine-id", "/var/lib/systemd/random-seed",
+    "/var/log/journal", "/var/log/lastlog", "/etc/cloud", "/var/lib/cloud", "/etc/ssh",
+    "/root/.ssh/authorized_keys",
+    # The files of machine.sh
+    "/var/lib/qlop-copy", "/etc/systemd/system/**qlop-copy*", ".qlop-copy-keep",
+)  # fmt: skip
+_PACKAGES_STAY = (
+    ":r .qlop-copy-keep", "R /usr/local/**", "P /usr/**", "P /lib/**", "P /bin/**", "P /sbin/**",
+    "P /var/lib/dpkg/**", "P /etc/systemd/system/*.d/",
+)  # fmt: skip
+"""Rules of rsync: packages that only the guest has are not deleted."""
+
+_SYSTEM_STATE = (
+    "alternatives", "apt", "chrony", "command-not-found", "dbus", "dhcpcd", "dnf", "dpkg", "fwupd",
+    "grub", "landscape", "logrotate", "man-db", "misc", "PackageKit", "pam", "polkit-1", "python", "rpm",
+    "rsyslog", "selinux", "sgml-base", "shells.state", "snapd", "sudo", "systemd", "ubuntu-*", "ucf",
+    "unattended-upgrades", "update-*", "usbutils", "vim", "xml-core",
+)  # fmt: skip
+_NO_DATA = (
+    "+ /usr/local", "- /usr/*", "- /lib*", "- /bin", "- /sbin", "- /etc", "- /snap", "- /var/cache",
+    "- /var/log", "- /var/.updated", "- /var/backups/dpkg.*", "- /var/backups/apt.*",
+    "- /var/backups/alternatives.*", "- /var/www/html/index.nginx-debian.html",
+    *(f"- /var/lib/{name}" for name in _SYSTEM_STATE),
+    *(f"- {name}" for name in (".bash*", ".profile", ".lesshst", ".viminfo", ".cache/", "authorized_keys")),
+)  # fmt: skip
+"""Rules of rsync: the files that a new guest has. Every other file counts as data."""
+
+
+def local_mounts(mounts: Mapping[str, str], paths: Iterable[str]) -> tuple[str, ...]:
+    """Return the file systems on disks that have a part of ``paths``."""
+    return tuple(one for one in _related(mounts, paths) if mounts[one] in _LOCAL or one == "/usr")
+
+
+def foreign_mounts(mounts: Mapping[str, str], paths: Iterable[str]) -> tuple[str, ...]:
+    """Return the other file systems that may have data, such as NFS. They are never copied."""
+    known = _LOCAL | _WITHOUT_DATA
+    return tuple(one for one in _related(mounts, paths) if mounts[one] not in known)
+
+
+def is_within(path: str, folders: Iterable[str]) -> bool:
+    """Return whether ``path`` is one of ``folders``, or inside one."""
+    return any(PurePosixPath(path).is_relative_to(folder) for folder in folders)
+
+
+def copy_filters(record: ServerRecord, skipped: Iterable[str]) -> list[str]:
+    """Return the filters of rsync for a round. ``skipped`` are more folders to leave out."""
+    folders = (*skipped, *(one.folder for one in record.databases))
+    rules = (*_excluded(record, folders), *(_PACKAGES_STAY if record.request.is_whole else ()))
+    return [f"--filter={rule}" for rule in rules]
+
+
+def data_filters(record: ServerRecord, skipped: Iterable[str]) -> list[str]:
+    """Return the filters of rsync that find the data that a copy would overwrite."""
+    return [f"--filter={rule}" for rule in (*_excluded(record, skipped), *_NO_DATA)]
+
+
+def _related(mounts: Mapping[str, str], paths: Iterable[str]) -> list[str]:
+    related = {
+        one for path in paths for one in mounts if is_within(one, [path]) or is_within(path, [one])
+    }
+    return sorted(one for one in related - {"/"} if not is_within(one, _NEVER))
+
+
+def _excluded(record: ServerRecord, folders: Iterable[str]) -> list[str]:
+    literal = (re.sub(r"[*?[]", r"[\g<0>]", folder) for folder in folders)
+    return [f"- {one}" for one in (*_NEVER, *_OF_THE_MACHINE, *literal, *record.request.excluded)]

@@ -1,0 +1,118 @@
+"""Run the functions of ``machine.sh`` on the source or in the guest."""
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cache
+from importlib import resources
+from ipaddress import IPv4Interface
+
+from qlop.controller.moving_in.failure import CopyError
+from qlop.controller.moving_in.server_record import Database
+from qlop.model.desired.database_dump import DatabaseEngine
+from qlop.ports import GuestShell
+
+TIMEOUT_S = 1800.0
+"""A large database server can take minutes to stop."""
+ERROR_CHARS_MAX = 600
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Address:
+    """An IPv4 address of a machine."""
+
+    device: str
+    address: IPv4Interface
+    is_from_dhcp: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Facts:
+    """The state of a machine. ``mounts`` has the type of each file system by its folder."""
+
+    system: str
+    reached_at: str
+    macs: tuple[str, ...]
+    addresses: tuple[Address, ...]
+    mounts: Mapping[str, str]
+    programs: frozenset[str]
+    active: frozenset[str]
+    database_processes: tuple[str, ...]
+    copy_id: str
+    is_used: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Machine:
+    """A machine on which qlop is root. Each method raises ``CopyError`` or ``PortError``."""
+
+    name: str
+    shell: GuestShell
+
+    async def do(self, function: str, *arguments: str, timeout_s: float = TIMEOUT_S) -> list[str]:
+        """Run a function, and return the lines of its output."""
+        result = await self.shell.run(command(function, *arguments), timeout_s=timeout_s)
+        if result.status:
+            reason = shortened(result.errors) or f"{function} ended with status {result.status}."
+            raise CopyError(f"{self.name}: {reason}")
+        return result.output.splitlines()
+
+    async def facts(self, units: Iterable[str] = ()) -> Facts:
+        """Return the state of the machine, and which of ``units`` are active."""
+        found: dict[str, list[str]] = defaultdict(list)
+        for text in await self.do("facts", *units):
+            key, _, value = text.partition(" ")
+            found[key].append(value)
+        mounts = (one.partition(" ") for one in found["mount"])
+        return Facts(
+            system="".join(found["system"]),
+            reached_at="".join("".join(found["connection"]).split()[2:3]),
+            macs=tuple(found["mac"]),
+            addresses=tuple(_address(one.split()) for one in found["address"]),
+            mounts={_unescaped(path): kind for kind, _, path in mounts},
+            programs=frozenset(found["program"]),
+            active=frozenset(found["active"]),
+            database_processes=tuple(one.partition(" ")[0] for one in found["process"]),
+            copy_id="".join(found["id"]),
+            is_used=bool(found["used"]),
+        )
+
+    async def databases(self) -> tuple[Database, ...]:
+        """Return the running database servers that qlop can dump."""
+        rows = sorted(text.split(" ", 3) for text in await self.do("databases"))
+        return tuple(
+            Database(engine=DatabaseEngine(engine), unit=unit, program=program, folder=folder)
+            for engine, unit, program, folder in rows
+        )
+
+    async def claim(self, copy_id: str) -> None:
+        """Mark the machine as a part of this copy, and store the script there."""
+        await self.do("claim", copy_id, _script())
+
+
+def command(function: str, *arguments: str) -> list[str]:
+    """Return the command that runs a function of the script."""
+    return ["sh", "-c", _script(), "qlop-copy", function, *arguments]
+
+
+def shortened(errors: str) -> str:
+    """Return the beginning of the errors of a program, in one line."""
+    return " ".join(errors.split())[:ERROR_CHARS_MAX]
+
+
+@cache
+def _script() -> str:
+    return resources.files("qlop.controller.moving_in").joinpath("machine.sh").read_text("utf-8")
+
+
+def _address(words: Sequence[str]) -> Address:
+    return Address(
+        device=words[0], address=IPv4Interface(words[2]), is_from_dhcp="dynamic" in words
+    )
+
+
+def _unescaped(path: str) -> str:
+    """Return a path from ``findmnt --raw``, which writes unusual bytes as numbers."""
+    raw = re.sub(rb"\\x(\w\w)", lambda found: bytes([int(found[1], 16)]), path.encode())
+    return raw.decode(errors="replace")

@@ -1,0 +1,109 @@
+"""Copy files with rsync. qlop passes its data from one SSH connection to the other.
+
+So neither machine needs a key of the other one, or a route to it.
+"""
+
+import asyncio
+import re
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from qlop.controller.moving_in import file_rules, machine
+from qlop.controller.moving_in.failure import CopyError
+from qlop.controller.moving_in.machine import Machine
+from qlop.controller.moving_in.server_record import ServerRecord
+from qlop.model.units import rounded_size
+from qlop.ports import GuestProcess
+
+LONGEST_S = 7 * 24 * 3600.0
+REPORT_EVERY_S = 60.0
+_VANISHED = 24
+"""The exit status of rsync if files were deleted while it ran. This is normal on a running server."""
+_OPTIONS = ("-aHAXS", "--relative", "--one-file-system", "--protect-args", "--stats")
+_STATISTICS = re.compile(
+    r"files transferred: ([\d,]+)\n.*\nTotal transferred file size: ([\d,]+).*\nLiteral data: ([\d,]+)"
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Round:
+    """The files that differed, their size, and the data that was sent for their differences."""
+
+    files: int
+    size_bytes: int
+    sent_bytes: int
+
+
+async def round_arguments(record: ServerRecord, source: Machine, guest: Machine) -> list[str]:
+    """Return the arguments of rsync for a round.
+
+    Raises:
+        CopyError: if a file system of the source is no longer mounted.
+    """
+    paths, old, new = record.request.paths, await source.facts(), await guest.facts()
+    if missing := [one for one in record.mounts if one not in old.mounts]:
+        raise CopyError(
+            f"{missing[0]} is no longer mounted on {source.name}. Mount it, or add --exclude {missing[0]}."
+        )
+    local = {one for facts in (old, new) for one in file_rules.local_mounts(facts.mounts, paths)}
+    inner = sorted(one for one in local - {*paths} if file_rules.is_within(one, paths))
+    skipped = [
+        one for facts in (old, new) for one in file_rules.foreign_mounts(facts.mounts, paths)
+    ]
+    # rsync copies an argument even if a folder above it is excluded.
+    left_out = (*record.request.excluded, *(one.folder for one in record.databases))
+    inner = [one for one in inner if not file_rules.is_within(one, left_out)]
+    # Without this, rsync misses a second change of a file within one second.
+    is_exact = "rsync-nanoseconds" in old.programs & new.programs
+    return [
+        "--delete",
+        *(["--numeric-ids"] if record.request.is_whole else []),
+        *(["--modify-window=-1"] if is_exact else []),
+        *file_rules.copy_filters(record, skipped),
+        *paths,
+        *(await source.do("real_folders", *inner) if inner else ()),
+    ]
+
+
+async def run(
+    source: Machine, guest: Machine, arguments: Sequence[str], say: Callable[[str], None]
+) -> Round:
+    """Run rsync once. Files get the same paths in the guest.
+
+    Raises:
+        CopyError: if a file could not be copied.
+    """
+    sending = machine.command("send", *_OPTIONS, *arguments, "guest:/")
+    async with (
+        source.shell.start(sending, timeout_s=LONGEST_S) as sender,
+        guest.shell.start(machine.command("receive"), timeout_s=LONGEST_S) as receiver,
+    ):
+        tasks = [
+            asyncio.create_task(_forward(sender, receiver, say)),
+            asyncio.create_task(_forward(receiver, sender, lambda _: None)),
+        ]
+        try:
+            await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(
+                *tasks, return_exceptions=True
+            )  # ``wait`` reports lost connections.
+        sent, received = await sender.wait(), await receiver.wait()
+    numbers = _STATISTICS.search(sent.errors)
+    if {sent.status, received.status} - {0, _VANISHED} or numbers is None:
+        errors = received.errors + sent.errors.partition("Number of files")[0]
+        raise CopyError(f"rsync failed with status {sent.status}: {machine.shortened(errors)}")
+    files, size, literal = (int(number.replace(",", "")) for number in numbers.groups())
+    return Round(files=files, size_bytes=size, sent_bytes=literal)
+
+
+async def _forward(reader: GuestProcess, writer: GuestProcess, say: Callable[[str], None]) -> None:
+    size, said_at = 0, time.monotonic()
+    while (part := await reader.read()) and await writer.write(part):
+        size += len(part)
+        if time.monotonic() - said_at > REPORT_EVERY_S:
+            said_at = time.monotonic()
+            say(f"{rounded_size(size)} sent so far.")

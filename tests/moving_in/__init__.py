@@ -1,0 +1,1 @@
+"""Tests of the commands that copy servers and VMs into the cluster."""
