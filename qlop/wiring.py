@@ -42,6 +42,7 @@ from qlop.model.event import Event
 from qlop.model.finding import Finding
 from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.records import AnyIntended, Finished, JournalRecord
+from qlop.model.plan.questions import Questions
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.health.network import NetworkProber
 from qlop.observer.health.path_prober import SiteProber
@@ -336,6 +337,7 @@ def _assemble(
         caller=settings.api.token_id,
         cluster_clock=cluster_clock,
         use_secrets=secrets.use,
+        also_read=Questions(node_limits=True),
         has_node_ssh=settings.node_ssh is not None,
         machine=own_machine(settings.own_guest),
         health_monitor=health_monitor,

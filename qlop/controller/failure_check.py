@@ -50,6 +50,7 @@ def _state_of(source: PlanInput) -> tuple[object, ...]:
         source.orders.drains,
         source.orders.suspensions,
         observed.guests,
+        observed.node_limits,
         {
             name: (one.online, one.maintenance, one.memory_bytes)
             for name, one in observed.nodes.items()

@@ -5,7 +5,7 @@ interrupted leaves at most one drained node.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from typing import Protocol
 
@@ -108,7 +108,7 @@ class Maintenance:
             (one.vmid, one.mode) for one in step.guests
         }:
             raise DeviationError(f"Node {node} has other guests than when the run was planned.")
-        order = self._drain(node, "drain")
+        order = replace(self._drain(node, "drain"), targets=again.targets)
         self.site.give([order])
         await self._follow(step, order.id, DrainState.DRAINED)
         await self._await_working(working)

@@ -14,7 +14,7 @@ from qlop.model.guest.guest_copy import purpose_of
 from qlop.model.guest.health import NO_GUEST_ANSWERS
 from qlop.model.ids import GuestName
 from qlop.model.orders import BreakGlass, approval_id
-from qlop.model.plan.drain import DrainState
+from qlop.model.plan.drain import NEXT_MOVE, DrainState
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
@@ -224,7 +224,9 @@ def _subject(
     has_matched = then is not None and _matches(then.verdict)
     match now.verdict:
         case Act() if not _matches(now.verdict):
-            if has_matched or held_by in _OF_CLUSTER:
+            if (has_matched or held_by in _OF_CLUSTER) and not _is_planned_move(
+                after, now.name, now.verdict
+            ):
                 yield _event(after, EventKind.DRIFT_SEEN, now.name, "differs from its manifest")
         case Converged() | Act():
             if then is not None and not has_matched and held_by not in _OF_CLUSTER:
@@ -233,6 +235,15 @@ def _subject(
             silent = _DURING_ACTIONS | _OF_CLUSTER | {Hold.HEALING}
             if reason not in silent and reason is not held_by:
                 yield _event(after, EventKind.SUBJECT_HELD, now.name, f"{reason.value}: {message}")
+
+
+def _is_planned_move(status: Status, name: str, verdict: Act) -> bool:
+    """Return whether a guest only moves for a drain, or to balance the nodes."""
+    verbs = {subject_and_verb(action)[1] for action in verdict.actions}
+    return verbs <= {Verb.MIGRATE.value, Verb.SHUTDOWN.value} and (
+        status.balance.startswith(NEXT_MOVE)
+        or any(guest.name == name for drain in status.drains for guest in drain.guests)
+    )
 
 
 def _matches(verdict: Verdict) -> bool:

@@ -314,6 +314,8 @@ class Drain(_Order):
 
     node: NodeName
     unmanaged: Mapping[VmId, str] = field(default_factory=dict)
+    targets: Mapping[VmId, NodeName] = field(default_factory=dict)
+    """The preferred node of each guest. ``qlop maintain`` has checked these for a failure."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

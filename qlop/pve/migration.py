@@ -1,9 +1,7 @@
 """Ask PVE whether a guest can be migrated, and read its answers. Pure."""
 
-from collections.abc import Mapping
-
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.migration import MigrationCheck, MigrationQuestion, StrictRule
+from qlop.model.observed.migration import MigrationCheck, MigrationQuestion, NodeLimits, StrictRule
 from qlop.ports import Json, Method, PveCall
 from qlop.pve.payload import FormatError, Row, flag, reading_of, row_of, rows_of, scalar_text, text
 
@@ -58,17 +56,23 @@ def parse_preconditions(payload: Json) -> MigrationCheck:
 
 
 @reading_of("the rules of PVE HA")
-def parse_strict_rules(payload: Json) -> Mapping[VmId, StrictRule]:
-    """Return the strict node rule of each guest that has one. The preconditions ignore them."""
-    found: dict[VmId, StrictRule] = {}
+def parse_limits(payload: Json) -> NodeLimits:
+    """Return the rules that PVE HA never breaks. The preconditions ignore strict node rules."""
+    strict: dict[VmId, StrictRule] = {}
+    groups: dict[str, dict[str, frozenset[VmId]]] = {"negative": {}, "positive": {}}
     for row in rows_of(payload):
-        if not flag(row, "strict") or flag(row, "disable") or row.get("errors"):
+        if flag(row, "disable") or row.get("errors"):
             continue
-        nodes = (NodeName(node.partition(":")[0]) for node in text(row, "nodes").split(","))
-        rule = StrictRule(name=text(row, "rule"), nodes=frozenset(nodes))
-        vmids = (sid.partition(":")[2] for sid in text(row, "resources").split(","))
-        found |= {VmId(int(vmid)): rule for vmid in vmids if vmid.isdecimal()}
-    return found
+        numbers = (sid.partition(":")[2] for sid in text(row, "resources").split(","))
+        vmids = frozenset(VmId(int(number)) for number in numbers if number.isdecimal())
+        if flag(row, "strict"):
+            nodes = (NodeName(node.partition(":")[0]) for node in text(row, "nodes").split(","))
+            strict |= dict.fromkeys(
+                vmids, StrictRule(name=text(row, "rule"), nodes=frozenset(nodes))
+            )
+        elif row.get("type") == "resource-affinity" and text(row, "affinity") in groups:
+            groups[text(row, "affinity")][text(row, "rule")] = vmids
+    return NodeLimits(strict=strict, apart=groups["negative"], together=groups["positive"])
 
 
 def _refusal(row: Row) -> str:

@@ -21,11 +21,12 @@ def failure_lines(failures: Iterable[NodeFailure]) -> list[Line]:
 
 def failure_warnings(failures: Iterable[NodeFailure]) -> list[Line]:
     """Return a line for each node with guests that would have no place."""
-    return [
-        line(Span(f"If {one.node} fails: {_room_text(one)}", Tone.WARN))
-        for one in failures
-        if one.unplaced
-    ]
+    return [line(Span(failure_text(one), Tone.WARN)) for one in failures if one.unplaced]
+
+
+def failure_text(failure: NodeFailure) -> str:
+    """Return the result for one node as a sentence."""
+    return f"If {failure.node} fails: {_room_text(failure)}"
 
 
 def _text(failure: NodeFailure) -> str:

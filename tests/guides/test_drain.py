@@ -32,6 +32,7 @@ def test_node_is_drained_and_filled_again(guide: Guide, tmp_path: Path) -> None:
         requests.manage(site.cluster.world, guests[10001], "started")
         shell = Shell(directory=tmp_path, environment={**site.environment, **node.settings})
         assert "does not allow" in node.ssh("maintenance enable pve1; reboot")
+        assert "node_ssh has no host for pve1, pve2" in site.qlop("doctor", **node.settings).stdout
 
         with served.run_daemon(site, QLOP_INTERVAL="1s", **node.settings) as daemon:
             served.wait_until(daemon.is_converged)

@@ -12,6 +12,7 @@ from qlop.cli.doctor import (
     guest_agents,
     lease,
     machine,
+    node_ssh,
     notifications,
     secrets,
     token,
@@ -55,6 +56,7 @@ async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
     else:
         found, observed = await _cluster_areas(settings, connected, manifests)
         areas += found
+    ssh += await node_ssh.check(settings, observed)
     local = await asyncio.to_thread(_machine_results, settings)
     about_manifests = cluster.check_manifests(manifests.desired, manifests.findings, observed)
     about_manifests += secrets.check(settings.secrets, manifests.desired)

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.node_offers import Bridge
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -25,6 +26,17 @@ class StrictRule:
 
     name: str
     nodes: frozenset[NodeName]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeLimits:
+    """The known bridges and rules of PVE HA. They limit where a guest could run after a failure."""
+
+    bridges: Mapping[NodeName, Mapping[str, Bridge]] = field(default_factory=dict)
+    strict: Mapping[VmId, StrictRule] = field(default_factory=dict)
+    apart: Mapping[str, frozenset[VmId]] = field(default_factory=dict)
+    """The guests of each negative affinity rule, by its name."""
+    together: Mapping[str, frozenset[VmId]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -15,7 +15,7 @@ from qlop.model.observed.balancer import ObservedBalancer
 from qlop.model.observed.cluster_object import ObservedObjects
 from qlop.model.observed.firewall import FirewallReading
 from qlop.model.observed.last_known import ArchivedGuest
-from qlop.model.observed.migration import MigrationCheck
+from qlop.model.observed.migration import MigrationCheck, NodeLimits
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.node_offers import Site
 from qlop.model.observed.reading import Reading
@@ -214,6 +214,7 @@ class Observed:
     """The preconditions of migrations, for the guests that were asked for."""
     load_balancers: Mapping[VmId, Reading[ObservedBalancer]] = field(default_factory=dict)
     """HAProxy in the guests that were asked for. ``Absent``: it does not run."""
+    node_limits: NodeLimits = field(default_factory=NodeLimits)
     has_balancer: Reading[bool] | None = None
     """Whether the balancer of PVE HA is enabled. None if not read."""
     archives: Archives | None = None

@@ -1,12 +1,15 @@
 """Describe the progress of a drain, and of the return of the guests afterwards."""
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from enum import Enum
 
 from qlop.model.action.action import MigrationMode
 from qlop.model.ids import NodeName, VmId
 from qlop.model.plan.verdict import Hold
 
+NEXT_MOVE = "Next move: "
+"""The beginning of ``Plan.balance`` if the only action of the plan balances the nodes."""
 BY_MANIFEST = "spec.maintenance of the Cluster document"
 """The cause of a drain without an order."""
 
@@ -85,6 +88,8 @@ class MaintenanceStep:
     """Why the node can't be emptied and rebooted, each with the way around it."""
     without_spare: tuple[str, ...]
     """Guests that would have no place if another node failed meanwhile."""
+    targets: Mapping[VmId, NodeName] = field(default_factory=dict)
+    """The nodes for which ``without_spare`` is true."""
 
     @property
     def restarted(self) -> frozenset[VmId]:

@@ -47,6 +47,8 @@ class Questions:
     """Read whether PVE can migrate these guests."""
     load_balancers: frozenset[BalancerQuestion] = frozenset()
     """Read the servers of HAProxy in these guests."""
+    node_limits: bool = False
+    """Read the bridges and the rules of PVE HA, for the check of node failures."""
     balancer: bool = False
     """Read whether the balancer of PVE HA is enabled."""
     archives: bool = False
@@ -72,6 +74,7 @@ class Questions:
             guest_runs=self.guest_runs | other.guest_runs,
             migrations=self.migrations | other.migrations,
             load_balancers=self.load_balancers | other.load_balancers,
+            node_limits=self.node_limits or other.node_limits,
             balancer=self.balancer or other.balancer,
             archives=self.archives or other.archives,
             previews=self.previews | other.previews,
@@ -95,6 +98,7 @@ class Questions:
             and self.guest_runs <= other.guest_runs
             and self.migrations <= other.migrations
             and self.load_balancers <= other.load_balancers
+            and self.node_limits <= other.node_limits
             and self.balancer <= other.balancer
             and self.archives <= other.archives
             and self.previews <= other.previews

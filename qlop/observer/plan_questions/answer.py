@@ -17,6 +17,7 @@ from qlop.observer.plan_questions.guest_files import GuestFileReader
 from qlop.observer.plan_questions.guest_runs import GuestRunReader
 from qlop.observer.plan_questions.guest_tasks import GuestTaskReader
 from qlop.observer.plan_questions.migrations import MigrationReader
+from qlop.observer.plan_questions.node_limits import NodeLimitReader
 from qlop.observer.plan_questions.node_offers import SiteReader
 from qlop.observer.plan_questions.vmid_uses import VmidUseReader
 from qlop.ports import GuestLogins, PveApi
@@ -33,6 +34,7 @@ class AnswerReader:
         self._past = PastReader(api)
         self._migrations = MigrationReader(api)
         self.balancers = BalancerReader(api)
+        self._node_limits = NodeLimitReader(api)
         self._site = SiteReader(api)
         self.firewalls = FirewallReader(api)
         self._objects = ObjectReader(api)
@@ -95,6 +97,8 @@ class AnswerReader:
         await self._migrations.read_due(now, asked.migrations)
         await self.balancers.read_due(now, asked.load_balancers)
         await self._migrations.read_balancer(wanted=asked.balancer)
+        if asked.node_limits:
+            await self._node_limits.read_due(now, overview)
         if asked.past_of:
             await self._past.read_tasks(asked.past_of, online)
         if asked.archived:
@@ -111,6 +115,7 @@ class AnswerReader:
             migrations=self._migrations.found,
             load_balancers=self.balancers.found,
             has_balancer=self._migrations.has_balancer,
+            node_limits=self._node_limits.found,
             site=self._site.found,
             firewalls=self.firewalls.found,
             objects=self._objects.found,

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from http import HTTPStatus
 
 from qlop.model.ids import VmId
-from qlop.model.observed.migration import MigrationCheck, MigrationQuestion, StrictRule
+from qlop.model.observed.migration import MigrationCheck, MigrationQuestion, NodeLimits
 from qlop.model.observed.reading import Known, Unknown
 from qlop.observer.cluster import api_reads
 from qlop.ports import Json, PortError, PveApi, PveCall
@@ -55,12 +55,10 @@ class MigrationReader:
             asyncio.get_running_loop().time() + TIMEOUT_S,
             asyncio.Semaphore(READS_MAX),
         )
-        rules: Known[Mapping[VmId, StrictRule]] | Unknown = Known({})
+        rules: Known[NodeLimits] | Unknown = Known(NodeLimits())
         if any(guest.is_ha for guest in due):
             listed = await self._read(migration.ha_rules(), [], deadline, slots)
-            rules = (
-                migration.parse_strict_rules(listed.value) if isinstance(listed, Known) else listed
-            )
+            rules = migration.parse_limits(listed.value) if isinstance(listed, Known) else listed
         reads = [self._read(migration.preconditions(guest), {}, deadline, slots) for guest in due]
         for guest, answer in zip(due, await asyncio.gather(*reads), strict=True):
             check = found[guest.vmid] = _check(guest, answer, rules)
@@ -85,11 +83,11 @@ class MigrationReader:
 def _check(
     guest: MigrationQuestion,
     answer: Known[Json] | Unknown,
-    rules: Known[Mapping[VmId, StrictRule]] | Unknown,
+    rules: Known[NodeLimits] | Unknown,
 ) -> Known[MigrationCheck] | Unknown:
     check = migration.parse_preconditions(answer.value) if isinstance(answer, Known) else answer
     if isinstance(check, Unknown) or not guest.is_ha:
         return check
     if isinstance(rules, Unknown):
         return rules
-    return Known(replace(check.value, rule=rules.value.get(guest.vmid)))
+    return Known(replace(check.value, rule=rules.value.strict.get(guest.vmid)))

@@ -54,10 +54,11 @@ class SiteReader:
         is_fresh = self._read_at is not None and now - self._read_at < PERIOD
         if self.found is not None and is_fresh and storages <= self._storages:
             return
-        self.found = await self._read(storages, overview)
+        self.found = await self.read(storages, overview)
         self._read_at, self._storages = now, storages
 
-    async def _read(self, storages: frozenset[StorageId], overview: Overview) -> Site:
+    async def read(self, storages: frozenset[StorageId], overview: Overview) -> Site:
+        """Return the present data, with the files of ``storages``."""
         nodes = sorted(overview.online)
         stores = [
             store

@@ -9,6 +9,7 @@ from qlop.model.plan.drain import MaintenanceStep
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Hold
 from qlop.planner.balance.node_failures import after_moves, node_failures
+from qlop.planner.balance.spare_targets import best_targets
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.drain import plan_moves, progress
 from qlop.planner.drain.move import Move
@@ -27,15 +28,16 @@ def step_of(source: PlanInput, plan: Plan, node: NodeName) -> MaintenanceStep:
     obstacles = (*_cluster_obstacles(source, plan, node), *stuck) or tuple(
         _later_obstacles(source, moves)
     )
-    planned = {
-        move.guest.vmid: move.target for move in moves if move.target and not move.in_flight
-    }
+    planned = (
+        {} if obstacles else best_targets(source, [move for move in moves if not move.in_flight])
+    )
     return MaintenanceStep(
         node=node,
         guests=drain.guests,
         expected_s=2 * progress.expected_s(source, ((one.copy_bytes, 0) for one in drain.guests)),
         runs_qlop=any(move.runs_qlop for move in moves),
         obstacles=obstacles,
+        targets=planned,
         without_spare=()
         if obstacles
         else tuple(_without_spare(after_moves(source, planned), node)),

@@ -3,12 +3,16 @@
 This is not part of a plan, because it takes longer and changes less often.
 """
 
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from qlop.model.guest.device import is_local_path
 from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.migration import MigrationCheck
+from qlop.model.observed.node_offers import Site
 from qlop.model.observed.reading import Known
+from qlop.model.observed.state import Observed
 from qlop.model.plan.node_failure import NodeFailure, UnplacedGuest
 from qlop.model.plan.plan import (
     PlanInput,
@@ -20,7 +24,7 @@ from qlop.planner.drain.move import Move, moves_of
 from qlop.planner.facets import migration
 from qlop.planner.ownership.ownership import config_of
 from qlop.planner.placement import search
-from qlop.planner.placement.search import Room
+from qlop.planner.placement.search import Demand, Placed, Room
 
 FULL_EFFORT_NODES = 4
 """A larger cluster divides the same number of search steps among its nodes."""
@@ -28,7 +32,7 @@ FULL_EFFORT_NODES = 4
 
 def node_failures(source: PlanInput) -> tuple[NodeFailure, ...]:
     """Return the result for each online node. It is empty for one node, or with incomplete data."""
-    observed = replace(source.observed, site=None)  # Bridges are only read from time to time.
+    observed = replace(source.observed, site=Site(bridges=source.observed.node_limits.bridges))
     online = sorted(name for name, node in observed.nodes.items() if node.online)
     guests = [guest for guest in observed.guests.values() if observed.is_online(guest.node)]
     is_known = observed.complete and all(observed.nodes[name].memory_bytes for name in online)
@@ -43,6 +47,8 @@ def node_failures(source: PlanInput) -> tuple[NodeFailure, ...]:
     running: dict[NodeName, list[Move]] = {name: [] for name in online}
     for move in moves_of(builder, guests):
         if promised_bytes(move.guest, move.want) and move.guest.vmid not in copies:
+            if move.guest.ha_state:
+                move.check = _ha_rules_of(move.guest.vmid, observed)
             running[move.guest.node].append(move)
     room, effort = (
         targets.room_of(builder),
@@ -69,12 +75,12 @@ def _failure(
     room = replace(room, memory={name: free for name, free in room.memory.items() if name != node})
     tied = {move: device for move in moves if (device := _device_of_node(move))}
     free = [move for move in moves if move not in tied]
-    nodes = _emptiest(room, free)
+    nodes, groups = _emptiest(room, free), builder.source.observed.node_limits.together
     demands = {move: targets.demand_of(builder, move, nodes) for move in free}
-    placed, unplaced = search.place(demands.values(), room, effort=0), []
+    placed, unplaced = _placed(demands.values(), groups, room, 0), []
     if len(placed.nodes) < len(free):
         demands = {move: targets.demand_of(builder, move, room.memory) for move in free}
-        placed = search.place(demands.values(), room, effort=effort)
+        placed = _placed(demands.values(), groups, room, effort)
     for move in moves:
         if move.guest.vmid in placed.nodes:
             continue
@@ -88,6 +94,9 @@ def _failure(
                 builder, move, builder.source.desired.cluster.nodes, placed.left
             )
             message, remedy = held.message, held.remedy
+            for rule in [name for name, group in groups.items() if move.guest.vmid in group][:1]:
+                message = f"No node can run all guests of the HA rule {rule} together."
+                remedy = "Make room for them on one node, or change the rule."
         unplaced.append(
             UnplacedGuest(name=move.title, vmid=move.guest.vmid, message=message, remedy=remedy)
         )
@@ -97,6 +106,40 @@ def _failure(
         with_local_disks=tuple(move.title for move, demand in demands.items() if demand.space),
         is_proven=placed.is_proven,
     )
+
+
+def _ha_rules_of(vmid: VmId, observed: Observed) -> MigrationCheck:
+    refused = {
+        observed.guests[other].node: f"is excluded by the HA rule {rule}"
+        for rule, group in observed.node_limits.apart.items()
+        if vmid in group
+        for other in group & observed.guests.keys()
+    }
+    return MigrationCheck(rule=observed.node_limits.strict.get(vmid), refused=refused)
+
+
+def _placed(
+    demands: Iterable[Demand], groups: Mapping[str, frozenset[VmId]], room: Room, effort: float
+) -> Placed:
+    """Return nodes for the guests. Those of a group are placed as one large guest."""
+    merged = {one.vmid: one for one in demands}
+    first_of = {vmid: vmid for vmid in merged}
+    for group in groups.values():
+        firsts = sorted({first_of[vmid] for vmid in group & first_of.keys()})
+        for vmid in firsts[1:]:
+            one, other = merged[firsts[0]], merged.pop(vmid)
+            merged[one.vmid] = replace(
+                one,
+                memory_bytes=one.memory_bytes + other.memory_bytes,
+                nodes={node: rank for node, rank in one.nodes.items() if node in other.nodes},
+                space=Counter(one.space) + Counter(other.space),
+            )
+        first_of |= {vmid: firsts[0] for vmid, first in first_of.items() if first in firsts}
+    placed = search.place(merged.values(), room, effort=effort)
+    nodes = {
+        vmid: placed.nodes[first] for vmid, first in first_of.items() if first in placed.nodes
+    }
+    return replace(placed, nodes=nodes)
 
 
 def _emptiest(room: Room, moves: Sequence[Move]) -> list[NodeName]:

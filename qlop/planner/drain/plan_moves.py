@@ -63,7 +63,9 @@ def _choose_targets(builder: PlanBuilder, moves: Sequence[Move]) -> None:
     for move in moves:
         nodes = [node for node in room.memory if node == move.drain or not move.is_return]
         demand = targets.demand_of(builder, move, nodes)
-        kept = {node: -1 for node in demand.nodes if _is_decided(builder, move, node)}
+        ordered = (one.targets.get(move.guest.vmid) for one in builder.orders.drains)
+        kept = {node: -1 for node in ordered if node and node in demand.nodes}
+        kept |= {node: -2 for node in demand.nodes if _is_decided(builder, move, node)}
         demands.append(replace(demand, nodes={**demand.nodes, **kept}))
     placed = search.place(demands, room)
     for move in moves:

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from qlop.model.finding import Finding, Severity
 from qlop.model.plan.verdict import Hold
 from qlop.render.formats.line import Tone
+from qlop.render.node_failure import failure_text
 from qlop.render.page.situation import FULL_SHARE, Situation, lasting_hold
 from qlop.render.plan import held_by, names_text, short
 from qlop.render.recovery.backups import problem_rows
@@ -49,7 +50,7 @@ def items(situation: Situation) -> list[Item]:
         for storage, node in status.usage.inactive_storages
     ]
     urgent = [*fuses, *errors, *_full_disks(situation), *_backups(situation)]
-    return [*urgent, *_holds(situation), *warnings, *unreadable]
+    return [*urgent, *_holds(situation), *warnings, *_node_failures(situation), *unreadable]
 
 
 def _finding(finding: Finding) -> Item:
@@ -70,6 +71,13 @@ def _full_disks(situation: Situation) -> Iterator[Item]:
     for guest in situation.status.subjects:
         if text := situation.full_disk_of(guest):
             yield Item(topic="space", names=guest.name, message=text)
+
+
+def _node_failures(situation: Situation) -> Iterator[Item]:
+    for failure in situation.status.node_failures:
+        for guest in failure.unplaced[:1]:
+            message = f"{failure_text(failure)} {guest.name}: {guest.message}"
+            yield Item(topic="spare", names=failure.node, message=message, remedy=guest.remedy)
 
 
 def _backups(situation: Situation) -> Iterator[Item]:

@@ -85,6 +85,7 @@ export default {
   "Database dumps": "Dump basis data",
   "Not managed by qlop": "Tidak dikelola qlop",
   "Fuse": "Pengaman",
+  "No room for a failure": "Tidak ada kapasitas cadangan",
   "Could not be read": "Tidak dapat dibaca",
   "Error": "Kesalahan",
   "Warning": "Peringatan",

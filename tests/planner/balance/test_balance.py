@@ -15,10 +15,12 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, OrderId, VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Freeze, Order, Rebalance
+from qlop.model.orders import Freeze, Order, Rebalance, fold
 from qlop.model.plan.plan import PlanInput
 from qlop.planner.balance.maintenance_step import step_of
 from qlop.planner.balance.node_failures import after_moves, node_failures
+from qlop.ports import Json
+from qlop.pve.migration import parse_limits
 from tests import builders as b
 from tests.planner.drain.clusters import DRAIN, HEAD, audited, cluster, ours, targets, theirs
 
@@ -50,6 +52,62 @@ def test_guests_without_a_place_are_named_with_what_is_missing() -> None:
     assert ([one.name for one in first.unplaced], first.with_local_disks) == (["web"], ("db",))
     assert "Free 3.20 GiB of memory" in first.unplaced[0].remedy
     assert [one.unplaced for one in others] == [(), ()]
+
+
+def limited(source: PlanInput, rule: dict[str, Json]) -> PlanInput:
+    limits = parse_limits([{"rule": "r", "type": "resource-affinity", **rule}])
+    assert isinstance(limits, Known)
+    return replace(source, observed=replace(source.observed, node_limits=limits.value))
+
+
+@pytest.mark.parametrize(
+    ("rule", "names"),
+    [
+        (
+            {"type": "node-affinity", "strict": 1, "nodes": "pve1:2", "resources": "vm:10000"},
+            ["web"],
+        ),
+        ({"affinity": "negative", "resources": "vm:10000,vm:500,vm:501"}, ["web"]),
+        ({"affinity": "negative", "resources": "vm:10000,vm:500"}, []),
+        ({"affinity": "positive", "resources": "vm:10000,vm:10001"}, ["web", "db"]),
+        ({"affinity": "positive", "resources": "vm:10000,vm:10001", "disable": 1}, []),
+    ],
+)
+def test_ha_rules_limit_the_places(rule: dict[str, Json], names: list[str]) -> None:
+    source = asked(
+        ours(gib=10, ha_state="started"),
+        ours("db", 10001, gib=10, ha_state="started"),
+        theirs(500, gib=10, node=b.PVE2),
+        theirs(501, gib=10, node=b.PVE3),
+    )
+
+    unplaced = node_failures(limited(source, rule))[0].unplaced
+
+    assert [one.name for one in unplaced] == names
+    assert all("HA rule r" in one.message for one in unplaced)
+
+
+def test_maintenance_finds_and_uses_targets_that_keep_room_for_a_failure() -> None:
+    names = (*b.NODES, NodeName("pve4"))
+    small = [theirs(501 + n, gib=2, node=names[2 + n % 2]) for n in range(9)]
+    source = b.plan_input(
+        b.desired(*cluster(ours(gib=4)).desired.guests.values(), nodes=names),
+        b.observed(
+            ours(gib=4),
+            theirs(gib=20, node=b.PVE2),
+            *small,
+            nodes=map(b.node, names),
+            stores=b.storages(names),
+        ),
+        orders=[DRAIN],
+    )
+    assert targets(audited(source)) == {10000: "pve4"}  # The only place for the guest of pve2.
+
+    step = step_of(source, audited(source), b.PVE1)
+
+    assert (step.obstacles, step.without_spare) == ((), ())
+    ordered = replace(source, orders=fold([replace(DRAIN, targets=step.targets)]))
+    assert targets(audited(ordered)) == {10000: "pve2"}
 
 
 def test_nothing_is_claimed_while_a_guest_is_unreadable() -> None:

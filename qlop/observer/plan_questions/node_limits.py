@@ -1,0 +1,41 @@
+"""Read the bridges and the rules of PVE HA, for the check of node failures."""
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from qlop.model.ids import NodeName
+from qlop.model.observed.migration import NodeLimits
+from qlop.model.observed.reading import Known
+from qlop.observer.assemble import Overview
+from qlop.observer.cluster import api_reads
+from qlop.observer.plan_questions.node_offers import TIMEOUT_S, SiteReader
+from qlop.ports import PveApi
+from qlop.pve import migration
+
+PERIOD = timedelta(minutes=15)
+"""Both change rarely, and the check is only a report."""
+
+
+class NodeLimitReader:
+    """Reads the limits from time to time. If a read fails, its last result stays."""
+
+    def __init__(self, api: PveApi) -> None:
+        self._api = api
+        self._read_at: datetime | None = None
+        self._nodes: frozenset[NodeName] = frozenset()
+        self.found = NodeLimits()
+
+    async def read_due(self, now: datetime, overview: Overview) -> None:
+        """Read the limits if they are old, or if a node is new."""
+        is_fresh = self._read_at is not None and abs(now - self._read_at) < PERIOD
+        if len(overview.online) < 2 or (is_fresh and self._nodes.issuperset(overview.online)):
+            return
+        self._read_at, self._nodes = now, frozenset(overview.online)
+        site = await SiteReader(self._api).read(frozenset(), overview)
+        rules = await api_reads.ask(
+            self._api, migration.ha_rules(), migration.parse_limits, TIMEOUT_S
+        )
+        bridges = {**self.found.bridges, **site.bridges}
+        self.found = replace(
+            rules.value if isinstance(rules, Known) else self.found, bridges=bridges
+        )
