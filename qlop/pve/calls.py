@@ -6,6 +6,7 @@ Pure: a call depends only on its action. Paths, parameter names and types are va
 
 import re
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import assert_never
 
 from qlop.model.action.action import (
@@ -203,6 +204,11 @@ def _backup(action: BackUpGuest) -> PveCall:
     }
     route = "/nodes/{node}/vzdump"
     return PveCall(method=Method.POST, route=route, at={"node": action.node}, params=params)
+
+
+def without_pruning(backup: PveCall) -> PveCall:
+    """Return the call of a backup that ignores the retention of its storage."""
+    return replace(backup, params={**backup.params, "remove": 0})
 
 
 def _on_backup(

@@ -16,6 +16,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from qlop.model.action.action import BackUpGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option_table import RULES
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
@@ -47,6 +48,8 @@ def every_call() -> Iterator[PveCall]:
     yield calls.permissions()
     yield calls.guest_permissions("ani@pve", VMID)
     yield calls.accounts()
+    backups = (one for one in ACTIONS if isinstance(one, BackUpGuest))
+    yield calls.without_pruning(calls.call_for(next(backups)))
     yield calls.resources()
     yield calls.cluster_status()
     yield calls.cluster_tasks()

@@ -1,7 +1,7 @@
 """Read and change one VM. A change is only sent if its effect is missing, and no task is running."""
 
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import timedelta
 from typing import TypedDict
 
@@ -113,7 +113,7 @@ class Vm:
         )
         await self._ensure(
             "backup",
-            replace(call, params={**call.params, "remove": 0}),
+            calls.without_pruning(call),
             lambda: self.backup(storage, notes),
         )
 

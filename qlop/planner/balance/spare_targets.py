@@ -61,8 +61,8 @@ def _variants(first: Targets, demands: Sequence[Demand]) -> Iterator[Targets]:
     }
     for count in range(1, len(others) + 1):
         for changed in combinations(others, count):
-            for nodes in product(*(others[vmid] for vmid in changed)):
-                yield {**first, **dict(zip(changed, nodes, strict=True))}
+            for chosen in product(*(others[vmid] for vmid in changed)):
+                yield {**first, **dict(zip(changed, chosen, strict=True))}
 
 
 def _unplaced(source: PlanInput, nodes: Targets) -> int:

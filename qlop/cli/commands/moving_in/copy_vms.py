@@ -188,10 +188,10 @@ def _other_api(url: str, chosen: VmOptions) -> ApiSettings:
 
 
 def _state_text(record: VmRecord | None) -> str:
-    if record is None or record.step is VmStep.UNDONE:
-        return "stays in the other cluster, as before."
+    if record is None:
+        return "unchanged."
+    if record.step is VmStep.UNDONE:
+        return "is back in the other cluster. Before another attempt, delete its copy in PVE."
     if record.step is VmStep.DONE:
-        return (
-            f"is now VM {record.vmid} of this cluster. To manage it: `qlop import {record.vmid}`."
-        )
+        return f"is now VM {record.vmid} of this cluster. To manage it: `qlop import --vmid {record.vmid}`."
     return f"has stopped at '{record.step.value}', and may be down. Run the command again, or with --undo."
