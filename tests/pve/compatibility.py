@@ -48,7 +48,7 @@ def every_call() -> Iterator[PveCall]:
     yield calls.permissions()
     yield calls.guest_permissions("ani@pve", VMID)
     yield calls.accounts()
-    backups = (one for one in ACTIONS if isinstance(one, BackUpGuest))
+    backups = (one for _, one, *_ in ACTIONS if isinstance(one, BackUpGuest))
     yield calls.without_pruning(calls.call_for(next(backups)))
     yield calls.resources()
     yield calls.cluster_status()

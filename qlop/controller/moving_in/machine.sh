@@ -226,7 +226,12 @@ add_address() {
     if has_address "$1" "$2"; then return; fi
     require_free "$1" "$2"
     ip address replace "$2" brd + dev "$1"
-    arping -q -U -c 3 -I "$1" "${2%/*}" < /dev/null > /dev/null 2>&1 &
+    announce "$1" "$2"
+}
+
+# One packet only: a later one could announce an address that an undo has removed meanwhile.
+announce() {
+    if has_address "$1" "$2"; then arping -q -U -c 1 -I "$1" "${2%/*}" < /dev/null > /dev/null 2>&1 & fi
 }
 
 # The kernel also deletes the routes with this source address, so they are added again.
@@ -259,7 +264,7 @@ keep_addresses() {
         done
         # A source that boots has its old address for a moment, and routers remember that.
         read -r device _ added _ < $folder/addresses
-        if has_address "$device" "$added"; then arping -q -U -c 1 -I "$device" "${added%/*}" || true; fi
+        announce "$device" "$added"
     done
 }
 
@@ -300,13 +305,15 @@ remove_added_address() {
 
 # Give the source its address again, and start its units.
 back() {
-    if [ -e $folder/addresses ]; then
-        read -r device _ _ removed < $folder/addresses
-        [ -z "$removed" ] || require_free "$device" "$removed"
+    removed=
+    [ ! -e $folder/addresses ] || read -r device _ _ removed < $folder/addresses
+    if [ -n "$removed" ]; then
+        require_free "$device" "$removed"
         remove_address_unit
-        [ -z "$removed" ] || add_address "$device" "$removed"
+        add_address "$device" "$removed"
     fi
     release_all
+    [ -z "$removed" ] || announce "$device" "$removed"
 }
 
 clean_source() {
