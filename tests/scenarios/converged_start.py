@@ -21,6 +21,7 @@ from pvesim.guests import drives, power
 from pvesim.storage import volumes
 from qlop.controller.cycle import CycleResult
 from qlop.model.history.records import JournalRecord
+from qlop.pve.run_scripts import RECORDS
 from tests import virtual_time
 from tests.scenarios import invariants
 from tests.scenarios.daemon_run import DaemonRun, Disk, Environment, Lease
@@ -45,7 +46,7 @@ class Start:
     cloudinit: Mapping[int, dict[str, str]]
     """The content of the cloud-init drives by VMID. A cluster description has no field for it."""
     files: Mapping[int, Mapping[str, bytes]] = field(default_factory=dict)
-    """The files that qlop has written in the guests, by VMID."""
+    """The files of guests with runs, by VMID. Without them, these guests would look restored."""
 
 
 _KNOWN: dict[object, Start] = {}
@@ -131,7 +132,11 @@ def _described(spec: ClusterSpec, world: World, records: tuple[JournalRecord, ..
         spec=replace(spec, guests=(*spec.guests, *guests)),
         records=records,
         cloudinit={guest.vmid: dict(guest.cloudinit) for guest in ours},
-        files={guest.vmid: power.installed(world, guest).files for guest in ours},
+        files={
+            guest.vmid: files
+            for guest in ours
+            if RECORDS in (files := power.installed(world, guest).files)
+        },
     )
 
 
