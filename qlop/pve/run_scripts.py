@@ -61,10 +61,12 @@ def launch(action: RunAction, run_id: str) -> str:
     """Return the script that starts a run, unless another one came first.
 
     A unit of its own survives a restart of the guest agent, which an update may cause.
+    The first lines fail with a message if the disk is full or a program is missing.
     """
     command = f'flock -n -o {HOME}/lock sh "$1/run.sh" "$1" {run_id}'
     unchanged = f"grep -q '^{action.run.value} {action.after} ' {RECORDS}"
     return f"""mkdir -p {HOME}/files && echo {run_id} > {HOME}/started || exit 1
+flock -n {HOME}/started true && setsid true || exit 1
 flock -n {HOME}/lock true || {{ echo 'another run is in progress' >&2; exit {CONFLICT}; }}
 {unchanged if action.after else "true"} || {{ echo 'the guest has changed since it was read' >&2; exit {CONFLICT}; }}
 if test -d /run/systemd/system; then
@@ -100,11 +102,12 @@ state=succeeded
 error=
 if test $status != 0; then
   state=failed
-  error=$(grep -a -E '^(fatal:|failed:|ERROR!|.ERROR.:|E:)' {log} | tail -n 1)
+  error=$(grep -a -E '^(TASK|RUNNING HANDLER|fatal:|failed:) ' {log} | grep -a -B1 '^fa' | tail -n 2 | tr '\\n' ' ')
+  test -n "$error" || error=$(grep -a -E '^(ERROR!|.ERROR.:|E:)' {log} | tail -n 1)
   test -n "$error" || error="exit status $status: $(tail -n 1 {log})"
   test $status != 124 || error='it did not end within {action.timeout_s} s'
 fi
-result="$state $(cat "$1/changes") $(cat "$1/reboot") $(printf %s "$error" | head -c 300)"
+result="$state $(cat "$1/changes") $(cat "$1/reboot") $(printf %s "$error" | head -c 1500)"
 rm -rf "$1" {raw}
 {record("$result")}
 """

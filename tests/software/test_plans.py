@@ -49,7 +49,7 @@ HEAD: dict[str, Any] = {
     "at": b.NOW,
     "until": three.LATER,
 }
-NEW = History(unprovisioned=frozenset(map(three.vmid, (1, 2, 3))))
+NEW = History(unprovisioned=dict.fromkeys(map(three.vmid, (1, 2, 3)), b.NOW))
 
 
 def window(hours: int) -> tuple[CalendarWindow, ...]:
@@ -114,6 +114,7 @@ CASES: dict[str, tuple[PlanInput, list[look.Answer]]] = {
     "new-guests-do-not-ask": (site([{}, {}, None], NEW, mode=ChangeMode.ASK), [RUN, RUN, Hold.GUEST_UNREACHABLE]),
     "record-of-the-template": (site([record("b2", hardware_id="t"), DONE, DONE], NEW), [RUN, None, None]),
     "unrecorded-first-run": (site([OLD] * 3, NEW, mode=ChangeMode.ASK), [Hold.APPROVAL] * 3),
+    "new-long-ago": (replace(site([{}] * 3, NEW), now=b.NOW + timedelta(days=7)), [Hold.APPROVAL] * 3),
     "adopted-guests-ask": (site([{}] * 3), [Hold.APPROVAL] * 3),
     "restored-in-place": (site([OLD, DONE, DONE], History(provisioned={(WEB, 1): "b2"})), [Hold.APPROVAL, None, None]),
     "restored-as-successor": (site([record("a1", hardware_id="x"), record("b2", hardware_id="y"), DONE]), [Hold.APPROVAL, None, None]),

@@ -122,7 +122,8 @@ def test_check_counts_differences_and_changes_nothing(machine: Machine) -> None:
 
 
 @pytest.mark.parametrize(
-    ("hosts", "error"), [("all", "no licence"), ("db", "No play is for this guest")]
+    ("hosts", "error"),
+    [("all", "task 'app : fail': no licence"), ("db", "No play is for this guest")],
 )
 def test_failed_playbook_names_the_cause(machine: Machine, hosts: str, error: str) -> None:
     assert error in run(machine, playbook(hosts, "fail: {msg: no licence}")).error

@@ -11,6 +11,7 @@ from qlop.model.finding import Severity
 from qlop.model.ids import SubjectId
 from qlop.model.plan.verdict import Hold, held_in
 from qlop.model.status import ObjectStatus, SubjectStatus
+from qlop.model.subject import IN_GUEST_KINDS, parse_subject
 
 FAILURES_MAX = 3
 """After so many failures in a row an action is not expected to succeed."""
@@ -62,7 +63,9 @@ def judge(result: CycleResult, *, quiet_for: timedelta) -> ApplyState:
         return ApplyState.WORKING  # A trial always ends: the change is kept or undone.
     failures = final_failures(result)
     waiting = [
-        subject for subject in subjects if not subject.is_ready and subject.name not in failures
+        subject
+        for subject in subjects
+        if not subject.is_ready and _acted_on(subject.name) not in failures
     ]
     holds = [held_in(subject.verdict) for subject in waiting]
     if is_patient and any(held is None or held.reason in _TEMPORARY for held in holds):
@@ -83,7 +86,7 @@ def may_continue(
     waiting = [
         subject
         for subject in result.status.everything
-        if not subject.is_ready and subject.name not in {*except_for, *failures}
+        if not subject.is_ready and _acted_on(subject.name) not in {*except_for, *failures}
     ]
     if any(_is_on_trial(subject) for subject in waiting):
         return True
@@ -105,6 +108,13 @@ def final_failures(result: CycleResult) -> dict[str, str]:
         for action, failure in sorted([*history.unsent.items(), *history.failures.items()])
         if failure.count >= FAILURES_MAX and subject_and_verb(action)[0] not in ready
     }
+
+
+def _acted_on(name: str) -> str:
+    """Return the subject of the actions on ``name``: for a file or software, its guest."""
+    subject = parse_subject(name)
+    is_in_guest = subject is not None and subject.kind in IN_GUEST_KINDS
+    return name.split("/")[1] if is_in_guest else name
 
 
 def _is_on_trial(subject: SubjectStatus | ObjectStatus) -> bool:

@@ -165,7 +165,7 @@ class HistoryFold:
                 bad=dict(self._trials.bad),
                 lost=frozenset(self._trials.lost),
                 leftovers=dict(self._trials.leftovers),
-                unprovisioned=frozenset(self._guest_runs.unprovisioned),
+                unprovisioned=dict(self._guest_runs.unprovisioned),
                 provisioned=dict(self._guest_runs.provisioned),
                 tombstones=dict(self._tombstones),
                 interrupted_creations=dict(self._interrupted),

@@ -347,8 +347,8 @@ class History:
     """Guests that are still unhealthy after a bad change was undone."""
     leftovers: Mapping[ReplicaId, frozenset[str]] = field(default_factory=dict)
     """Snapshots for trials that still exist."""
-    unprovisioned: frozenset[VmId] = frozenset()
-    """Guests that were created with ``provision``, until a run succeeds."""
+    unprovisioned: Mapping[VmId, datetime] = field(default_factory=dict)
+    """When guests were created with ``provision``, until a run succeeds."""
     provisioned: Mapping[ReplicaId, str] = field(default_factory=dict)
     """The digest of the playbooks or the script that last succeeded."""
     tombstones: Mapping[VmId, Tombstone] = field(default_factory=dict)

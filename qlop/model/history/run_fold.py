@@ -1,5 +1,6 @@
 """Build the history of runs: which guests are new, and which playbooks each replica got last."""
 
+from datetime import datetime
 from hashlib import sha256
 
 from qlop.model.action.action import Verb
@@ -22,16 +23,16 @@ class RunFold:
     """The runs of ``History``, updated with each new record."""
 
     def __init__(self) -> None:
-        self.unprovisioned: set[VmId] = set()
+        self.unprovisioned: dict[VmId, datetime] = {}
         self.provisioned: dict[ReplicaId, str] = {}
 
     def succeed(self, intended: Intended) -> None:
         """Note a successful action."""
         is_creation = TRAITS[intended.verb].is_creation
         if is_creation and EXPECTS_RUN in intended.expects:
-            self.unprovisioned.add(intended.vmid)
+            self.unprovisioned[intended.vmid] = intended.at
         elif is_creation or intended.verb in {Verb.PROVISION, Verb.DESTROY}:
-            self.unprovisioned.discard(intended.vmid)
+            self.unprovisioned.pop(intended.vmid, None)
         if intended.verb is Verb.PROVISION:
             self.provisioned[intended.replica] = intended.expects.get(EXPECTS_BASIS, "")
 

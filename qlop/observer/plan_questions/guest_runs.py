@@ -22,10 +22,12 @@ class GuestRunReader:
     def __init__(self, reader: RunReader) -> None:
         self._reader = reader
         self._read_at: dict[VmId, tuple[datetime, timedelta]] = {}
+        self._changed: set[VmId] = set()
         self.found: Mapping[VmId, Known[GuestRuns] | Unknown] = {}
 
     def forget(self, vmid: VmId) -> None:
         """Read the records of a guest again in the next observation."""
+        self._changed.add(vmid)
         self.found = {other: found for other, found in self.found.items() if other != vmid}
 
     async def read_due(self, now: datetime, wanted: Collection[RunPlace]) -> None:
@@ -51,6 +53,7 @@ class GuestRunReader:
         found: Known[GuestRuns] | Unknown = Unknown(f"no answer in {DEADLINE_S:.0f} s")
         if is_first:
             self._read_at[place.vmid], self.found = (now, pause), {**self.found, place.vmid: found}
+        self._changed.discard(place.vmid)
         try:
             runs = await self._reader.runs(place)
         except PortError as error:
@@ -58,4 +61,6 @@ class GuestRunReader:
         else:
             is_running = any(run.state is RunState.RUNNING for run in runs.values())
             found, pause = Known(runs), SOON if is_running else PERIOD
+        if place.vmid in self._changed:
+            return  # An action has ended meanwhile, so the answer may be outdated.
         self._read_at[place.vmid], self.found = (now, pause), {**self.found, place.vmid: found}

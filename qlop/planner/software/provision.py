@@ -1,6 +1,7 @@
 """Decide whether a guest needs its playbooks or its script, or a check for drift."""
 
 from collections.abc import Sequence
+from datetime import timedelta
 
 from qlop.model.desired.change_policy import PROVISION, ChangeMode
 from qlop.model.desired.rollout import RollbackMode
@@ -20,6 +21,11 @@ from qlop.planner.preconditions.readiness import condition_of
 from qlop.planner.rollback import trial
 from qlop.planner.software import failed_runs
 from qlop.planner.software.run_steps import RunGuest, run_step, with_snapshot
+
+NEW_FOR = timedelta(days=7)
+"""After this time, people may have put a new guest into use without its playbooks."""
+
+_FIRST_RUN = "this is the first run in a guest that may have been set up by hand"
 
 
 def reason_to_run(one: RunGuest, provision: DesiredProvision, failed: failed_runs.Failures) -> str:
@@ -43,7 +49,7 @@ def plan_run(
 ) -> Proposal:
     """Return the run of a guest, or why it waits. ``failure`` is that of its last attempt."""
     last, want = one.runs.get(RunKind.PROVISION), one.want
-    doubt = "" if one.is_new or failure else _doubt(builder, one, provision)
+    doubt = "" if failure else _doubt(builder, one, provision)
     fallback = last.good_digest if last is not None else ""
     step = run_step(
         one, RunKind.PROVISION, doubt or reason, basis=provision.digest, fallback=fallback
@@ -100,6 +106,9 @@ def _doubt(builder: PlanBuilder, one: RunGuest, provision: DesiredProvision) -> 
     A playbook may overwrite what people have set up. It may also be the reason for a restore.
     """
     last, history = one.runs.get(RunKind.PROVISION), builder.source.history
+    if one.is_new:
+        age = builder.source.now - history.unprovisioned[one.guest.vmid]
+        return "" if age < NEW_FOR else _FIRST_RUN
     if last is not None and last.basis == provision.digest:
         return ""
     is_older = history.provisioned.get(replica_of(one.want)) == provision.digest
@@ -109,7 +118,7 @@ def _doubt(builder: PlanBuilder, one: RunGuest, provision: DesiredProvision) -> 
         return "the guest was restored or rolled back, and has an earlier version"
     created = history.reservations.get(replica_of(one.want))
     if last is None and (created is None or created.vmid != one.guest.vmid):
-        return "this is the first run in a guest that may have been set up by hand"
+        return _FIRST_RUN
     return ""
 
 

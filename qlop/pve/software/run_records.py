@@ -14,15 +14,18 @@ from qlop.pve.run_scripts import RECORDS
 READ_S = 20.0
 RECORDS_CHARS_MAX = 8192
 """A guest has at most four records."""
+ERROR_CHARS_MAX = 300
 INTERRUPTED = "it was interrupted, for example by a reboot or a full disk"
 
 _RECORD = re.compile(
     rf"^(?P<kind>{'|'.join(kind.value for kind in RunKind)}) (?P<id>[0-9a-f]{{16}})"
     r" at=(?P<at>[0-9]{1,10}) guest=(?P<guest>[!-~]*) basis=(?P<basis>[0-9a-f]*)"
     r" fallback=(?P<fallback>[0-9a-f]*) (?P<pid>[0-9]{1,10}) (?P<state>running|succeeded|failed)"
-    r" (?P<changes>[0-9]{0,9}) (?P<reboot>[01]?) (?P<error>.{0,300})",
+    r" (?P<changes>[0-9]{0,9}) (?P<reboot>[01]?) (?P<error>.*)",
     re.MULTILINE,
 )
+_TASK = re.compile(r"(?:TASK|RUNNING HANDLER) \[(.*?)\] \*")
+_CAUSE = re.compile(r'"(?:msg|stderr)": "((?:[^"\\]|\\.)+)')
 
 
 def heading(kind: RunKind, run: GuestRun) -> str:
@@ -46,10 +49,18 @@ def parse_records(text: str) -> GuestRuns:
             pid=int(found["pid"]),
             changes=int(found["changes"] or 0),
             needs_reboot=found["reboot"] == "1",
-            error=printable(found["error"]).rstrip(": "),
+            error=_summary(printable(found["error"])),
         )
         for found in _RECORD.finditer(text[:RECORDS_CHARS_MAX])
     }
+
+
+def _summary(error: str) -> str:
+    """Return an error in a few words. Ansible prints a failed task with its whole result."""
+    task, causes = _TASK.match(error), _CAUSE.findall(error)
+    if causes:
+        error = ": ".join([f"task '{task[1]}'", *causes] if task else causes).replace("\\n", " ")
+    return error[:ERROR_CHARS_MAX].rstrip(": ")
 
 
 def printable(text: str) -> str:
@@ -106,7 +117,7 @@ class RunReader:
         async with self.required_logins()(place) as shell:
             result = await shell.run(command, timeout_s=READ_S)
         if result.status:
-            reason = " ".join(printable(result.errors).split())[:300]
+            reason = " ".join(printable(result.errors).split())[:ERROR_CHARS_MAX]
             raise PortError(ErrorKind.DENIED, f"{path} can't be read as root: {reason}")
         return result.output
 

@@ -103,6 +103,13 @@ def test_apply_ends_when_nothing_more_can_be_done(
     assert apply_state.judge(found, quiet_for=quiet_for) is expected
 
 
+def test_apply_does_not_wait_for_the_software_of_a_failed_guest() -> None:
+    waiting = Held(reason=Hold.BACKOFF, message="x")
+    found = result(subject(waiting), subject(waiting, name="provision/web-1"), history=failed(3))
+
+    assert apply_state.judge(found, quiet_for=NOTHING) is ApplyState.FAILED
+
+
 def test_invalid_manifests_end_apply_at_once() -> None:
     status = replace(worlds.STATUS, findings=(BAD,))
     found = CycleResult(status=status, plan=None, source=None)

@@ -1,0 +1,5 @@
+base: provisioned
+start: empty
+slow: a load test and a rollout
+script:
+  - {at: 400, replace: {provision/web/site.yml: ["echo 1", "echo 2"]}}
