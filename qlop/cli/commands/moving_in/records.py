@@ -11,7 +11,7 @@ from pydantic import TypeAdapter, ValidationError
 from qlop.cli.setup import files
 from qlop.cli.support import order_options
 from qlop.cli.support.terminal import CommandError
-from qlop.controller.lease import FileLease
+from qlop.controller.lease.file_lease import FileLease
 from qlop.render.formats.json_value import json_value
 from qlop.settings import Settings
 from qlop.trail.writer import Trail
