@@ -28,8 +28,8 @@ done"""
 
 
 def packages(purpose: str, names: Sequence[str], masked: Sequence[str] = ()) -> DesiredFile:
-    """Return the file that installs missing Debian packages. ``masked`` units never start."""
-    mask = f"systemctl -q mask --now {shlex.join(masked)} || exit\n" if masked else ""
+    """Return the file that installs missing Debian packages. ``masked`` units are not started."""
+    mask = f"systemctl -q mask {shlex.join(masked)} || exit\n" if masked else ""
     return _record(f"{purpose}.packages", names, ("sh", "-c", mask + _INSTALL, "qlop", *names))
 
 
@@ -41,7 +41,7 @@ def unit(name: str, text: str) -> DesiredFile:
 
 def enabled(purpose: str, units: Sequence[str]) -> DesiredFile:
     """Return the file that starts units, now and at each boot."""
-    return _record(f"{purpose}.units", units, ("systemctl", "-q", "enable", "--now", *units))
+    return _record(f"{purpose}.units", units, ("systemctl", "enable", "--now", *units))
 
 
 @cache

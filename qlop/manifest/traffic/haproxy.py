@@ -163,7 +163,7 @@ def _client_tables(services: Sequence[Published]) -> Iterator[Iterator[str]]:
 
 def _choice(one: Published) -> Iterator[str]:
     name, condition = one.route.service, _is_host(one)
-    if not one.spec.waf:
+    if not one.spec.waf:  # With a firewall, reads take the way of the writes, which leads to it.
         yield f"use_backend {name} if METH_GET {condition}"  # METH_GET includes HEAD.
     yield f"use_backend {name}.writes if {condition}"
 
