@@ -40,7 +40,7 @@ def test_peers_have_access_only_while_the_manifest_says_so(guide: Guide, tmp_pat
         shell = Shell(directory=tmp_path, environment=real.site.environment)
         devices = set_up(real, guide, shell)
         phone, laptop = devices.phone, devices.laptop
-        with run_daemon(real.site) as daemon:
+        with run_daemon(real.site, QLOP_INTERVAL="2s") as daemon:
             wait_until(lambda: daemon.metric('qlop_vpn_peers{guest="vpn"}') == 2, why=daemon.log)
             gateway = real.guest("vpn")
             backup = gateway.sh(f"cat {LIST_PATH}")
@@ -69,7 +69,7 @@ def test_peers_have_access_only_while_the_manifest_says_so(guide: Guide, tmp_pat
 
         restore(gateway, backup)
         assert admitted(gateway) == []
-        with run_daemon(real.site) as daemon:
+        with run_daemon(real.site, QLOP_INTERVAL="2s") as daemon:
             wait_until(lambda: admitted(gateway), why=daemon.log)
             assert admitted(gateway) == remaining
             wait_until(lambda: "vpn-access-ended" in str(trail))

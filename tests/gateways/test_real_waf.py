@@ -122,6 +122,7 @@ def test_daemon_reports_attacks_and_rules_that_do_not_work(guide: Guide, tmp_pat
             )
             shown = guide.run(Shell(directory=tmp_path, environment=real.site.environment))
             assert daemon.metric('qlop_gateway_working{guest="lb",kind="waf"}') == 0
+            assert "was not blocked" in real.site.qlop("doctor").stdout
             elsewhere = f"{trail} {daemon.log()} {daemon.get('/status')} {daemon.get('/metrics')}"
 
     (record,) = [one for one in trail if one["event"] == "waf-finding"]

@@ -22,7 +22,7 @@ SPACE_LOW = GIB
 """Free space for the journal. Without a journal entry qlop makes no change."""
 SSH_TIMEOUT_S = 6.0
 GIT_TIMEOUT_S = 5.0
-_OF_DAEMON = ("git-", "notification-", "secret-")
+_OF_DAEMON = ("git-", "notification-", "secret-", "gateway-", "vpn-")
 """The codes of warnings that the daemon may have although the checks of this command pass."""
 
 
