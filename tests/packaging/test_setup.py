@@ -90,7 +90,7 @@ def test_all_missing_packages_are_in_one_command(machine: Path) -> None:
 
     assert set_up(machine, "--test").stderr.endswith(
         "apt-get install chromium etcd-server socat lego pebble"
-        " curl git openssh-client prometheus prometheus-alertmanager"
+        " curl git openssh-client prometheus prometheus-alertmanager ansible-core sudo"
         " man-db procps openssl rsync iputils-arping systemd postgresql mariadb-client zstd"
         " age fakeroot\n"
     )

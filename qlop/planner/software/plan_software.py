@@ -6,8 +6,9 @@ record or a failed update is reported, and the guest is still healed and changed
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from datetime import timedelta
 
-from qlop.model.action.action import CloneGuest, CreateGuest
+from qlop.model.action.action import CloneGuest, CreateGuest, Verb
 from qlop.model.desired.software.provision import DesiredProvision
 from qlop.model.desired.state import DesiredService
 from qlop.model.guest.guest import Power
@@ -22,6 +23,9 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, replica_of
 from qlop.planner.software import failed_runs, os_updates, provision
 from qlop.planner.software.run_steps import RunGuest, run_guest
+
+BOOT = timedelta(minutes=3)
+"""For this time after a start, a silent guest has no verdict on its updates, like a stopped one."""
 
 _BUSY = Held(
     reason=Hold.TASK_RUNNING,
@@ -72,15 +76,7 @@ class SoftwarePlan:
                 continue
             failed = failed_runs.failures(builder, guests, RunKind.UPDATE)
             for one in guests:
-                trial = builder.trial(one.want, one.guest)
-                is_watched = trial is not None and trial.run is not None
-                if replica_of(one.want) in builder.in_flight or one.is_busy or is_watched:
-                    self._as_guest[_subject(SubjectKind.OS_UPDATES, one)] = one.want.name
-                elif one.unread:
-                    builder.set_object_verdict(_subject(SubjectKind.OS_UPDATES, one), _unread(one))
-                else:
-                    proposal = os_updates.plan_update(builder, one, guests, failed)
-                    self._add_routine(SubjectKind.OS_UPDATES, one, proposal)
+                self._plan_update(one, guests, failed)
 
     def hold_further_runs(self) -> None:
         """Hold the runs that wait for a run in another guest. This comes after the other gates."""
@@ -122,6 +118,27 @@ class SoftwarePlan:
                 )
             if one.is_new and (held := self._blocked.get(name) or self._waiting.get(name)):
                 builder.hold(name, held)  # A restart would not help a guest without software.
+
+    def _plan_update(
+        self, one: RunGuest, guests: Sequence[RunGuest], failed: failed_runs.Failures
+    ) -> None:
+        builder, subject = self._builder, _subject(SubjectKind.OS_UPDATES, one)
+        trial, started = builder.trial(one.want, one.guest), builder.last_starts.get(one.want.name)
+        running = builder.in_flight.get(replica_of(one.want))
+        is_watched = trial and trial.run and trial.run.kind is RunKind.UPDATE
+        if (
+            is_watched
+            or one.is_busy
+            or (running and running.intended.verb is Verb.UPDATE_PACKAGES)
+        ):
+            self._as_guest[subject] = one.want.name
+        elif not one.unread:
+            proposal = os_updates.plan_update(builder, one, guests, failed)
+            self._add_routine(SubjectKind.OS_UPDATES, one, proposal)
+        elif not failed and started is not None and builder.source.now < started + BOOT:
+            builder.replan_at(started + BOOT)
+        else:
+            builder.set_object_verdict(subject, _unread(one))
 
     def _add(self, one: RunGuest, proposal: Proposal) -> None:
         builder, name = self._builder, one.want.name
