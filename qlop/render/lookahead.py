@@ -11,6 +11,7 @@ from qlop.model.action.action import (
     ProtectBackup,
     ReassignDisk,
     ResizeDisk,
+    SetServers,
     verb_of,
 )
 from qlop.model.plan.plan import Plan, Planned
@@ -27,7 +28,8 @@ def lookahead_lines(plan: Plan, later: Sequence[Planned], *, whole: bool) -> lis
 
     ``whole`` means that no other actions follow them.
     """
-    shown = new_actions(plan, later)
+    # The same change of servers can follow several times, but `later` has each action once.
+    shown = [one for one in new_actions(plan, later) if not isinstance(one.action, SetServers)]
     if not shown and whole:
         return []
     lines = [line(Span("Then", Tone.STRONG), ", if these actions succeed:")]

@@ -90,8 +90,11 @@ def plan_lines(plan: Plan) -> list[Line]:
     return [*lines, summary_line(plan)]
 
 
-def summary_line(plan: Plan) -> Line:
-    """Return the number of changed, held and converged guests, and the worst impact."""
+def summary_line(plan: Plan, later: Sequence[Planned] = ()) -> Line:
+    """Return the number of changed, held and converged guests, and the worst impact.
+
+    The impact includes the ``later`` actions: a plan may only prepare them, as a drain does.
+    """
     symbols = [_symbol(actions) for actions in _by_subject(plan.actions).values()]
     counts = {
         "create": symbols.count("+"),
@@ -110,7 +113,7 @@ def summary_line(plan: Plan) -> Line:
     summary = f"{', '.join(parts)}, {converged} converged."
     if not plan.actions:
         return line(Span("Plan: ", Tone.STRONG), summary)
-    worst = max(planned.impact for planned in plan.actions)
+    worst = max(planned.impact for planned in (*plan.actions, *later))
     return line(
         Span("Plan: ", Tone.STRONG),
         f"{summary} {counted(len(plan.actions), 'action')}, worst impact: ",

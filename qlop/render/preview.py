@@ -7,7 +7,7 @@ from qlop.render.formats.line import Line, line
 from qlop.render.formats.time_zone import in_zone
 from qlop.render.lookahead import lookahead_lines
 from qlop.render.node_failure import failure_warnings
-from qlop.render.plan import action_document, plan_document, plan_lines
+from qlop.render.plan import action_document, plan_document, plan_lines, summary_line
 from qlop.render.preview_markdown import preview_markdown
 
 
@@ -17,7 +17,7 @@ def preview_lines(preview: Preview) -> list[Line]:
     if plan is None:
         return findings_lines(preview.findings)
     findings = [finding for finding in preview.findings if finding not in plan.findings]
-    *body, summary = plan_lines(plan)
+    body, summary = plan_lines(plan)[:-1], summary_line(plan, preview.later)
     body += failure_warnings(preview.node_failures)
     later = lookahead_lines(plan, preview.later, whole=preview.later_is_whole)
     lines = [*findings_lines(findings), *body, *([*later, line()] if later else []), summary]

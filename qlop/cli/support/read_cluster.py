@@ -122,7 +122,7 @@ async def observe(parts: Components) -> CycleResult:
 
 def _needs_health(plan: Plan) -> bool:
     """Return whether any change is held that health checks may allow."""
-    holds = [held_in(verdict.verdict) for verdict in plan.verdicts.values()]
+    holds = [held_in(verdict.verdict) for verdict in plan.all_verdicts]
     return bool(plan.balance) or any(
         held is not None and held.reason in _NEED_HEALTH for held in holds
     )
