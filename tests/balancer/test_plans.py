@@ -21,6 +21,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import Hold, held_in
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
+from qlop.render.plan import summary_line
 from tests import builders as b
 from tests.planner.healing.test_ordered_restarts import ORDER
 
@@ -101,6 +102,24 @@ def test_next_step_follows_from_the_observation(name: str) -> None:
 
     assert [*steps, *([held.reason] if held else [])] == expected
     assert audit(source, plan) == ()
+
+
+@pytest.mark.parametrize("is_up", [True, False])
+def test_guest_without_a_check_keeps_its_old_address_while_that_works(*, is_up: bool) -> None:
+    source = site(haproxy(Slot(server=replace(ONE, address="10.0.0.99"), is_up=is_up)))
+    services = {name: replace(one, checks=()) for name, one in source.desired.services.items()}
+    plan = planner.plan(replace(source, desired=replace(source.desired, services=services)))
+
+    assert [one.reason for one in plan.actions] == ([] if is_up else ["web-1 joins"])
+
+
+def test_summary_has_the_impact_of_the_change_after_the_drain() -> None:
+    source = site(haproxy(), RESTART)
+    plan = planner.plan(source)
+    later = planner.plan(site(haproxy(DRAINED), RESTART)).actions
+
+    assert "no impact" in str(summary_line(plan))
+    assert "no impact" not in str(summary_line(plan, later))
 
 
 def test_audit_refuses_a_restart_without_a_drain() -> None:

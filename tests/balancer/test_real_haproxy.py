@@ -90,6 +90,9 @@ def test_wrong_configuration_is_refused_and_a_correct_one_follows(
     process = balancer.process()
     error = balancer.equip(desired(*SINGLE, (HOST, f"{HOST}, haproxy: [compresion algo gzip]")))
     assert "unknown keyword 'compresion'" in error
+    balancer.machine.sh("setsid socat TCP-LISTEN:81,fork - > /dev/null 2>&1 &")
+    wait_until(lambda: ":81 " in balancer.machine.sh("ss -ltn"))
+    assert "Another program uses port 81" in balancer.equip(desired(*SINGLE, (HOST, "listen: 81")))
     assert (balancer.process(), {*ask(LB, *READS)}) == (process, {"1", "2"})
 
     tcp = second_service("{port: 8080, protocol: tcp}")

@@ -35,7 +35,14 @@ echo 'HAProxy did not start a new process. Is a port in use? See: journalctl -u 
 exit 1"""
 """systemd only sends a signal. It also reports success if HAProxy can't open a port."""
 
-_CHECK = 'haproxy -c -f "$1" > /dev/null 2>&1 || { haproxy -c -f "$1" 2>&1 | grep ALERT; exit 1; }'
+_CHECK = """\
+haproxy -c -f "$1" > /dev/null 2>&1 || { haproxy -c -f "$1" 2>&1 | grep ALERT; exit 1; }
+for port in $2; do
+  if ! grep -qs "bind .*:$port"'\\b' "$3" && ss -Hltnp "sport = :$port" | grep .; then
+    echo "Another program uses port $port."; exit 1
+  fi
+done"""
+"""If HAProxy can't open one port during a reload, it also loses the ports that it had."""
 
 _GLOBAL = f"""\
 global
@@ -86,7 +93,15 @@ def config_file(services: Sequence[Published], challenged: Sequence[str]) -> Des
         + "".join(_waf_health(services))
         + "".join("\n" + "\n  ".join(lines) + "\n" for lines in sections),
         prepare=("mkdir", "-p", *folders) if folders else (),
-        check=("sh", "-c", _CHECK, "qlop", NEW_FILE),
+        check=(
+            "sh",
+            "-c",
+            _CHECK,
+            "qlop",
+            NEW_FILE,
+            " ".join(map(str, ports(services, challenged))),
+            CONFIG_FILE,
+        ),
         apply=("sh", "-c", RELOAD),
     )
 

@@ -45,7 +45,7 @@ def equip(entry: Entry, lowered: Lowered, site: Site) -> Lowered:
         return equipment.with_findings(lowered, findings)
     addresses = [static_address(guest) for guest in lowered.guests]
     challenged = addresses if spec.acme is not None and spec.acme.dns is None else []
-    packages, units = ["haproxy", "socat", "openssl"], ["haproxy"]
+    packages, units = ["haproxy", "socat", "openssl", "iproute2"], ["haproxy"]
     files = [*certificates.secret_files(services, site.secrets)]
     wafs = {str(one.route.service): one.spec.waf for one in services if one.spec.waf}
     files += waf_files.files(wafs)

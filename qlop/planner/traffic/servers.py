@@ -11,9 +11,10 @@ from dataclasses import replace
 from qlop.model.action.action import ConfigureGuest, MigrateGuest, Verb
 from qlop.model.action.traits import takes_down, traits_of
 from qlop.model.desired.contact_address import static_address
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.balancer_server import Server
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition
+from qlop.model.guest.health import Condition, NetworkCheck
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ReplicaId, ServiceName
 from qlop.model.plan.plan import PlannedAction
@@ -89,10 +90,17 @@ def _server(builder: PlanBuilder, balancer: BalancerGuest, replica: ReplicaId) -
         return None
     if readiness_of(builder, want)[0] is not Condition.HEALTHY or _is_changing_servers(builder):
         return have
-    if have is not None and not isinstance(builder.verdicts[want.name].verdict, Converged):
-        return replace(have, is_drained=False)  # The guest may not have its new address yet.
-    port = balancer.routes[want.service].port
-    return Server(service=want.service, index=want.index, address=static_address(want), port=port)
+    address, port = static_address(want), balancer.routes[want.service].port
+    if have is not None and (have.is_drained or balancer.slots[replica].is_up):
+        # A working server stays, until the guest is known to have its new address and port.
+        address = address if _is_checked_at_address(builder, want) else have.address
+        port = port if isinstance(builder.verdicts[want.name].verdict, Converged) else have.port
+    return Server(service=want.service, index=want.index, address=address, port=port)
+
+
+def _is_checked_at_address(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    checks = builder.source.desired.services[want.service].checks
+    return any(isinstance(check, NetworkCheck) for check in checks)
 
 
 def _is_changing_servers(builder: PlanBuilder) -> bool:

@@ -16,7 +16,7 @@ _CONTENTS: Mapping[str, tuple[str, ...]] = {
     "curl": (),
     "ansible-core": ("ansible-playbook",),
     "haproxy": ("haproxy", "haproxy.service"),
-    "iproute2": (),
+    "iproute2": ("ss",),
     "keepalived": ("keepalived", "keepalived.service"),
     "lego": ("lego",),
     "libnginx-mod-http-modsecurity": (),
