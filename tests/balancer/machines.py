@@ -8,6 +8,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+from typing_extensions import override
+
 from pvesim.real.machine import Machine
 from qlop.model.action.action import SetServers, WriteFile
 from qlop.model.desired.state import Desired
@@ -110,6 +112,11 @@ def application(address: str) -> Iterator[Application]:
 
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
+
+        @override
+        def handle(self) -> None:
+            with contextlib.suppress(ConnectionError):  # HAProxy ends its checks with a reset.
+                super().handle()
 
         def do_GET(self) -> None:
             app.answer(indexes[self.server], self)
