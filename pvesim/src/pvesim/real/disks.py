@@ -51,8 +51,9 @@ class Disks:
 
     def __init__(self) -> None:
         script = f"mount -t tmpfs -o mode=700 pvesim {MOUNT} && echo ready && exec cat"
-        self._holder = host.start("unshare", "--mount", "sh", "-c", script)
+        self._holder = host.start("unshare", "--mount", "--net", "sh", "-c", script)
         self.pid = self._holder.pid
+        """The process that has the mount. Its network namespace is new and empty."""
         self._folder = Path(f"/proc/{self.pid}/root{MOUNT}")
         self._numbers = itertools.count(1)
         (self._folder / "root").mkdir()

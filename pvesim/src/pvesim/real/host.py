@@ -8,6 +8,8 @@ from pvesim.messages import PvesimError
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 PYTHON = "/usr/bin/python3"
+AS_ROOT = ("unshare", "--map-root-user", "--map-auto")
+"""Runs a command as root of a new user namespace."""
 _PACKAGES = {
     PYTHON: "python3",
     "dpkg": "dpkg",
@@ -16,6 +18,10 @@ _PACKAGES = {
     "sshd": "openssh-server",
     "sysctl": "procps",
 }
+
+
+class NeedsRootError(PvesimError):
+    """The program must be started again, as root or with ``AS_ROOT``."""
 
 
 def check() -> None:
@@ -30,9 +36,9 @@ def check() -> None:
             f"Real guests need Debian and more programs. As root: apt-get install {' '.join(missing)}"
         )
     if os.geteuid() != 0:
-        raise PvesimError(
+        raise NeedsRootError(
             "Real guests need root, or a user namespace. Install the package uidmap, and put this "
-            "before your command: unshare --map-root-user --map-auto"
+            f"before your command: {' '.join(AS_ROOT)}"
         )
 
 
@@ -72,5 +78,7 @@ def start(*words: str) -> subprocess.Popen[bytes]:
         with process:
             process.stdin.close()
             output = (first + process.stdout.read()).decode(errors="replace").strip()
-        raise PvesimError(f"This machine can't run real guests: {output}")
+        raise PvesimError(
+            f"This machine can't run real guests. In a container they need all privileges.\n{output}"
+        )
     return process

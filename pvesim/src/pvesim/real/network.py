@@ -7,8 +7,10 @@ import contextlib
 import ctypes
 import itertools
 import os
+import socket
 import threading
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from ipaddress import IPv4Interface
 from pathlib import Path
@@ -19,6 +21,7 @@ from pvesim.real.disks import Disks
 from pvesim.real.machine import Machine
 
 ADDRESS = "10.10.10.10"
+_CONNECT_S = 5.0
 _NETWORK_NAMESPACE = 0x40000000
 
 
@@ -44,16 +47,28 @@ class Card:
 class Network:
     """The router and the machines. Programs on the router have the source ``address``."""
 
-    def __init__(self, disks: Disks, address: str) -> None:
-        """Set up the network namespace of ``disks``, which ``closed_network`` has created."""
+    def __init__(self, address: str = ADDRESS) -> None:
+        host.check()
         self.address = address
-        self.disks = disks
+        self.disks = disks = Disks()
         self._bridges: dict[str, str] = {}
         self._cards: dict[Machine, Sequence[Card]] = {}
         self._numbers = itertools.count(1)
         self._lock = threading.RLock()
         _ip(disks.pid, ["link set lo up", f"address add {address}/32 dev lo"])
-        Path("/proc/sys/net/ipv4/ip_forward").write_bytes(b"1")
+        host.run("nsenter", f"--target={disks.pid}", "--net", "sysctl", "net.ipv4.ip_forward=1")
+
+    def dial(self, target: tuple[str, int], *, source: Machine | None = None) -> socket.socket:
+        """Open a TCP connection from a machine, by default from the router. Any thread may call."""
+
+        def inside() -> socket.socket:
+            _enter(f"/proc/{(source or self.disks).pid}/ns/net")
+            return socket.create_connection(target, _CONNECT_S)
+
+        with ThreadPoolExecutor(1) as thread:
+            connection = thread.submit(inside).result()
+        connection.settimeout(None)
+        return connection
 
     def add_machine(self, name: str, address: str) -> Machine:
         """Boot a machine that is no guest, with an address such as ``10.10.60.5/24``."""
@@ -106,9 +121,10 @@ class Network:
         machine.kill()
 
     def close(self) -> None:
-        """End all machines."""
+        """End all machines, and free their disks."""
         while self._cards:
             self._cards.popitem()[0].kill()
+        self.disks.close()
 
     def _bridge(self, card: Card) -> str:
         subnet = card.address.network
@@ -136,23 +152,24 @@ def closed_network(address: str = ADDRESS) -> Iterator[Network]:
     Raises:
         PvesimError: this machine or this user can't run real guests.
     """
-    host.check()
-    libc = ctypes.CDLL(None, use_errno=True)
-    with Path("/proc/thread-self/ns/net").open("rb") as before:
-        if libc.unshare(_NETWORK_NAMESPACE) != 0:
-            raise PvesimError(
-                f"Real guests need a network namespace: {os.strerror(ctypes.get_errno())}. "
-                "A container must be privileged."
-            )
+    with (
+        Path("/proc/thread-self/ns/net").open("rb") as before,
+        contextlib.closing(Network(address)) as network,
+    ):
+        _enter(f"/proc/{network.disks.pid}/ns/net")
         try:
-            with (
-                contextlib.closing(Disks()) as disks,
-                contextlib.closing(Network(disks, address)) as network,
-            ):
-                yield network
+            yield network
         finally:
             # A user namespace may not return to the host's network. The thread then keeps loopback.
-            libc.setns(before.fileno(), _NETWORK_NAMESPACE)
+            with contextlib.suppress(PermissionError):
+                _enter(f"/proc/self/fd/{before.fileno()}")
+
+
+def _enter(namespace: str) -> None:
+    """Move this thread into a network namespace."""
+    with Path(namespace).open("rb") as file:
+        if ctypes.CDLL(None, use_errno=True).setns(file.fileno(), _NETWORK_NAMESPACE) != 0:
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), namespace)
 
 
 def _ip(pid: int, commands: Sequence[str]) -> None:
