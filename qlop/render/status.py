@@ -17,6 +17,7 @@ from qlop.render.commit import commit_text
 from qlop.render.drain import drain_lines
 from qlop.render.finding import finding_document, findings_lines
 from qlop.render.formats.duration import age_text
+from qlop.render.formats.folded_files import fold_files
 from qlop.render.formats.json_value import Document, Plain, json_value
 from qlop.render.formats.line import Line, Span, Tone, line, table
 from qlop.render.formats.time_zone import in_zone
@@ -65,7 +66,7 @@ def status_lines(status: Status, *, now: datetime, stale_after: timedelta) -> li
     lines += _outage_lines(down, status.zone)
     lines += [line(Span("gap: ", Tone.WARN), gap) for gap in status.gaps]
     lines += fuse_lines(status.fuses)
-    objects = [(Span(item.name), *verdict_spans(item)) for item in status.objects]
+    objects = [(Span(item.name), *verdict_spans(item)) for item in fold_files(status.objects)]
     sections = {
         "Not healthy": _named_lines(unhealthy_rows(others, now)),
         "Orders": order_lines(with_end(status.orders), now=now),
