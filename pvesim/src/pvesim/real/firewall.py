@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator
+from copy import deepcopy
 
 from pvesim.core.engine import World
 from pvesim.core.state import Guest
@@ -19,15 +20,17 @@ class GuestFirewall:
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
-        self._source = ""
+        self._source: object = None
         self._rules: list[str] = []
 
     def update(self, world: World, guest: Guest) -> None:
         """Load the rules of the guest, if they have changed."""
         if not self._rules and f"guest/{guest.vmid}" not in world.firewall:
             return
-        source = repr((world.firewall, world.rules, guest.config))
-        if source != self._source and (rules := [*_rules(world, guest)]) != self._rules:
+        source = (world.firewall, world.rules, guest.config)
+        if source == self._source:
+            return
+        if (rules := [*_rules(world, guest)]) != self._rules:
             lines = (
                 f"add table {_TABLE}",
                 f"add set {_TABLE} logged {{ type ipv4_addr . ipv4_addr . inet_proto . inet_service; flags dynamic; }}",
@@ -41,7 +44,7 @@ class GuestFirewall:
             done = self._machine.run(["nft", "-f", "-"], stdin="\n".join(lines).encode())
             assert not done.err, f"nftables refuses the rules of {guest.vmid}: {done.err!r}"
             self._rules = rules
-        self._source = source
+        self._source = deepcopy(source)
 
     def write_log(self, world: World, guest: Guest) -> None:
         """Add one line to the node's log for each client and port since the last call."""

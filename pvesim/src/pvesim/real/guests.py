@@ -88,7 +88,9 @@ class RealGuests:
 
     def system(self, guest: Guest) -> _System | None:
         """Return the operating system of a guest, if it is a real one."""
-        self.update()
+        known = self._systems.get(guest.vmid)
+        if known is None or not self._is_current(guest.vmid, known):
+            self.update()
         return self._systems.get(guest.vmid)
 
     def write_firewall_logs(self) -> None:

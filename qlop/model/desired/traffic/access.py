@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import Enum
+from functools import lru_cache
 from ipaddress import ip_network
 
 from qlop.model.ids import GuestName, ServiceName
@@ -74,7 +75,8 @@ def canonical(addresses: Iterable[str]) -> tuple[str, ...]:
     return tuple(sorted({str(ip_network(address, strict=False)) for address in addresses}))
 
 
-def contains(addresses: Iterable[str], address: str) -> bool:
+@lru_cache(maxsize=4096)
+def contains(addresses: tuple[str, ...], address: str) -> bool:
     """Return whether one of ``addresses`` contains this address, or this whole network."""
     inner = ip_network(address)
     return any(inner[0] in outer and inner[-1] in outer for outer in map(ip_network, addresses))
