@@ -28,6 +28,7 @@ PARTS = {
     "dispatch": "save of a manifest to first mutation sent",
     "doctor": "`qlop doctor`, against one read of the cluster",
     "dumps": "dumping a database, against the bare pipe",
+    "experiment": "50 users during a rollout, a node drain and a power cut",
     "git": "git push to commit in force, with a webhook",
     "health": "health checks of 3,000 guests every 10 s, and restarts of hung services",
     "makespan": "creating guests, in simulated time",

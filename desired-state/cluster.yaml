@@ -4,7 +4,7 @@
 #   pve2  Dell R250  8 cores  32 GB  1 TB
 #   pve3  Dell T150  4 cores  24 GB  1 TB
 #
-# All guests together use 37 GiB of memory. So they still fit if the largest node fails:
+# All guests together use 40 GiB of memory. So they still fit if the largest node fails:
 # the other two have 48 GiB, of which a tenth stays free.
 apiVersion: qlop/v1
 kind: Cluster
@@ -23,6 +23,16 @@ spec:
     - nas # NFS, shared by all nodes: a migration copies no disks
   vmidRange: 10000-10999
   interval: 30s
+
+  # Names for `allowFrom` of the services. qlop's own machine is always allowed.
+  networks:
+    - {name: qlop, addresses: [10.10.10.10]}
+    - {name: it, addresses: [10.10.11.0/24]}
+    - {name: wards, addresses: [10.10.60.0/24]}
+    # qlop tries connections from this VM, to prove that the office can't reach the patient records.
+    - {name: office, addresses: [10.10.40.0/24], probe: {guest: assets}}
+    # The same proof for the internet needs an SSH server outside: docs/access.md.
+    # - {name: internet, probe: {ssh: 198.51.100.7}}
 
   policy:
     # Guests that were removed from the manifests keep running, and are listed as orphaned.

@@ -313,6 +313,15 @@ class ProbeSshSettings(_Section):
     """File with the host keys of these servers."""
 
 
+class SimulatedNetworkSettings(_Section):
+    """The way to simulated guests. `qlop demo` sets this, so that no check reaches a real machine."""
+
+    socket: Path
+    """Unix socket of the simulator, for health checks and probes."""
+    address: str
+    """Address of qlop in the simulated network."""
+
+
 class DumpSettings(_Section):
     """How to test database dumps, and how to reach them on other machines."""
 
@@ -521,6 +530,7 @@ class Settings(_Section):
     """For [probes](access.md#probes) from SSH servers."""
     guest_ssh: GuestSshSettings | None = None
     dumps: DumpSettings | None = None
+    simulated_network: SimulatedNetworkSettings | None = None
     desired_state: Path = paths.DESIRED_STATE
     """Directory of the manifests. Not used if `git.url` is set."""
     git: GitSettings | None = None

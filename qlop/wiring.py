@@ -318,7 +318,7 @@ def _assemble(
     api.on_date = cluster_clock.note
     shell = _shell(settings)
     observer = Observer(api, clock, shell=shell, logins=logins_for_runs(api, settings.guest_ssh))
-    prober = NetworkProber()
+    prober = NetworkProber(settings.simulated_network)
     secrets = SecretStore(settings.secrets)
     health_monitor = HealthMonitor(
         api, prober, clock, on_change=triggers.request_cycle, secrets=secrets
@@ -381,7 +381,11 @@ def _add_executor(
         parts.triggers.request_cycle()
 
     parts.path_prober = SiteProber(
-        api=api, clock=parts.clock, own=parts.prober, ssh=settings.probe_ssh
+        api=api,
+        clock=parts.clock,
+        own=parts.prober,
+        ssh=settings.probe_ssh,
+        simulated=settings.simulated_network,
     )
     parts.executor = parts.engine.executor = Executor(
         api=api,

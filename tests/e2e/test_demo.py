@@ -10,7 +10,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.e2e.served import PREAMBLE, service
 from tests.guides.guide import Guide
+from tests.real_guests.real_site import vm
 
 ROOT = Path(__file__).parents[2]
 
@@ -49,16 +51,31 @@ def run_demo(tmp_path: Path, *options: str) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.guide("monitoring.md", "Try it")
-def test_demo_creates_all_guests(tmp_path: Path, guide: Guide) -> None:
+def test_demo_creates_all_guests_and_checks_them_in_the_simulator(
+    tmp_path: Path, guide: Guide
+) -> None:
     home = tmp_path / "home"
     _, *options = guide.take("scripts/demo").split()
 
-    done = run_demo(tmp_path, "--directory", str(home), *options)
+    manifests = tmp_path / "manifests"
+    manifests.mkdir()
+    web = vm(
+        "web",
+        "127.1.0.2{index}/24",
+        replicas="2",
+        cloudInit="{user: admin}",
+        health="[{http: {port: 1}, interval: 1s, timeout: 1s}]",
+    )
+    after_web = service("report", power="running", dependsOn="[web]")
+    (manifests / "all.yaml").write_text(PREAMBLE + web + after_web)
+
+    done = run_demo(tmp_path, f"--directory={home}", f"--desired-state={manifests}", *options)
 
     assert done.returncode == 0, done.stdout[-4000:] + done.stderr
     lines = done.stdout.splitlines()
-    assert lines[-1] == "converged: 10/10 guests"
+    assert lines[-1] == "converged: 3/3 guests"
     assert any("action-started" in line for line in lines)
+    assert "scripts/demo --real" in done.stdout
     assert "open Prometheus" in done.stdout
     assert "http_sd" not in (home / "monitoring" / "prometheus.yml").read_text()
     assert (home / "journal.sqlite3").exists()

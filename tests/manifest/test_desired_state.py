@@ -22,7 +22,7 @@ def hospital() -> Desired:
             content=path.read_bytes(),
             size_bytes=path.stat().st_size,
         )
-        for path in ROOT.rglob("*.yaml")
+        for path in ROOT.rglob("*.*")
     )
     result = load(SourceTree(root=str(ROOT), files=files))
     assert result.findings == ()
@@ -30,7 +30,7 @@ def hospital() -> Desired:
     return result.desired
 
 
-def test_hospital_has_eight_services(hospital: Desired) -> None:
+def test_hospital_has_ten_services(hospital: Desired) -> None:
     assert set(hospital.services) == {
         "simrs",
         "simrs-db",
@@ -40,8 +40,10 @@ def test_hospital_has_eight_services(hospital: Desired) -> None:
         "documents",
         "spk",
         "bpjs",
+        "lb",
+        "vpn",
     }
-    assert len(hospital.guests) == 10
+    assert len(hospital.guests) == 13
     assert set(hospital.cluster.nodes) == set(NODES_GIB)
 
 

@@ -18,8 +18,8 @@ from typing import Any
 
 from typing_extensions import override
 
-from qlop.cli.support import demo_monitoring
-from qlop.cli.support.demo_monitoring import Changes, Monitoring
+from qlop.cli.demo import demo_monitoring
+from qlop.cli.demo.demo_monitoring import Changes, Monitoring
 from tests.e2e.served import PATIENCE_S, wait_until
 
 

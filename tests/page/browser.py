@@ -23,8 +23,8 @@ _ARGUMENTS = (
     "--disable-lcd-text",
     "--font-render-hinting=none",
     "--no-proxy-server",
-    # Names below .test lead to this machine. No other name or address can be reached.
-    "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+    # Names below .test and .localhost lead to this machine. No other name or address can be reached.
+    "--host-resolver-rules=MAP *.test 127.0.0.1, MAP *.localhost 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
 )
 
 

@@ -30,7 +30,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
         if isinstance(error, KeyError) and _IN_FIXTURE not in item.stash:
             raise
         done = subprocess.run(
-            [*AS_ROOT, sys.executable, "-m", "pytest", "-q", item.nodeid],
+            [*AS_ROOT, sys.executable, "-m", "pytest", "-q", "-pno:cacheprovider", item.nodeid],
             cwd=item.config.rootpath,
             env={**os.environ, "LOGNAME": f"user-{os.getuid()}"},  # for the name of tmp_path
             capture_output=True,

@@ -31,6 +31,12 @@ spec:
       iothread: true
   networks:
     - {bridge: vmbr0, vlan: 30, firewall: true, address: 10.10.30.11/24, gateway: 10.10.30.1}
+  allowFrom:
+    - {source: simrs, ports: [3306]}
+    - {source: it, ports: [22]}
+  # Other clients still pass, and `qlop access simrs-db` lists them. The example installs no
+  # database, so the probes use the port of SSH.
+  access: {mode: report, probePorts: [22]}
   tags: [patient-data]
   health: [{agent: true}]
   # `disks: true` would also roll back the disks, and lose data written since the change.

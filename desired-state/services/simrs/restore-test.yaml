@@ -8,5 +8,5 @@ spec:
   schedule: "sun 04:00"
   maxRestoreTime: 1h
   maxDataLoss: 24h
-  # With a tcp or http check in the services, add bad-change.
+  # With a tcp or http check in both services, add bad-change.
   measure: [reboot]

@@ -13,13 +13,24 @@ spec:
   replicas: 3
   # They start after the database, because they need it.
   dependsOn: [simrs-db]
+  provision:
+    playbooks: [provision/web/site.yml]
+  osUpdates: {window: night, rollback: auto}
+  # For real patients, add a certificate with `tls`: docs/load-balancer.md. With your own
+  # application, use `waf: report` and `mode: report` for the first weeks.
+  publish: {port: 8080, host: simrs.queenlatifa.lan, waf: block}
+  # Port 80 is the balancer's, so no client can avoid the web application firewall.
+  allowFrom:
+    - {source: wards, ports: [80]}
+    - {source: vpn, ports: [80]}
+    - {source: it, ports: [22, 80]}
+  access: {mode: enforce}
   # A change is first made on one server. If this server stays healthy for ten minutes, the
   # others follow, one at a time.
   update: {canary: 1, pauseAfterCanary: 10m, batchSize: 1, maxUnavailable: 1}
-  # Checks that show whether a server is healthy. A request for a page would be a better one:
-  # {http: {port: 8080, path: /health}}.
+  # Checks that show whether a server is healthy. The load balancer uses the first one too.
   health:
-    - {running: true}
+    - {http: {port: 8080, path: /health}}
     # If the agent does not answer, qlop records that a restart was due. It does nothing, because
     # the mode is `observe` by default. After some weeks, `qlop heal report` shows whether the
     # restarts would have been right.

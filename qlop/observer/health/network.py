@@ -14,6 +14,7 @@ from typing_extensions import override
 
 from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply, TcpCheck
 from qlop.ports import Prober
+from qlop.settings import SimulatedNetworkSettings
 
 _STATUS = re.compile(rb"HTTP/1\.\d ([1-9]\d\d)[ \r\n]")
 _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
@@ -24,7 +25,8 @@ _USUAL_PORTS = {"http": 80, "https": 443}
 class NetworkProber(Prober):
     """Checks guests, each time with a new connection, and without proxies or redirects."""
 
-    def __init__(self) -> None:
+    def __init__(self, simulated: SimulatedNetworkSettings | None = None) -> None:
+        self._simulated = simulated
         self._contexts: dict[bool, ssl.SSLContext] = {}
 
     async def close(self) -> None:
@@ -34,7 +36,7 @@ class NetworkProber(Prober):
     @override
     async def probe(self, address: str, check: NetworkCheck) -> Answer:
         if isinstance(check, TcpCheck):
-            return await _connect(address, check.port)
+            return await self._connect(address, check.port)
         return await self._get(address, check)
 
     async def _get(self, address: str, check: HttpCheck) -> Answer:
@@ -43,12 +45,7 @@ class NetworkProber(Prober):
             return Answer(reply=Reply.UNASKED, text="a header contains a control character")
         tls = self._context(check) if check.scheme == "https" else None
         try:
-            reader, writer = await asyncio.open_connection(
-                address,
-                check.port,
-                ssl=tls,
-                server_hostname=(check.host or address) if tls else None,
-            )
+            reader, writer = await self._open(address, check.port, tls, check.host or address)
         except (ssl.SSLError, ValueError) as error:
             return Answer(reply=Reply.WRONG, text=f"TLS with {where}: {error}")
         except OSError as error:
@@ -60,6 +57,35 @@ class NetworkProber(Prober):
             return Answer(reply=Reply.WRONG, text=f"{where} does not speak HTTP: {error}")
         finally:
             writer.transport.abort()
+
+    async def _connect(self, address: str, port: int) -> Answer:
+        try:
+            _, writer = await self._open(address, port)
+        except OSError as error:
+            return Answer(reply=Reply.SILENT, text=f"{address}:{port}: {error.strerror or error}")
+        writer.close()
+        with contextlib.suppress(
+            OSError
+        ):  # The connection was accepted, which is all that matters.
+            await writer.wait_closed()
+        return GOOD
+
+    async def _open(
+        self, address: str, port: int, tls: ssl.SSLContext | None = None, host: str = ""
+    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        if self._simulated is None:
+            name = host if tls else None
+            return await asyncio.open_connection(address, port, ssl=tls, server_hostname=name)
+        reader, writer = await asyncio.open_unix_connection(self._simulated.socket)
+        with contextlib.ExitStack() as on_failure:
+            on_failure.callback(writer.transport.abort)
+            writer.write(f"{address} {port}\n".encode())
+            if (answer := await reader.readline()) != b"OK\n":
+                raise OSError(0, answer.decode(errors="replace").strip())
+            if tls:
+                await writer.start_tls(tls, server_hostname=host)
+            on_failure.pop_all()
+        return reader, writer
 
     def _context(self, check: HttpCheck) -> ssl.SSLContext:
         if check.verify not in self._contexts:
@@ -103,14 +129,3 @@ def _judged(status: int, check: HttpCheck) -> Answer:
     is_one = check.lowest == check.highest
     expected = f"{check.lowest}" if is_one else f"{check.lowest} to {check.highest}"
     return Answer(reply=Reply.WRONG, text=f"{check.path} answers {status}, not {expected}")
-
-
-async def _connect(address: str, port: int) -> Answer:
-    try:
-        _, writer = await asyncio.open_connection(address, port)
-    except OSError as error:
-        return Answer(reply=Reply.SILENT, text=f"{address}:{port}: {error.strerror or error}")
-    writer.close()
-    with contextlib.suppress(OSError):  # The connection was accepted, which is all that matters.
-        await writer.wait_closed()
-    return GOOD

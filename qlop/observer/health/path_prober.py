@@ -12,7 +12,7 @@ from qlop.model.plan.access import ProbePath
 from qlop.observer.health.guest_prober import GuestProber
 from qlop.ports import Clock, PathProber, Prober, PveApi
 from qlop.remote import ssh_probe
-from qlop.settings import ProbeSshSettings
+from qlop.settings import ProbeSshSettings, SimulatedNetworkSettings
 
 TEXT_MAX = 300
 
@@ -25,6 +25,7 @@ class SiteProber(PathProber):
     clock: Clock
     own: Prober
     ssh: ProbeSshSettings | None = None
+    simulated: SimulatedNetworkSettings | None = None
     timeout_s: float = 4.0
     """TCP tries three times in four seconds."""
 
@@ -52,6 +53,8 @@ class SiteProber(PathProber):
 
     @override
     def own_address(self, target: str) -> str:
+        if self.simulated is not None:
+            return self.simulated.address
         try:
             with socket.socket(
                 socket.AF_INET6 if ":" in target else socket.AF_INET, socket.SOCK_DGRAM

@@ -73,7 +73,7 @@ def test_qlop_works_without_the_simulator() -> None:
     )
 
     assert (done.returncode, done.stderr) == (0, "")
-    assert "valid: 8 services" in done.stdout
+    assert "valid: 10 services" in done.stdout
 
 
 @pytest.mark.slow  # starts a Python

@@ -84,7 +84,7 @@ def addresses(guest: Guest) -> Iterator[tuple[str, str, int]]:
 
 def guest_at(world: World, address: str) -> Guest | None:
     """Return the running guest that can be reached at ``address``."""
-    for guest in world.guests.values():
+    for guest in list(world.guests.values()):  # Other threads call this too.
         if guest.is_running and any(
             address == ip and _is_connected(world, guest, f"net{name[3:]}")
             for name, ip, _ in addresses(guest)

@@ -14,7 +14,7 @@ _CONFIG = "/etc/haproxy/haproxy.cfg"
 _KEYWORD = re.compile(
     r"#.*|global|defaults|frontend|backend|listen|acl|balance|bind|chroot|compression|cookie|group"
     r"|localpeer|peers?|table"
-    r"|maxconn|mode|no|option|retries|server|stats|timeout|user|log|\w+[-_].+"
+    r"|maxconn|mode|monitor|no|option|retries|server|stats|timeout|user|log|\w+[-_].+"
 )
 _SET = re.compile(r"set server (\S+) (?:addr (\S+) port (\d+)|state (\w+))")
 

@@ -8,16 +8,17 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import daemon_client, demo_setup, options, terminal
+from qlop.cli.demo import demo_administrator, demo_setup
+from qlop.cli.demo.demo_setup import DemoSetup
+from qlop.cli.demo.demo_view import DemoStatus, View, event_key, is_detail, parse_status, view_for
+from qlop.cli.support import daemon_client, options, terminal
 from qlop.cli.support.daemon_client import DaemonReply
-from qlop.cli.support.demo_setup import DemoSetup
-from qlop.cli.support.demo_view import DemoStatus, View, event_key, parse_status, view_for
 from qlop.render.formats.line import Span, Tone, line
 from qlop.settings import DEFAULT_LISTEN_PORT
 
-POLL_S = 0.5
-ONCE_LIMIT_S = 600.0
-"""With ``--once`` the demo takes about a minute, on a slow machine a few."""
+POLL_S = 1.0
+ONCE_LIMIT_S = 900.0
+"""With ``--once`` the demo takes a few minutes."""
 HELD_PATIENCE_S = 90.0
 """If nothing happens for so long, the remaining guests are held until a person acts."""
 
@@ -25,6 +26,9 @@ Once = Annotated[bool, typer.Option("--once", help="End when all guests are conv
 Keep = Annotated[bool, typer.Option("--keep", help="Keep the working directory.")]
 WithMonitoring = Annotated[
     bool, typer.Option("--monitoring", help="Also run Prometheus and Alertmanager.")
+]
+Real = Annotated[
+    bool, typer.Option("--real", help="Run real programs in the VMs, and open SIMRS to a browser.")
 ]
 Port = Annotated[
     int,
@@ -56,6 +60,8 @@ class _Progress:
     active_s: float = field(default_factory=time.monotonic)
     events: set[str] = field(default_factory=set)
     status: DemoStatus | None = None
+    approved: set[str] = field(default_factory=set)
+    was_converged: bool = False
 
 
 def demo(
@@ -63,6 +69,7 @@ def demo(
     once: Once = False,
     keep: Keep = False,
     monitoring: WithMonitoring = False,
+    real: Real = False,
     port: Port = DEFAULT_LISTEN_PORT,
     speed: Speed = 1.0,
     desired_state: Manifests = Path("desired-state"),
@@ -80,6 +87,7 @@ def demo(
         port=port,
         speed=speed,
         monitoring=monitoring,
+        real=real,
         keep=keep or directory is not None,
     ) as setup:
         with view_for(terminal.console(), setup) as view:
@@ -105,6 +113,7 @@ def _run(setup: DemoSetup, view: View, *, once: bool) -> tuple[int, str]:
         if setup.monitoring is not None and (failure := setup.monitoring.failure()):
             return options.ERROR, failure
         _update(setup, view, progress)
+        _approve_first_rules(setup, view, progress)
         result = _result(progress) if once else None
         if result is not None:
             return result
@@ -120,12 +129,24 @@ def _update(setup: DemoSetup, view: View, progress: _Progress) -> None:
             if key not in progress.events:
                 progress.events.add(key)
                 progress.active_s = time.monotonic()
-                view.event(shown)
+                if not is_detail(document):
+                    view.event(shown)
     reply = daemon_client.ask(setup.socket, "status")
     progress.status = parse_status(reply) if isinstance(reply, DaemonReply) else None
     if progress.status is not None and progress.status.is_acting:
         progress.active_s = time.monotonic()
     view.show(progress.status)
+
+
+def _approve_first_rules(setup: DemoSetup, view: View, progress: _Progress) -> None:
+    """Approve firewall rules until the site is complete. Later approvals are left to the user."""
+    if progress.status is None or progress.was_converged:
+        return
+    progress.was_converged = progress.status.is_converged
+    ids = sorted({*progress.status.waiting_rules} - progress.approved)
+    if ids and demo_administrator.approve(ids, setup.settings, demo_setup.environment()):
+        progress.approved.update(ids)
+        view.event(line(f"The demo approves the firewall rules: qlop approve {' '.join(ids)}"))
 
 
 def _result(progress: _Progress) -> tuple[int, str] | None:
@@ -134,7 +155,7 @@ def _result(progress: _Progress) -> tuple[int, str] | None:
     if status is not None and status.is_converged:
         return options.CONVERGED, status.headline
     if now - progress.started_s > ONCE_LIMIT_S:
-        return options.ERROR, "the cluster did not converge in ten minutes"
+        return options.ERROR, "the cluster did not converge in 15 minutes"
     if status is not None and now - progress.active_s > HELD_PATIENCE_S:
         return options.HELD, status.headline
     return None
@@ -144,6 +165,8 @@ def _show_result(setup: DemoSetup, code: int, text: str) -> None:
     if code == options.ERROR:
         terminal.show_error(text)
         return
+    if code == options.CONVERGED and not terminal.console().is_terminal:
+        return  # The view has written this line.
     if code == options.HELD:
         reply = daemon_client.ask(setup.socket, "status")
         terminal.show(reply.lines if isinstance(reply, DaemonReply) else ())

@@ -12,9 +12,9 @@ from rich.live import Live
 from rich.panel import Panel
 from rich.text import Text
 
+from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.support import terminal
 from qlop.cli.support.daemon_client import DaemonReply
-from qlop.cli.support.demo_setup import DemoSetup
 from qlop.render.formats.json_value import Document, Plain
 from qlop.render.formats.line import Line, Span, Tone, line
 
@@ -32,6 +32,8 @@ class DemoStatus:
     is_converged: bool
     is_acting: bool
     running_vmid: int | None
+    waiting_rules: tuple[str, ...] = ()
+    """The ids of the firewall changes that wait for an approval."""
 
 
 def parse_status(reply: DaemonReply) -> DemoStatus | None:
@@ -40,18 +42,31 @@ def parse_status(reply: DaemonReply) -> DemoStatus | None:
     if not isinstance(document, dict):
         return None
     ready, wanted = _number(document, "ready"), _number(document, "wanted")
-    listed = document.get("guests")
-    guests = (
-        [guest for guest in listed if isinstance(guest, dict)] if isinstance(listed, list) else []
+    guests, objects = _rows(document, "guests"), _rows(document, "objects")
+    waiting = sum(item.get("verdict") != "converged" for item in objects)
+    rest = (
+        f", but not {waiting} of {len(objects)} other objects"
+        if waiting and ready == wanted
+        else ""
     )
     running = [guest["vmid"] for guest in guests if guest.get("power") == "running"]
     return DemoStatus(
         lines=reply.lines,
-        headline=f"converged: {ready}/{wanted} guests",
-        is_converged=bool(wanted) and ready == wanted and not document.get("stalled"),
+        headline=f"converged: {ready}/{wanted} guests{rest}",
+        is_converged=bool(wanted) and ready == wanted and not (waiting or document.get("stalled")),
         is_acting=any(guest.get("inflight") for guest in guests),
         running_vmid=next((vmid for vmid in running if isinstance(vmid, int)), None),
+        waiting_rules=tuple(
+            str(ask["id"])
+            for ask in _rows(document, "asks")
+            if str(ask["subject"]).startswith("access/")
+        ),
     )
+
+
+def _rows(document: Document, name: str) -> list[Document]:
+    listed = document.get(name)
+    return [row for row in listed if isinstance(row, dict)] if isinstance(listed, list) else []
 
 
 def _number(document: Document, name: str) -> int:
@@ -64,6 +79,12 @@ def event_key(document: Plain) -> str:
     if not isinstance(document, dict):
         return str(document)
     return "/".join(str(document.get(name)) for name in ("at", "kind", "subject", "message"))
+
+
+def is_detail(document: Plain) -> bool:
+    """Return whether an event is about a part of a guest. The guest has events of its own."""
+    parts = ("file/", "os-updates/", "route/")
+    return isinstance(document, dict) and str(document.get("subject")).startswith(parts)
 
 
 class EventLines:
@@ -80,7 +101,7 @@ class EventLines:
     def show(self, status: DemoStatus | None) -> None:
         """Write how many guests are converged, if that has changed."""
         headline = status.headline if status else "the daemon does not answer yet"
-        if headline != self._last and not (status and status.is_converged):
+        if headline != self._last:
             terminal.write(self._console, [line(Span(headline, Tone.DIM))])
         self._last = headline
 
@@ -159,6 +180,7 @@ def hints(setup: DemoSetup, vmid: int | None) -> list[Line]:
         ),
         line("use any other command  ", Span(f"export QLOP_CONFIG={setup.settings}", Tone.STRONG)),
         line("open the status page   ", Span(setup.page, Tone.STRONG)),
+        *_browser_hints(setup),
         *_monitoring_hints(setup),
         line(
             "list all commands      ",
@@ -166,6 +188,22 @@ def hints(setup: DemoSetup, vmid: int | None) -> list[Line]:
             "   Ctrl-C ends the demo",
         ),
     ]
+
+
+def _browser_hints(setup: DemoSetup) -> list[Line]:
+    if not setup.entrances:
+        return [
+            line(
+                "open SIMRS             needs real guests: ",
+                Span("scripts/demo --real", Tone.STRONG),
+            )
+        ]
+    pages = {
+        "SIMRS from a ward": f"http://simrs.localhost:{setup.entrances['ward']}/",
+        "SIMRS from outside": f"http://simrs.localhost:{setup.entrances['internet']}/",
+        "APM from outside": f"http://apm.localhost:{setup.entrances['internet']}/",
+    }
+    return [line(f"{name:<23}", Span(text, Tone.STRONG)) for name, text in pages.items()]
 
 
 def _monitoring_hints(setup: DemoSetup) -> list[Line]:

@@ -10,10 +10,10 @@ import pytest
 from rich.console import Console
 from rich.live import Live
 
-from qlop.cli.support import demo_view
+from qlop.cli.demo import demo_view
+from qlop.cli.demo.demo_setup import DemoSetup
+from qlop.cli.demo.demo_view import Dashboard, DemoStatus, EventLines
 from qlop.cli.support.daemon_client import DaemonReply
-from qlop.cli.support.demo_setup import DemoSetup
-from qlop.cli.support.demo_view import Dashboard, DemoStatus, EventLines
 from qlop.render import event, status
 from qlop.render.formats.json_value import Plain
 from qlop.settings import Address
@@ -87,6 +87,7 @@ def test_lines_are_written_for_events_and_new_counts() -> None:
         "the daemon does not answer yet\n"
         "07:58:45  node-lost          pve2  node pve2 is offline\n"
         "converged: 1/4 guests\n"
+        "converged: 4/4 guests\n"
     )
 
 

@@ -7,19 +7,19 @@ import socket
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import yaml
 
 from qlop import paths
-from qlop.cli.support import demo_monitoring, simulator, terminal
-from qlop.cli.support.demo_monitoring import Changes, Monitoring
+from qlop.cli.demo import demo_administrator, demo_monitoring, demo_network
+from qlop.cli.demo.demo_monitoring import Changes, Monitoring
+from qlop.cli.support import simulator, terminal
 from qlop.cli.support.terminal import CommandError
-from qlop.model.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
 from qlop.render.formats.line import line
 from qlop.settings import DEFAULT_LISTEN_PORT, Address
 
@@ -30,6 +30,7 @@ DEMO_INTERVAL = "5s"
 """Shorter than in the manifests, so that the demo is quick."""
 SETTINGS_FILE = "qlop.yaml"
 JOURNAL = "journal.sqlite3"
+SECRETS = "secrets"
 STOP_S = 12.0
 """The daemon needs less than ten seconds to stop. After this time it is killed."""
 
@@ -45,6 +46,8 @@ class DemoSetup:
     daemon: subprocess.Popen[bytes]
     log: Path
     monitoring: Monitoring | None = None
+    entrances: Mapping[str, int] = field(default_factory=dict)
+    """With real guests: for each place, the local port that leads from there to the balancer."""
 
     @property
     def settings(self) -> Path:
@@ -71,6 +74,7 @@ def set_up(
     speed: float,
     keep: bool,
     monitoring: bool = False,
+    real: bool = False,
 ) -> Iterator[DemoSetup]:
     """Start a demo. Afterwards remove its directory, unless ``keep``.
 
@@ -86,6 +90,8 @@ def set_up(
         raise CommandError(f"no manifests in {manifests.absolute()} (--desired-state)")
     if monitoring:
         demo_monitoring.programs()
+    if real:
+        demo_network.prepare_real_guests()
     directory = home or Path(tempfile.mkdtemp(prefix="qlop-demo-"))
     running.private(directory)
     copied = directory / "desired-state"
@@ -93,8 +99,9 @@ def set_up(
     try:
         if not copied.exists():
             shutil.copytree(manifests, copied)
+            demo_administrator.adapt_manifests(copied, directory / SECRETS)
         before = _contents(copied)
-        with _cluster(directory, speed) as connection:
+        with _cluster(directory, speed, real=real) as (connection, entrances):
             listen = Address(host="127.0.0.1", port=_free_port(port))
             servers = demo_monitoring.running(
                 directory / "monitoring", listen.authority, Changes()
@@ -111,6 +118,7 @@ def set_up(
                     daemon=daemon,
                     log=directory / "daemon.log",
                     monitoring=started,
+                    entrances=entrances,
                 )
     finally:
         if not keep:
@@ -135,45 +143,51 @@ def _remove(directory: Path, manifests: Path, before: dict[Path, bytes]) -> None
 
 
 @contextmanager
-def _cluster(directory: Path, speed: float) -> Iterator["Connection"]:
+def _cluster(
+    directory: Path, speed: float, *, real: bool
+) -> Iterator[tuple["Connection", Mapping[str, int]]]:
     """Run a simulated cluster. Write its address to ``directory`` and for ``qlop sim do``."""
     from pvesim import cluster_spec
     from pvesim.serve import background, running
 
-    server = background.server_for(cluster_spec.hospital(), directory, speed=speed)
-    lease = {"map": LEASE_MAP, "description": LEASE_FREE}
-    server.cluster.world.mappings["dir"] = {LEASE_MAPPING: lease}
+    quick = cluster_spec.Timing(boot_s=4, copy_s_per_gib=1)
+    server = background.server_for(
+        replace(cluster_spec.hospital(), timing=quick), directory, speed=speed
+    )
+    demo_administrator.prepare_cluster(server.cluster.world)
+    network = demo_network.real if real else demo_network.simulated
     default_directory = running.private(running.default_directory())
     with (
+        network(server.cluster.world, directory) as entrances,
         server.in_background(),
         running.announced(server, default_directory),
         running.announced(server, directory) as connection,
     ):
-        yield connection
+        yield connection, entrances
 
 
 @contextmanager
 def _daemon(
     directory: Path, manifests: Path, listen: Address, connection: "Connection"
 ) -> Iterator[subprocess.Popen[bytes]]:
+
     config = directory / SETTINGS_FILE
     settings = {
         **simulator.settings(connection),
         "desired_state": str(manifests),
         "journal": str(directory / JOURNAL),
         "web": {"listen": listen.authority, "tokens": str(directory / "tokens")},
+        "secrets": {"directory": str(directory / SECRETS)},
+        "simulated_network": demo_network.settings(directory),
         "interval": DEMO_INTERVAL,
         "log": {"format": "json", "audit_socket": os.devnull},
     }
     config.write_text(yaml.safe_dump(settings, sort_keys=False), encoding="utf-8")
-    environment = {
-        name: value for name, value in os.environ.items() if not name.startswith("QLOP_")
-    }
     with (directory / "daemon.log").open("ab") as log:
         # In a new session the daemon does not receive Ctrl-C. The demo stops it in an orderly way.
         process = subprocess.Popen(  # noqa: S603  # our own program
             [sys.executable, "-m", "qlop", "run", "--config", str(config)],
-            env=environment,
+            env=environment(),
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=log,
@@ -188,6 +202,11 @@ def _daemon(
         except subprocess.TimeoutExpired:
             process.kill()
             process.wait()
+
+
+def environment() -> dict[str, str]:
+    """Return the environment without settings of qlop, which may be those of a real cluster."""
+    return {name: value for name, value in os.environ.items() if not name.startswith("QLOP_")}
 
 
 def _free_port(wanted: int) -> int:
