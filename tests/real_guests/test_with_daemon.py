@@ -24,7 +24,7 @@ def test_new_guest_answers_at_the_address_of_its_manifest(tmp_path: Path) -> Non
         web.sh("apt-get install -y nginx")
         ward.write("/root/.ssh/known_hosts", f"10.10.20.11 {web.host_key}\n")
 
-        assert ward.sh("ssh -i /root/key admin@10.10.20.11 hostname") == "web\n"
+        assert ward.sh("ssh -i /root/key admin@10.10.20.11 sudo hostname") == "web\n"
         assert ward.sh("curl -sS 10.10.20.11") == "hello"
         assert subprocess.check_output(["curl", "-s", "--noproxy", "*", "10.10.20.11"]) == b"hello"
         clients = web.sh("systemctl stop nginx; cut -d' ' -f1 /var/log/nginx/access.log")

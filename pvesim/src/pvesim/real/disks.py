@@ -20,7 +20,7 @@ LIBRARY = "usr/lib/pvesim"
 _FOLDERS = (
     *("boot", "dev", "home", "media", "mnt", "opt", "proc", "root", "run", "srv", "sys", "tmp"),
     *("usr/bin", "usr/sbin", "usr/share", "usr/lib/systemd/system", "usr/local/bin"),
-    *("usr/local/sbin", "usr/local/lib", "usr/local/share", "var/log/journal"),
+    *("usr/libexec", "usr/local/sbin", "usr/local/lib", "usr/local/share", "var/log/journal"),
     *("var/lib/dpkg/info", "var/lib/dpkg/updates", "etc/sudoers.d"),
     *("etc/ssh/sshd_config.d", "etc/systemd/system/multi-user.target.wants"),
 )
@@ -30,6 +30,8 @@ _OF_THE_HOST = (
     *("/etc/environment", "/etc/profile.d/", "/etc/qlop", "/etc/pve", "/var/tmp/"),  # noqa: S108
 )
 """Paths that start like this are not copied."""
+_OWNED_BY_ROOT = ("/usr/bin/curl", "/usr/bin/sudo", "/usr/libexec/sudo")
+"""keepalived and sudo check the owner of these files. In a user namespace, only a copy is root's."""
 _VAR_DEPTH = 4
 _PROGRAMS = (
     *("bin/systemctl", "bin/journalctl", "bin/apt-get", "bin/apt"),
@@ -85,7 +87,7 @@ def launcher(module: str, root: str = "") -> str:
 
 def _build(image: Path) -> None:
     host.run("install", "-d", str(image), *(str(image / name) for name in _FOLDERS))
-    for name in ("/etc", "/var"):
+    for name in ("/etc", "/var", *filter(os.path.exists, _OWNED_BY_ROOT)):
         _copy(name, str(image))
     for link in Path("/").iterdir():
         if link.is_symlink() and link.resolve().is_relative_to("/usr"):
@@ -137,6 +139,6 @@ def _copy(path: str, image: str) -> None:
         target.write_bytes(source.read_bytes())
     else:
         return
-    target.chmod(stat.S_IMODE(seen.st_mode))
     if seen.st_uid != 65534:  # In a user namespace, all files of the host show this owner.
         os.chown(target, seen.st_uid, seen.st_gid)
+    target.chmod(stat.S_IMODE(seen.st_mode))

@@ -8,7 +8,7 @@ from pvesim.core.engine import World
 from pvesim.core.state import Guest
 from pvesim.firewall import incoming
 from pvesim.guests import drives
-from pvesim.real.machine import Machine
+from pvesim.real.machine import Machine, result_of
 
 _TABLE = "ip pvesim"
 _CONNECTION = "ip saddr . ip daddr . meta l4proto . th dport"
@@ -41,7 +41,10 @@ class GuestFirewall:
                     for rule in ("ct state established,related accept", *rules)
                 ),
             )
-            done = self._machine.run(["nft", "-f", "-"], stdin="\n".join(lines).encode())
+            # A slow boot must not block the server of the cluster.
+            done = result_of(
+                self._machine.send("run at once", ["nft", "-f", "-"], "\n".join(lines))
+            )
             assert not done.err, f"nftables refuses the rules of {guest.vmid}: {done.err!r}"
             self._rules = rules
         self._source = deepcopy(source)

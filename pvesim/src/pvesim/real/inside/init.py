@@ -98,6 +98,8 @@ class _Init:
             case ["run", list(words), str(stdin)]:
                 self._booted.wait()
                 return _run(words, stdin)
+            case ["run at once", list(words), str(stdin)]:
+                return _run(words, stdin)
             case ["read", str(path)]:
                 with Path(path).open("rb") as stream:
                     return stream.read(_READ_MAX).decode(BYTES)

@@ -102,9 +102,10 @@ class Service:
 
     def _listen(self) -> None:
         """Receive the messages of ``sd_notify``."""
-        self._notify_socket = f"@notify/{self.name}"
+        self._notify_socket = f"/run/systemd/notify-{self.name}"  # sshd 10 needs a file.
         listener = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-        listener.bind(f"\0{self._notify_socket[1:]}")
+        listener.bind(self._notify_socket)
+        Path(self._notify_socket).chmod(0o666)
 
         def receive() -> None:
             while True:
