@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from qlop.model.action.action import RemoveObject, Verb
+from qlop.model.action.action import RemoveObject, Verb, WriteFile
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, NodeName
 from qlop.model.observed import backup_job
@@ -54,6 +54,19 @@ class AgreedAction:
                 for name, parts in other.details.items()
             )
         )
+
+
+def is_file_of_new_guest(agreed: Iterable[AgreedAction], planned: Planned) -> bool:
+    """Return whether ``planned`` writes a file of the manifests in a clone that was agreed.
+
+    These writes can't be predicted, because the files of a template can't be read.
+    """
+    write = planned.action
+    return isinstance(write, WriteFile) and any(
+        (action.subject, action.identity["verb"], action.identity["vmid"])
+        == (write.subject, Verb.CLONE.value, str(write.vmid))
+        for action in agreed
+    )
 
 
 def has_agreed_rules(agreed: Iterable[AgreedAction], planned: PlannedObject) -> bool:

@@ -12,6 +12,7 @@ from qlop.cli.support.agreed_actions import (
     AgreedAction,
     agreed_action,
     has_agreed_rules,
+    is_file_of_new_guest,
     is_step_of_agreed_job,
     placement_in,
 )
@@ -47,7 +48,7 @@ class SavedPlan:
         The action may do less than the one in the file. If qlop undoes a change from the file,
         that is allowed too. So are changes of servers, because they follow the health of guests.
         """
-        if isinstance(planned.action, SetServers):
+        if isinstance(planned.action, SetServers) or is_file_of_new_guest(self.agreed, planned):
             return True
         if isinstance(planned, PlannedAction) and planned.undoes:
             return any(action.subject == planned.action.subject for action in self.agreed)

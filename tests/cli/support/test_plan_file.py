@@ -9,8 +9,9 @@ import pytest
 from qlop.cli.support import plan_file
 from qlop.cli.support.plan_file import PlanFilter, SavedPlan
 from qlop.cli.support.terminal import CommandError
-from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
+from qlop.model.action.action import CreateSnapshot, DeleteSnapshot, WriteFile
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest_file import DesiredFile
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
 from qlop.model.ids import ActionId, Revision, ServiceName, VmId
 from qlop.model.plan.plan import Plan, PlannedAction
@@ -33,6 +34,24 @@ def test_file_contains_the_plan_and_only_its_owner_can_read_it(tmp_path: Path) -
     assert plan_file.changes_since(found, worlds.PLAN) == []
     assert (tmp_path / "plan.json").stat().st_mode & 0o777 == 0o600
     assert [path.name for path in tmp_path.iterdir()] == ["plan.json"]
+
+
+@pytest.mark.parametrize("agreed", [worlds.CLONE, worlds.REBOOT], ids=["new", "existing"])
+def test_only_a_new_guest_gets_files_that_are_not_listed(
+    tmp_path: Path, agreed: PlannedAction
+) -> None:
+    found = saved(tmp_path, replace(worlds.PLAN, actions=(worlds.CLONE, worlds.REBOOT)))
+    guest, file = agreed.action, DesiredFile(path="/etc/motd", content="")
+    write = WriteFile(
+        subject=guest.subject,
+        vmid=guest.vmid,
+        kind=guest.kind,
+        node=guest.node,
+        file=file,
+        digest="",
+    )
+
+    assert found.allows(replace(agreed, action=write)) is (agreed is worlds.CLONE)
 
 
 def test_changes_since_the_plan_are_listed(tmp_path: Path) -> None:
