@@ -308,7 +308,7 @@ def test_secret_that_only_its_group_can_read_causes_a_warning(
 
 
 @pytest.mark.parametrize(
-    "content", ["", "two\nlines\n", "x" * 5000], ids=["empty", "two-lines", "too-long"]
+    "content", ["", "two\nlines\n", "x" * 20_000], ids=["empty", "two-lines", "too-long"]
 )
 def test_file_without_a_secret_is_refused(tmp_path: Path, content: str) -> None:
     token = secret_file(tmp_path, 0o600, content)
