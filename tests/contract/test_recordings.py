@@ -1,6 +1,5 @@
 """The simulated cluster answers like the recorded real one."""
 
-import functools
 import sys
 from pathlib import Path
 
@@ -10,7 +9,7 @@ import pvesim
 from tests.contract import recordings, schema_table
 from tests.contract.https import OverHttps
 from tests.contract.inprocess import InProcess
-from tests.contract.report import Report, play_all
+from tests.contract.report import play_all
 
 pytestmark = [
     pytest.mark.recordings,
@@ -35,41 +34,24 @@ FLOORS = {"status": 98.8, "texts": 99.2, "config": 97.9, "outcome": 99.3, "answe
 OWN_FLOORS = ("node maintenance", "firewall")
 
 
-@functools.cache
-def report(carrier: str) -> Report:
-    """Play the recordings of the floors above once."""
-    names = [story.name for story in recordings.STORIES if story.name not in OWN_FLOORS]
-    return play_all(CARRIERS[carrier], names)
-
-
 @pytest.mark.slow  # plays 3,900 exchanges: half a minute
+@pytest.mark.timeout(300)
 @pytest.mark.parametrize("carrier", CARRIERS)
-@pytest.mark.parametrize("question", GUEST_FLOORS)
-def test_answers_about_guests_agree_with_recordings(question: str, carrier: str) -> None:
-    assert GUEST_FLOORS[question] >= REQUIRED.get(question, 0)
-    assert report(carrier).core[question].percent >= GUEST_FLOORS[question]
+def test_answers_agree_with_recordings(carrier: str) -> None:
+    """This is one test, because each worker would play the recordings again."""
+    names = [story.name for story in recordings.STORIES if story.name not in OWN_FLOORS]
 
+    report = play_all(CARRIERS[carrier], names)
 
-@pytest.mark.slow  # the first of these tests plays them
-@pytest.mark.parametrize("carrier", CARRIERS)
-@pytest.mark.parametrize("question", FLOORS)
-def test_all_answers_agree_with_recordings(question: str, carrier: str) -> None:
-    assert report(carrier).all[question].percent >= FLOORS[question]
-
-
-@pytest.mark.slow  # the first of these tests plays them
-def test_headers_agree_with_recordings() -> None:
-    sys.stdout.write(report("https").text())
-    headers = report("https").all["headers"]
-
-    assert headers.percent >= 99.9
-    assert headers.of > 2_000
-
-
-@pytest.mark.slow  # the first of these tests plays them
-@pytest.mark.parametrize("carrier", CARRIERS)
-def test_every_missing_endpoint_is_listed_with_a_reason(carrier: str) -> None:
-    assert report(carrier).unexplained == []
+    sys.stdout.write(report.text())
+    for question, floor in GUEST_FLOORS.items():
+        assert report.core[question].percent >= floor >= REQUIRED.get(question, 0), question
+    for question, floor in FLOORS.items():
+        assert report.all[question].percent >= floor, question
+    assert report.unexplained == [], "each missing endpoint needs a reason"
+    if carrier == "https":
+        assert report.all["headers"].percent >= 99.9
+        assert report.all["headers"].of > 2_000
 
 
 @pytest.mark.slow  # plays 370 exchanges
