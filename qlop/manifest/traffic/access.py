@@ -92,6 +92,7 @@ def _complete(
     ports |= {one.ports[0] for one in ordered if one.protocol == "tcp"}
     if route is not None:
         ports -= {route.listen} - {route.port}
+        lowered = with_findings(lowered, _check_https(lowered, access, route))
     complete = replace(
         access,
         balancer=balancer,
@@ -164,4 +165,16 @@ def _check(lowered: Lowered, access: Access, site: Site, networks: Networks) -> 
             "missing",
             "enforce would lock qlop out, because its own addresses are not declared",
             f"add {{name: {OWN_NETWORK}, addresses: [ADDRESS]}} to networks in the Cluster document",
+        )
+
+
+def _check_https(lowered: Lowered, access: Access, route: Route) -> Iterator[Finding]:
+    """Yield the sources that a move to HTTPS cuts off. No rule changes, so no approval is asked."""
+    if access.mode is not AccessMode.ENFORCE or not route.certificate:
+        return
+    plain = {one.source for one in access.allowed if one.opens("tcp", (HTTP_PORT, HTTP_PORT))}
+    for source in sorted(plain - {one.source for one in access.allowed if route.admits(one)}):
+        message = f"{source} may use port {HTTP_PORT}, but the service is published on port {route.listen}"
+        yield lowered.origins.error(
+            ("allowFrom",), "contradiction", message, f"add {route.listen} to its ports"
         )

@@ -145,11 +145,11 @@ def _frontend(
     if is_challenged:
         yield "acl challenge path_beg /.well-known/acme-challenge/"
         yield "http-request allow if challenge"
-    yield from _restrictions(own, "http-request", "deny")
     hosts = {one.route.host for one in own}
     for one in services if port == HTTP_PORT else ():
         if _is_redirected(one) and one.route.host not in hosts:
             yield f"http-request redirect scheme https code 308 if {_is_host(one)}"
+    yield from _restrictions(own, "http-request", "deny")
     if is_challenged:
         yield "use_backend qlop.acme if challenge"
     for one in sorted(own, key=lambda one: not one.route.host):

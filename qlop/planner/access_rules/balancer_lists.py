@@ -7,12 +7,20 @@ follow the valid version in PVE, which has passed its approval and its trial.
 from dataclasses import replace
 
 from qlop.model.desired.state import DesiredService
-from qlop.model.desired.traffic.access import EVERY_ADDRESS, Access, AccessMode, canonical
+from qlop.model.desired.traffic.access import (
+    EVERY_ADDRESS,
+    Access,
+    AccessMode,
+    canonical,
+    contains,
+)
 from qlop.model.desired.traffic.balancer import CONFIG_FILE, Route
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_file import DesiredFile, FileLocation, version_of
 from qlop.model.ids import ServiceName
+from qlop.model.observed.firewall import ServiceFirewall
 from qlop.model.observed.reading import Known
+from qlop.model.plan.access import group_rule
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.access_rules import security_group
@@ -25,6 +33,8 @@ def with_addresses(
     """Return a file of a service as it must be written now, or why it must stay as it is."""
     for route in service.balancer.routes if service.balancer is not None else ():
         if file.path == route.allow_file:
+            if _has_former_group(source, route):
+                return _waiting(route, "have no valid version under this name yet")
             if addresses := _approved(source, route):
                 return replace(file, content="".join(f"{address}\n" for address in addresses))
             return _waiting(route, "are unknown, or are being changed")
@@ -63,8 +73,7 @@ def is_applied(builder: PlanBuilder, balancer: ServiceName, route: Route) -> boo
 
 def _approved(source: PlanInput, route: Route) -> tuple[str, ...]:
     """Return who may use a route. Empty if the rules are not exactly those that qlop has written."""
-    reading = source.observed.firewalls.get(route.service)
-    found = reading.found.value if reading and isinstance(reading.found, Known) else None
+    found = _firewall(source, route)
     if found is None or found.version is None:
         return ()
     if not found.version.is_enforced:
@@ -72,9 +81,31 @@ def _approved(source: PlanInput, route: Route) -> tuple[str, ...]:
     access = Access(mode=AccessMode.ENFORCE, allowed=tuple(security_group.allowed_now(found)))
     if security_group.digest_of(access) != found.version.digest:
         return ()
-    return canonical(
-        address for one in access.allowed if route.admits(one) for address in one.addresses
+    # After a change of ports, the valid version has the old ones until the trial has passed.
+    wanted = source.desired.services[route.service].access or access
+    declared = tuple(
+        address for one in filter(route.admits, wanted.allowed) for address in one.addresses
     )
+    return canonical(
+        address
+        for one in access.allowed
+        for address in one.addresses
+        if route.admits(one) or contains(declared, address)
+    )
+
+
+def _has_former_group(source: PlanInput, route: Route) -> bool:
+    """Return whether the group or the service was renamed. The old rules may still be enforced."""
+    found = _firewall(source, route)
+    if found is None or found.version is None or found.version.number:
+        return False
+    rules = (rule for guest in found.guests.values() for rule in guest.rules)
+    return bool(found.sets) or any(rule == group_rule(rule.get("action", "")) for rule in rules)
+
+
+def _firewall(source: PlanInput, route: Route) -> ServiceFirewall | None:
+    reading = source.observed.firewalls.get(route.service)
+    return reading.found.value if reading and isinstance(reading.found, Known) else None
 
 
 def _waiting(route: Route, why: str) -> Held:
