@@ -184,6 +184,20 @@ async def test_copy_is_not_started_if_its_source_has_run_since_the_backup() -> N
     assert site.states(301) == [ON, OFF]
 
 
+async def test_copy_that_has_run_is_not_undone_after_a_later_start_fails() -> None:
+    site = TwoClusters(old_vm(301))
+    assert await site.run().copy(await site.planned()) == []
+    record = site.records[VmId(301)] = replace(site.records[VmId(301)], step=VmStep.START)
+    site.do(site.here, "guest 301 crash")
+    site.do(site.here, "fault task-fails task=qmstart seconds=0.1")
+    await asyncio.sleep(60)
+
+    (problem,) = await site.run().copy([record])
+
+    assert "has failed" in problem
+    assert site.states(301)[0] == OFF
+
+
 @pytest.mark.parametrize(
     ("guest", "reason"),
     [

@@ -190,9 +190,11 @@ hold() {
             $folder/machine.sh "$units/$unit.d/qlop-copy.conf" | save "$units/$unit.d/qlop-copy.conf"
     done
     systemctl daemon-reload
+    failed=
     for unit; do
-        systemctl stop "$unit" || ! systemctl is-active --quiet "$unit"
+        systemctl stop "$unit" || ! systemctl is-active --quiet "$unit" || failed="$failed $unit"
     done
+    [ -z "$failed" ] || fail "These units do not stop:$failed."
 }
 
 # Start the units that exist. One failure does not keep the others from starting.

@@ -96,7 +96,12 @@ class ServerCopy:
     async def undo(self) -> None:
         """Put the source into service again. The files of the guest stay as they are."""
         await self.connections.close()
-        await self._source()  # Without the source, the guest is the better server.
+        source = await self._source()  # Without the source, the guest is the better server.
+        if (await source.facts()).copy_id not in {"", self.record.id}:
+            raise CopyError(
+                f"{source.name} was switched to another guest, so its units are not started."
+                f" If guest {self.record.guest.name} must not run, stop it in PVE."
+            )
         work = (self._stop_guest, self._start_source, self._clean_source)
         first = UNDO_STEPS.index(self.record.step) if self.record.step in UNDO_STEPS else 0
         for step, do in [*zip(UNDO_STEPS, work, strict=True)][first:]:

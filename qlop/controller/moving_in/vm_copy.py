@@ -4,6 +4,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import takewhile
 
 from qlop.controller.moving_in.failure import CopyError
 from qlop.controller.moving_in.vm_access import Vm
@@ -146,12 +147,9 @@ class VmCopies:
         """Return whether the copy may have newer data than its source. Then a person decides."""
         if record.step not in {VmStep.RESTORE, VmStep.START}:
             return False
-        new = self._new(record)
-        last = (await new.tasks("qmstart", "qmrestore"))[:1]
-        return any(
-            task.verb == "qmstart" and (not task.exit_status or parse.is_success(task.exit_status))
-            for task in last
-        )
+        tasks = await self._new(record).tasks("qmstart", "qmrestore")
+        starts = takewhile(lambda task: task.verb == "qmstart", tasks)
+        return any(not task.exit_status or parse.is_success(task.exit_status) for task in starts)
 
     async def _undo(self, record: VmRecord) -> None:
         await self._old(record).config()  # Without the source, the copy is the better VM.
