@@ -15,7 +15,7 @@ from qlop.model.desired.maintenance_window import CalendarWindow
 from qlop.model.desired.software.provision import DesiredProvision, DriftMode, OsUpdates
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.run import GuestRun, GuestRuns, RunKind, RunState
+from qlop.model.guest.run import INTERRUPTED, GuestRun, GuestRuns, RunKind, RunState
 from qlop.model.history.fold import fold
 from qlop.model.history.records import (
     Dispatched,
@@ -30,7 +30,7 @@ from qlop.model.history.trial import TrialResult
 from qlop.model.ids import CycleId, ObjectId, OrderId, ServiceName
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.orders import BreakGlass, Freeze, Order, Scope, ScopeKind
-from qlop.model.plan.plan import PlanInput, PlannedAction
+from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.plan.verdict import Hold, held_in
 from qlop.planner.audit.audit import audit
 from qlop.planner.builder.plan_builder import PlanBuilder
@@ -192,6 +192,32 @@ DISKS = replace(three.AUTO, disks=True)
 def test_failed_run_is_undone(
     service: dict[str, Any], hours: int, expected: tuple[str, ...]
 ) -> None:
+    plan = plan_after_failure(service, hours, changes=4)
+
+    assert look.verbs(plan) == expected
+    assert [one.result for one in plan.trial_results] == ([] if expected else [TrialResult.LOST])
+
+
+@pytest.mark.parametrize(
+    ("changes", "error", "expected"),
+    [
+        (0, "E: Failed to fetch", ()),
+        (4, "E: dpkg", ("rollback",)),
+        (0, INTERRUPTED, ("rollback",)),
+    ],
+)
+def test_disks_are_rolled_back_only_if_the_update_may_have_installed_something(
+    changes: int, error: str, expected: tuple[str, ...]
+) -> None:
+    updates = OsUpdates(windows=window(0), rolls_back=True)
+
+    plan = plan_after_failure({"os_updates": updates}, 0, changes=changes, error=error)
+
+    assert look.verbs(plan) == expected
+
+
+def plan_after_failure(service: dict[str, Any], hours: int, **result: Any) -> Plan:
+    """Return the plan some hours after a run has failed in the first guest."""
     before = {**OLD, **OUTDATED}
     snapshot, run = look.audited(site([before] * 3, **service)).on_guests
     records = [*ended(snapshot, Outcome.SUCCEEDED), *ended(run, Outcome.FAILED)]
@@ -203,6 +229,7 @@ def test_failed_run_is_undone(
         id=run_id(intended),
         state=RunState.FAILED,
         fallback="a1",
+        **result,
     )
     runs = [{**before, **failed}, before, before]
     records += look.audited(site(runs, fold(records), **service)).trial_results
@@ -210,10 +237,7 @@ def test_failed_run_is_undone(
     first = three.guest(1, "4", snapshots=(three.snapshot(intended.expects["snapshot"]),))
     observed = replace(source.observed, guests={**source.observed.guests, first.vmid: first})
 
-    plan = look.audited(replace(source, observed=observed, now=b.NOW + timedelta(hours=hours)))
-
-    assert look.verbs(plan) == expected
-    assert [one.result for one in plan.trial_results] == ([] if expected else [TrialResult.LOST])
+    return look.audited(replace(source, observed=observed, now=b.NOW + timedelta(hours=hours)))
 
 
 def test_old_records_of_runs_can_be_deleted() -> None:

@@ -12,6 +12,9 @@ from enum import Enum
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import GuestName, NodeName, VmId
 
+INTERRUPTED = "it was interrupted, for example by a reboot or a full disk"
+"""The error of a run that has not recorded its end."""
+
 
 class RunKind(Enum):
     """What a run does."""

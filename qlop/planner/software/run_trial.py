@@ -12,7 +12,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.run import GuestRun, RunKind, RunState
+from qlop.model.guest.run import INTERRUPTED, GuestRun, RunKind, RunState
 from qlop.model.history.run_fold import EXPECTS_RUN
 from qlop.model.history.trial import RunOnTrial, Trial, TrialResult, TrialRole
 from qlop.model.observed.state import ObservedGuest
@@ -83,6 +83,9 @@ def _undo(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) ->
     if trial.undone_at is not None:
         return trials.await_recovery(builder, one.want, trial, service)
     is_update = run.kind is RunKind.UPDATE
+    if is_update and _installed_nothing(builder, one, run):
+        trials.judge(builder, one.want, trial, TrialResult.RESTORED, "no package was installed")
+        return trials.verifying("The update has failed before it installed a package.")
     if _is_late(builder, one, run):
         undoing = Proposal()
     elif bool(updates and updates.rolls_back) if is_update else service.rollback.disks:
@@ -102,6 +105,21 @@ def _undo(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) ->
         )
     trials.judge(builder, one.want, trial, TrialResult.LOST, f"not undone: {trial.bad.reason}")
     return trials.verifying("The run has failed, and is not undone.")
+
+
+def _installed_nothing(builder: PlanBuilder, one: RunGuest, run: RunOnTrial) -> bool:
+    """Return whether an update failed before it found packages. A rollback would only lose data.
+
+    An interrupted run has not recorded its number of packages.
+    """
+    record = _record(one, run)
+    return (
+        record is not None
+        and record.state is RunState.FAILED
+        and not record.changes
+        and record.error != INTERRUPTED
+        and condition_of(builder, one.want)[0] is not Condition.UNHEALTHY
+    )
 
 
 def _previous_playbooks(one: RunGuest, run: RunOnTrial) -> Proposal:

@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
-from qlop.model.guest.run import GuestRun, GuestRuns, RunKind, RunPlace, RunState
+from qlop.model.guest.run import INTERRUPTED, GuestRun, GuestRuns, RunKind, RunPlace, RunState
 from qlop.model.masking import Masker
 from qlop.model.observed.reading import Absent, Known
 from qlop.ports import ErrorKind, GuestLogins, PortError, PveApi
@@ -15,7 +15,6 @@ READ_S = 20.0
 RECORDS_CHARS_MAX = 8192
 """A guest has at most four records."""
 ERROR_CHARS_MAX = 300
-INTERRUPTED = "it was interrupted, for example by a reboot or a full disk"
 
 _RECORD = re.compile(
     rf"^(?P<kind>{'|'.join(kind.value for kind in RunKind)}) (?P<id>[0-9a-f]{{16}})"
