@@ -92,12 +92,12 @@ async def test_list_of_the_balancer_follows_only_approved_rules(tmp_path: Path) 
         assert "0.0.0.0/1" in text()
         await clinic.order()
         approved = ["10.0.20.21/32", "10.0.30.0/24", "10.10.10.10/32"]
-        assert text().splitlines()[1:] == approved
+        assert text().splitlines()[2:] == approved
         assert clinic.results[-1].status.access[0].is_enforced
 
         await clinic.by_hand("DELETE", "/cluster/firewall/ipset/qlop-web_v2_wards", force=1)
         await clinic.order("suspend web 4m", wait_s=200)
-        assert text().splitlines()[1:] == approved
+        assert text().splitlines()[2:] == approved
 
         await clinic.declare(site(""))
         assert "http-request deny" in text("haproxy.cfg")

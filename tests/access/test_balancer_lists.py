@@ -6,6 +6,7 @@ import pytest
 
 from qlop.model.desired.state import Desired
 from qlop.model.desired.traffic.balancer import CONFIG_FILE
+from qlop.model.guest.guest_file import observed_file, with_mark
 from qlop.model.ids import ServiceName
 from qlop.model.observed.cluster_object import COMMENT, ObservedObject
 from qlop.model.observed.firewall import (
@@ -63,12 +64,42 @@ def test_rename_does_not_open_the_balancer(found: ServiceFirewall) -> None:
     assert allowed(site(), found) is None
 
 
-def test_clients_stay_while_the_rules_still_have_the_old_port() -> None:
-    access = site().services[WEB].access
+def enforced(wanted: Desired) -> ServiceFirewall:
+    access = wanted.services[WEB].access
     assert access is not None
     content = security_group.content_of("qlop-web", access, 1)
     group = ObservedObject(subject=access_of(WEB), options={COMMENT: f"{content.version.text} []"})
-    found = replace(NO_GROUP, group=group, rules=content.rules, sets=content.sets)
+    return replace(NO_GROUP, group=group, rules=content.rules, sets=content.sets)
+
+
+@pytest.mark.parametrize(
+    ("ports", "edit", "is_cut_off"),
+    [
+        ("[80]", (HOST, f"{HOST}, listen: 81"), True),
+        ("[8080]", (HOST, f"{HOST}, listen: 81"), False),
+        ("[8080]", ("port: 8080", "port: 8081"), True),
+        ("[8080]", ("8080", "8081"), False),
+    ],
+)
+def test_new_port_is_a_risk_for_sources_that_lack_it(
+    ports: str, edit: Edit, *, is_cut_off: bool
+) -> None:
+    old, new = site(("[8080]", ports)), site(("[8080]", ports), edit)
+    reading = FirewallReading(
+        question=FirewallQuestion(service=WEB), found=Known(enforced(old)), read_at=b.NOW
+    )
+    observed = replace(b.observed(), firewalls={WEB: reading})
+    (file,) = (one for one in old.services[LB].files if one.path.endswith("qlop-allow.web"))
+    written = balancer_lists.with_addresses(b.plan_input(old, observed), old.services[LB], file)
+    assert not isinstance(written, Held)
+    found = observed_file(with_mark(written))
+    risk = balancer_lists.risk_of(b.plan_input(new, observed), new.services[LB], found)
+
+    assert (WARDS in risk, bool(risk)) == (is_cut_off, is_cut_off)
+
+
+def test_clients_stay_while_the_rules_still_have_the_old_port() -> None:
+    found = enforced(site())
 
     assert WARDS in (allowed(site(("8080", "8081")), found) or ())
     assert allowed(site((WARDS, "10.0.31.0/24")), found) == allowed(site(), found)

@@ -5,7 +5,9 @@ from pathlib import Path
 
 import pytest
 
+from qlop.model.observed.reading import Unknown
 from qlop.model.plan.plan import PlannedObject
+from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from qlop.ports import ErrorKind, PortError
 from tests.access.clinic import GROUP, GUEST, OFFICE, STRANGER, WARD, manifests, running
@@ -184,3 +186,33 @@ async def test_audit_refuses_rules_without_qlop_and_without_an_approval(tmp_path
     found = audit(last.source, replace(last.plan, actions=(replace(planned, access=change),)))
 
     assert [finding.code.removeprefix("audit-") for finding in found] == ["lockout", "consent"]
+
+
+async def test_adopted_guest_is_filtered_only_after_an_approval(tmp_path: Path) -> None:
+    async with running(tmp_path) as clinic:
+        await clinic.enforce()
+        await clinic.order("release web 1h")
+        await clinic.by_hand("DELETE", f"{GUEST}/rules/0")
+        await clinic.order("adopt web 1h")
+
+        assert clinic.clients() == ALL
+        assert "adopted guest 10000 will accept" in clinic.hold_text
+        await clinic.order()
+        assert (clinic.clients(), clinic.held) == ({WARD}, None)
+
+
+async def test_group_stays_while_a_guest_is_unknown(tmp_path: Path) -> None:
+    async with running(tmp_path) as clinic:
+        await clinic.enforce()
+        await clinic.declare(manifests(""))
+        await clinic.order()
+    source = next(one.source for one in reversed(clinic.results) if one.plan and one.plan.actions)
+    assert source
+    seen = source.observed
+    web = next(one for one in seen.guests.values() if one.name == "web")
+    nodes = {**seen.nodes, web.node: replace(seen.nodes[web.node], online=False)}
+    guests = {**seen.guests, web.vmid: replace(web, config=Unknown("no answer"))}
+
+    assert planner.plan(source).actions
+    for observed in (replace(seen, nodes=nodes), replace(seen, guests=guests)):
+        assert not planner.plan(replace(source, observed=observed)).actions

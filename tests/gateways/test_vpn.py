@@ -1,5 +1,6 @@
 """A Vpn document is checked, and a change that cuts off many peers needs an approval."""
 
+from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
@@ -8,6 +9,7 @@ from qlop.guest_programs import vpn as program
 from qlop.manifest.load import load
 from qlop.model.guest.guest_file import DesiredFile, with_mark
 from qlop.model.guest.vpn_peer import LIST_PATH
+from qlop.model.guest.vpn_routing import RULES_PATH
 from qlop.model.ids import ServiceName
 from qlop.model.plan.plan import PlanInput
 from qlop.planner import planner
@@ -19,11 +21,11 @@ from tests.planner.facets.test_guest_files import read, site
 ENDED = ', until: "2020-01-31"'
 
 
-def list_of(manifest: str) -> DesiredFile:
+def list_of(manifest: str, path: str = LIST_PATH) -> DesiredFile:
     loaded = load(trees.tree(trees.cluster("policy: {timezone: Asia/Jakarta}\n"), manifest))
     assert loaded.desired is not None, loaded.findings
     return next(
-        one for one in loaded.desired.services[ServiceName("vpn")].files if one.path == LIST_PATH
+        one for one in loaded.desired.services[ServiceName("vpn")].files if one.path == path
     )
 
 
@@ -115,3 +117,32 @@ def test_only_a_restored_list_loses_many_peers_at_once() -> None:
 
     assert len(plan.actions) == 1
     assert any(finding.code.endswith("consent") for finding in findings)
+
+
+@pytest.mark.parametrize(
+    ("routes", "approvals"),
+    [("[10.10.20.0/23]", 0), ("[10.10.20.0/25]", 1), ("[10.10.20.0/24]\n  nat: false", 1)],
+)
+def test_lost_routes_need_an_approval_and_keep_no_removed_peer(
+    routes: str, approvals: int
+) -> None:
+    old = vpn_with(3).replace("[10.10.20.10]", "[10.10.20.0/24]")
+    new = vpn_with(2).replace("[10.10.20.10]", routes)
+    source = change(old, new)
+    ((location, peers),) = source.observed.guest_files.items()
+    found = {
+        location: peers,
+        replace(location, path=RULES_PATH): read(with_mark(list_of(old, RULES_PATH))),
+    }
+    files = (list_of(new, RULES_PATH), list_of(new))
+    services = {name: replace(one, files=files) for name, one in source.desired.services.items()}
+    plan = planner.plan(
+        replace(
+            source,
+            desired=replace(source.desired, services=services),
+            observed=replace(source.observed, guest_files=found),
+        )
+    )
+
+    assert (len(plan.awaiting_approval), len(plan.actions)) == (approvals, 2 - approvals)
+    assert plan.actions[-1].reason.startswith("the manifest ends the VPN access")

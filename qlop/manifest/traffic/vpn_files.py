@@ -8,7 +8,7 @@ from qlop.manifest.lower import secrets
 from qlop.manifest.schema.secrets import FileSecret
 from qlop.manifest.traffic import generated
 from qlop.model.desired.traffic.vpn import Vpn
-from qlop.model.guest import vpn_peer
+from qlop.model.guest import vpn_peer, vpn_routing
 from qlop.model.guest.guest_file import NEW_FILE, DesiredFile
 
 _UNIT = f"""\
@@ -42,7 +42,7 @@ def files(vpn: Vpn, key: FileSecret, secret_files: Mapping[str, bytes]) -> Itera
         check=generated.command_of("vpn", "check-key", NEW_FILE, vpn.public_key),
     )
     yield DesiredFile(
-        path=f"{generated.FOLDER}/vpn.nft",
+        path=vpn_routing.RULES_PATH,
         content=_rules(vpn),
         check=("nft", "-c", "-f", NEW_FILE),
     )

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from hashlib import sha256
 
 from qlop.model import secret
-from qlop.model.guest import vpn_peer
+from qlop.model.guest import vpn_peer, vpn_routing
 from qlop.model.guest.vpn_peer import PeerList
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.secret import SecretRef
@@ -24,6 +24,7 @@ NEW_FILE = "{file}"
 """The placeholder for the new file in the command that checks it."""
 
 _MARK = re.compile(rb"[^\n]*\[qlop/v1 (?P<path>/[!-~]+) [0-9a-f]{8}\]\r?\n")
+_PORTS = re.compile(rb"# Clients of listen ([0-9]{1,5}), port ([0-9]{1,5})\n")
 _CHECKSUM = re.compile(rb"\[version (?P<version>\w{64}) salt \w+ sum (?P<sum>\w{64})\]")
 
 
@@ -71,6 +72,10 @@ class ObservedFile:
     """The path in the mark, empty if the file has no mark."""
     peers: PeerList | None = None
     """The peers of a VPN, if this is their list exactly as qlop has written it."""
+    routing: vpn_routing.Routing | None = None
+    """What these peers can reach, if these are the rules exactly as qlop has written them."""
+    ports: tuple[int, int] | None = None
+    """``listen`` and ``port`` of a published service, if this is the list of its clients."""
 
 
 def file_subject(guest: GuestName, path: str) -> Subject:
@@ -110,7 +115,26 @@ def observed_file(data: bytes) -> ObservedFile:
             version = found["version"].decode()
     path = mark["path"].decode() if mark else ""
     peers = _peers_in(data) if path == vpn_peer.LIST_PATH else None
-    return ObservedFile(digest=digest, version=version, marked_path=path, peers=peers)
+    ports = _PORTS.match(data, mark.end()) if mark else None
+    return ObservedFile(
+        digest=digest,
+        version=version,
+        marked_path=path,
+        peers=peers,
+        routing=_routing_in(data) if path == vpn_routing.RULES_PATH else None,
+        ports=(int(ports[1]), int(ports[2])) if ports else None,
+    )
+
+
+def ports_line(listen: int, port: int) -> str:
+    """Return the first line of a list of clients, which names the ports that it was made for."""
+    return f"# Clients of listen {listen}, port {port}\n"
+
+
+def _routing_in(data: bytes) -> vpn_routing.Routing | None:
+    content = data.decode(errors="replace").partition("\n")[2]
+    written = DesiredFile(path=vpn_routing.RULES_PATH, content=content)
+    return vpn_routing.parse_rules(content) if with_mark(written) == data else None
 
 
 def _peers_in(data: bytes) -> PeerList | None:

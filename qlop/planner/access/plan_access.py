@@ -34,7 +34,7 @@ from qlop.planner.access_rules import security_group
 from qlop.planner.builder import approvals
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.facets.cluster_objects import object_hold
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.ownership import config_of, mark_of, unread_hold
 from qlop.planner.preconditions import suspend
 
 
@@ -56,10 +56,9 @@ def plan_access(builder: PlanBuilder) -> None:
     declared = {name for name, one in source.desired.services.items() if one.access is not None}
     questions = []
     for name in sorted(declared | source.history.security_groups):
-        successors = [one for key, one in builder.ownership.successors.items() if key[0] == name]
         guests = [
             one
-            for one in (*builder.guests_by_service.get(name, ()), *successors)
+            for one in _guests_of(builder, name)
             if probe_paths.is_readable(builder, one) and not _is_being_created(builder, one)
         ]
         guests.sort(key=lambda guest: guest.vmid)
@@ -76,6 +75,11 @@ def plan_access(builder: PlanBuilder) -> None:
             builder.set_object_verdict(access_of(name).object_id, result)
     if questions:
         builder.ask(Questions(firewalls=frozenset(questions)))
+
+
+def _guests_of(builder: PlanBuilder, name: ServiceName) -> Iterator[ObservedGuest]:
+    yield from builder.guests_by_service.get(name, ())
+    yield from (one for key, one in builder.ownership.successors.items() if key[0] == name)
 
 
 def _is_being_created(builder: PlanBuilder, guest: ObservedGuest) -> bool:
@@ -145,6 +149,8 @@ def _declared(
     harmless, risk = _without_cuts(known, wanted)
     status = evidence.status_of(builder, service, harmless, known.found, known.guests)
     builder.access.append(status)
+    safe, adoption = _without_adopted(known, harmless)
+    risk = ". ".join(filter(None, (risk, adoption)))
     own = [
         str(one.vmid)
         for one in known.guests
@@ -156,13 +162,32 @@ def _declared(
             f" firewall settings, of guest {', '.join(own)}. "
             + (risk or f"The mode is {wanted.mode.value}")
         )
-    elif first := _edit(builder, known, service, harmless):
+    elif first := _edit(builder, safe, service, harmless):
         return _approved(builder, first, "")
     planned = _edit(builder, known, service, wanted) if risk else None
     result = _approved(builder, planned, risk) if planned else None
-    if result is None or (isinstance(result, Held) and status.proof and status.proof.wrong):
+    # An adopted guest is open until the approval, so its probes must not hide the question.
+    is_wrong = status.proof and status.proof.wrong and not adoption
+    if result is None or (isinstance(result, Held) and is_wrong):
         return evidence.verdict_of(status)
     return result
+
+
+def _without_adopted(known: _Known, access: Access) -> tuple[_Known, str]:
+    """Leave out the guests that may have unknown clients, and say what the group would do to them."""
+    adopted = [
+        one.vmid
+        for one in known.guests
+        if not mark_of(one).build
+        and not any(includes(rule, known.group) for rule in known.found.guests[one.vmid].rules)
+    ]
+    if not adopted or access.mode is AccessMode.REPORT:
+        return known, ""
+    sources = ", ".join(one.title for one in access.allowed)
+    risk = (
+        f"adopted guest {', '.join(map(str, adopted))} will accept connections only from {sources}"
+    )
+    return replace(known, guests=[one for one in known.guests if one.vmid not in adopted]), risk
 
 
 def _without_cuts(known: _Known, wanted: Access) -> tuple[Access, str]:
@@ -260,6 +285,18 @@ def _guest_edit(known: _Known, guest: ObservedGuest) -> GuestEdit:
 
 
 def _removal(builder: PlanBuilder, known: _Known) -> PlannedObject | Held:
+    stays = f"Security group {known.group} stays, because it may still be in use there."
+    if held := unread_hold(builder.ownership, stays):
+        return held
+    unread = {one.vmid for one in _guests_of(builder, known.name)} - {
+        one.vmid for one in known.guests
+    }
+    if unread:
+        return Held(
+            reason=Hold.OBSERVATION_INCOMPLETE,
+            message=f"The firewall rules of guest {min(unread)} are unknown. {stays}",
+            remedy="Check that the node of this guest is online.",
+        )
     guests = tuple(
         _guest_edit(known, guest)
         for guest in known.guests

@@ -16,7 +16,13 @@ from qlop.model.desired.traffic.access import (
 )
 from qlop.model.desired.traffic.balancer import CONFIG_FILE, Route
 from qlop.model.guest.guest import Power
-from qlop.model.guest.guest_file import DesiredFile, FileLocation, version_of
+from qlop.model.guest.guest_file import (
+    DesiredFile,
+    FileLocation,
+    ObservedFile,
+    ports_line,
+    version_of,
+)
 from qlop.model.ids import ServiceName
 from qlop.model.observed.firewall import ServiceFirewall
 from qlop.model.observed.reading import Known
@@ -36,7 +42,8 @@ def with_addresses(
             if _has_former_group(source, route):
                 return _waiting(route, "have no valid version under this name yet")
             if addresses := _approved(source, route):
-                return replace(file, content="".join(f"{address}\n" for address in addresses))
+                lines = "".join(f"{address}\n" for address in addresses)
+                return replace(file, content=ports_line(route.listen, route.port) + lines)
             return _waiting(route, "are unknown, or are being changed")
         is_removed = (
             route.service in source.history.security_groups
@@ -45,6 +52,17 @@ def with_addresses(
         if file.path == CONFIG_FILE and is_removed and _approved(source, route) != EVERY_ADDRESS:
             return _waiting(route, "stay until their removal is approved")
     return file
+
+
+def risk_of(source: PlanInput, service: DesiredService, found: ObservedFile) -> str:
+    """Return whom new ports in ``publish`` would remove from a list, empty if nobody."""
+    for route in service.balancer.routes if service.balancer is not None else ():
+        if found.ports is not None and found.marked_path == route.allow_file:
+            old = _approved(source, replace(route, listen=found.ports[0], port=found.ports[1]))
+            new = _approved(source, route)
+            if lost := ", ".join(one for one in old if not contains(new, one)):
+                return f"{route.service} will refuse {lost}, because allowFrom lacks the new port of publish"
+    return ""
 
 
 def is_applied(builder: PlanBuilder, balancer: ServiceName, route: Route) -> bool:

@@ -10,6 +10,7 @@ from dataclasses import replace
 from qlop.model.action.action import WriteFile
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest import vpn_routing
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_file import (
     DesiredFile,
@@ -159,9 +160,28 @@ def _add_writes(
     elif not isinstance(verdict, Converged):
         return
     if writes:
+        # For the same reason, routes that need an approval come after the peers.
+        writes.sort(
+            key=lambda one: (
+                one.file.path == vpn_routing.RULES_PATH and bool(_risk(builder, want, one))
+            )
+        )
         proposal = _allowed(builder, want, guest, writes)
         proposal = replace(proposal, held=proposal.held or held)
         builder.add_actions(want.name, guest.vmid, replica_of(want), proposal)
+
+
+def _risk(builder: PlanBuilder, want: DesiredGuest, write: WriteFile) -> str:
+    """Return how new routes of a VPN or ports of a balancer cut users off, empty if they don't."""
+    source = builder.source
+    location = FileLocation(vmid=write.vmid, node=write.node, path=write.file.path)
+    found = source.observed.guest_files[location]
+    if not isinstance(found, Known):
+        return ""
+    risk = vpn_routing.risk_of(found.value.routing, write.file.content)
+    return risk or balancer_lists.risk_of(
+        source, source.desired.services[want.service], found.value
+    )
 
 
 def _allowed(
@@ -184,6 +204,8 @@ def _allowed(
             ),
         )
         step, needs_approval = vpn_peers.with_peers(builder.source, write, step)
+        if risk := _risk(builder, want, write):
+            step, needs_approval = replace(step, reason=risk), True
         allowed = allowed_changes.apply_policy(builder, want, step, want.change_policy.hot)
         if needs_approval and allowed.steps:
             allowed = allowed_changes.apply_policy(builder, want, step, ChangeMode.ASK)
