@@ -143,7 +143,13 @@ def _copy_files(guide: Guide, run: Callable[[str, int], str], guest: Machine) ->
     assert "has frozen all changes" in run(copy, 1)
     run("qlop thaw", 0)
     guest.sh("test ! -e /srv/simrs -a ! -e /var/lib/qlop-copy")
+    assert "no record of a copy" in run(f"{copy} --undo", 1)
     run(copy, 0)
+    run("qlop resume simrs", 0)
+    guest.sh("echo x > /srv/lab.db")
+    assert "may hold new data, so it is not overwritten" in run(copy, 1)
+    guest.sh("test -e /srv/lab.db")
+    run(f"{copy} --discard-changes", 0)
     await_answer(OLD, "metal")
 
 

@@ -236,6 +236,7 @@ def test_command_copies_vms_and_goes_back(guide: Guide, tmp_path: Path) -> None:
             "/root/old-ca.pem": old.environment["QLOP_API_CA_FILE"],
         }
         words = [examples.get(one, one) for one in shlex.split(guide.take().replace("\\", ""))[1:]]
+        assert "no record of a copy" in site.qlop(*words, "--undo").stderr
         assert "No daemon is running" in site.qlop(*words, "--confirm=copy").stderr
         with served.run_daemon(site) as daemon:
             served.wait_until(daemon.is_converged)

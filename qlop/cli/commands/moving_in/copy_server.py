@@ -96,7 +96,7 @@ class CopyOptions:
         bool,
         typer.Option(
             "--discard-changes",
-            help="After an undo: overwrite what users have written to the guest.",
+            help="Overwrite what users have written to the guest.",
         ),
     ] = False
     key: Annotated[
@@ -213,11 +213,10 @@ class _Run:
     file: RecordFile[ServerRecord]
 
     async def carry_out(self, small: int, watch: timedelta) -> None:
-        record = self.file.read()
+        record = self._record()
         try:
             if record is None or (record.step is Step.COPY_FILES and not self.chosen.undo):
-                if not self.chosen.undo:
-                    await self._forward(record, small, watch)
+                await self._forward(record, small, watch)
             elif record.request.host != self.request.host:
                 raise CopyError(f"Service {self.service} has a copy of {record.request.host}.")
             elif self.chosen.dry_run:
@@ -232,6 +231,23 @@ class _Run:
                 await self._forward(record, small, watch)
         finally:
             await self.connections.close()
+
+    def _record(self) -> ServerRecord | None:
+        """Return the record. If the copy was given up, people may have used the guest since."""
+        record = self.file.read()
+        if record is None and self.chosen.undo:
+            raise CopyError(
+                f"There is no record of a copy into service {self.service}.\n"
+                "Check the name. docs/moving-in.md shows how to go back without the record."
+            )
+        if record is None or record.step is not Step.COPY_FILES or record.is_used:
+            return record
+        if not new_guest.suspensions(self.service, self.given):
+            say(f"This copy was given up: it no longer suspends service {self.service}.")
+            record = replace(record, is_used=True)
+            if not self.chosen.dry_run:
+                self.file.save(record)
+        return record
 
     async def _forward(self, record: ServerRecord | None, small: int, watch: timedelta) -> None:
         guest = new_guest.find((await drain.read_with([], self.given))[0], self.service)
@@ -264,6 +280,8 @@ class _Run:
         )
         if record.is_used and not self.chosen.discard_changes:
             raise CopyError(f"Guest {target.name} was in service, so it is not overwritten.")
+        if earlier is not None and earlier.is_used and not self.chosen.discard_changes:
+            raise CopyError(f"Guest {target.name} may hold new data, so it is not overwritten.")
         say(
             f"Copy {', '.join(dict.fromkeys((*request.paths, *record.mounts)))} from {request.host} into guest {target.name}."
         )

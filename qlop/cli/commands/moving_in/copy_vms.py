@@ -94,7 +94,12 @@ def copy_vms(url: Url, vms: Vms, *, chosen: VmOptions, given: OrderOptions) -> i
             )
             for api in (other, settings.api)
         )
-        saved = (file.read() for file in files.values())
+        saved = [file.read() for file in files.values()]
+        if chosen.undo and not any(saved):
+            raise CommandError(
+                f"There is no record of a copy of VM {', '.join(map(str, vmids))} from {host}.",
+                "Nothing was changed. Use the same URL and VMIDs as for the copy.",
+            )
         run = VmCopies(
             other=there,
             here=here,

@@ -144,13 +144,19 @@ def publish(record: ServerRecord, service: str, given: OrderOptions) -> None:
             )
         )
         orders.append(Suspend(**own, scope=scope))
-    orders += [
-        Revoke(**head(), order=order.id)
+    orders += [Revoke(**head(), order=order.id) for order in suspensions(service, given)]
+    if orders:
+        order_options.deliver(orders, given)
+
+
+def suspensions(service: str, given: OrderOptions) -> list[Suspend]:
+    """Return the suspensions that a copy has given, and that are still in force."""
+    scope = Scope(kind=ScopeKind.SERVICE, name=service)
+    return [
+        order
         for order in order_options.active_orders(given).suspensions
         if order.scope == scope and order.reason.startswith(REASON)
     ]
-    if orders:
-        order_options.deliver(orders, given)
 
 
 async def is_off(settings: Settings, target: Target) -> bool:
