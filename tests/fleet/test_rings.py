@@ -13,6 +13,7 @@ from qlop.controller.fleet.soak import Soak
 from qlop.controller.git_watch import GitWatch
 from qlop.model.desired.commit import Commit
 from qlop.model.fleet.report import ClusterReport
+from qlop.model.status import Status
 from qlop.settings import FleetSettings, GitSettings, Settings
 from qlop.sources import files, git_tree
 from qlop.sources.git_command import GitError
@@ -46,9 +47,10 @@ async def test_commit_passes_only_after_it_has_worked_for_some_time() -> None:
 
         assert "passes at" in await after(2, "first")
         assert await after(2, "first") == ""
-        good = site.manifests
+        good, ready = site.manifests, site.status
         site.manifests = good.replace("nodes: [pve3]}", "nodes: [pve3]}\n  memory: 900GiB")
         assert "lab is held" in await after(5, "too-large")
+        _check_pause(ready, replace(ready, subjects=site.status.subjects))
         site.manifests = good
         assert await after(2, "revert") == ""
         assert [*soak.passed] == ["first", "revert"]
@@ -58,11 +60,29 @@ async def test_commit_passes_only_after_it_has_worked_for_some_time() -> None:
         assert soak.passed == {}
 
 
-def publish(home: Path, *passed: str, **changes: str) -> None:
+def _check_pause(ready: Status, held: Status) -> None:
+    """The time with a held guest does not count."""
+    soak = Soak(duration=timedelta(minutes=3))
+    commit = Commit(id="a", author="Ani", at=BEGAN, subject="")
+    for minute, status in (
+        (0, ready),
+        (1, held),
+        (5, held),
+        (10, ready),
+        (11, ready),
+        (12, ready),
+    ):
+        at = BEGAN + timedelta(minutes=minute)
+        soak.judge(replace(status, commit=commit, at=at, reconciled_at=at))
+        assert bool(soak.passed) is (minute == 12)
+
+
+def publish(home: Path, *passed: str, minutes_ago: int = 0, **changes: str) -> None:
     fleet = FleetSettings.model_validate({**fleet_settings(home, "lab"), **changes})
     git = GitReports(fleet, GitSettings(url="/unused"), home / "lab")
     asyncio.run(git.read())
-    asyncio.run(git.publish(ClusterReport(at=datetime.now(UTC), passed=dict.fromkeys(passed, ""))))
+    at = datetime.now(UTC) - timedelta(minutes=minutes_ago)
+    asyncio.run(git.publish(ClusterReport(at=at, passed=dict.fromkeys(passed, ""))))
 
 
 @pytest.mark.real
@@ -85,10 +105,16 @@ def test_cluster_follows_only_signed_results_and_never_goes_back(tmp_path: Path)
         return commit.id if commit is not None else ""
 
     assert (used(), watch.waiting) == ("", third)
+    publish(tmp_path, third, minutes_ago=16)
+    assert used() == ""
+    assert "is outdated" in member.findings()[0].message
     publish(tmp_path, first, second)
     assert used() == second
     publish(tmp_path, first)
     assert used() == second
+    publish(tmp_path, third, minutes_ago=5)
+    assert used() == second
+    assert "a newer one was read before" in member.findings()[0].message
 
     other_key, forged = str(tmp_path / "hospital.key"), tmp_path / "forged"
     with pytest.raises(GitError, match="is not the key of lab"):

@@ -14,6 +14,7 @@ from qlop.model.fleet.report import (
     REPORTS_FAILED,
     ClusterReport,
     FleetStatus,
+    Reports,
 )
 from qlop.model.outage import outages
 from qlop.model.status import Status
@@ -41,13 +42,17 @@ class FleetMember:
         """None until the last report of this cluster was read."""
         self._report: ClusterReport | None = None
         self._promoted = ""
+        self._newest: dict[str, ClusterReport] = {}
         self.status = FleetStatus(reports={})
         watch.allowed = self.allowed if settings.fleet.after else None
 
     def allowed(self) -> frozenset[str]:
         """Return the commits that may be used. The own one counts, in case the local copy is lost."""
         before = map(self._report_of, self._fleet.after)
-        passed = [frozenset(report.passed if report else ()) for report in before]
+        now = self._watch.clock.now()
+        passed = [
+            frozenset(one.passed if one and not one.is_outdated(now) else ()) for one in before
+        ]
         own = self._report_of(self._fleet.name)
         used = own.commit.id if own is not None and own.commit is not None else ""
         return frozenset.intersection(*passed or [frozenset()]) | {used, self._promoted}
@@ -123,7 +128,7 @@ class FleetMember:
         """Read all reports, and publish the own one if it has news or is due."""
         before, problem = self.allowed(), ""
         try:
-            reports = await self._git.read()
+            reports = self._without_replays(await self._git.read())
             self.status = replace(self.status, reports=reports)
             sent, new = self._report_of(self._fleet.name), self._report
             if self._soak is None:
@@ -139,6 +144,19 @@ class FleetMember:
         if self.allowed() != before and self._fleet.after:
             self._watch.request()
 
+    def _without_replays(self, reports: Reports) -> Reports:
+        """Ignore reports that were pushed again. An outdated one may be from a wrong clock."""
+        found, now = dict(reports), self._watch.clock.now()
+        for name, report in reports.items():
+            if isinstance(report, str):
+                continue
+            newest = self._newest.get(name, report)
+            if report.at < newest.at and not newest.is_outdated(now):
+                found[name] = "The report is ignored, because a newer one was read before."
+            else:
+                self._newest[name] = report
+        return found
+
     def _report_of(self, name: str) -> ClusterReport | None:
         found = self.status.reports.get(name)
         return found if isinstance(found, ClusterReport) else None
@@ -150,10 +168,10 @@ class FleetMember:
             report = self.status.reports.get(name, "Its report was not read yet.")
             if isinstance(report, str):
                 reason = report
-            elif commit in report.passed:
-                continue
             elif report.is_outdated(self._watch.clock.now()):
                 reason = "Its last report is outdated."
+            elif commit in report.passed:
+                continue
             elif report.commit is None or report.commit.id != commit:
                 reason = "The commit is not in force there."
             else:

@@ -21,7 +21,9 @@ class Soak:
     duration: timedelta
     passed: dict[str, str] = field(default_factory=dict)
     _good_since: tuple[str, datetime] | None = None
-    """A revision, and since when it works."""
+    """A revision, and since when it works. Each pause moves this time forward."""
+    _paused_at: datetime | None = None
+    """Since when something is not ready. A new start would let regular backups block a long soak."""
 
     def judge(self, status: Status) -> str:
         """Note the status of a cycle. Return why its commit has not passed, empty if it has."""
@@ -35,7 +37,11 @@ class Soak:
         if commit in self.passed:
             return ""
         if reason := down[0].message if down else status.stalled or _unfinished(status):
+            self._paused_at = self._paused_at or status.at
             return sentence(reason)
+        if self._good_since and self._paused_at:
+            self._good_since = (revision, self._good_since[1] + (status.at - self._paused_at))
+        self._paused_at = None
         self._good_since = self._good_since or (revision, status.at)
         end = self._good_since[1] + self.duration
         if status.at < end and revision not in self.passed.values():
