@@ -251,3 +251,18 @@ def test_old_records_of_runs_can_be_deleted() -> None:
 
     assert not fold(records).bad
     assert len(forgettable(records, three.LATER)) == 6
+
+
+def test_only_an_update_releases_the_snapshot_of_a_failed_update() -> None:
+    updates = OsUpdates(windows=window(0))
+    snapshot, update = look.audited(site([OUTDATED] * 3, os_updates=updates)).on_guests
+    (playbook,) = look.audited(site([OLD] * 3)).on_guests
+    first = three.guest(1, "4", snapshots=(three.snapshot(update.expects["snapshot"]),))
+    records = [*ended(snapshot, Outcome.SUCCEEDED), *ended(update, Outcome.FAILED)]
+    records.append(three.judged(TrialResult.LOST))
+
+    for run, expected in ((playbook, ()), (update, ("delete-snapshot",))):
+        records += [*ended(run, Outcome.SUCCEEDED), three.judged(TrialResult.GOOD)]
+        source = site([DONE] * 3, fold(records))
+        observed = replace(source.observed, guests={**source.observed.guests, first.vmid: first})
+        assert look.verbs(look.audited(replace(source, observed=observed))) == expected

@@ -164,6 +164,7 @@ class HistoryFold:
                 restarted=frozenset(self._healing.orders),
                 bad=dict(self._trials.bad),
                 lost=frozenset(self._trials.lost),
+                kept_snapshots=self._trials.kept_snapshots(),
                 leftovers=dict(self._trials.leftovers),
                 unprovisioned=dict(self._guest_runs.unprovisioned),
                 provisioned=dict(self._guest_runs.provisioned),

@@ -345,6 +345,8 @@ class History:
     """Bad revisions of each service, the newest last."""
     lost: frozenset[ReplicaId] = frozenset()
     """Guests that are still unhealthy after a bad change was undone."""
+    kept_snapshots: Mapping[ReplicaId, frozenset[str]] = field(default_factory=dict)
+    """The ``leftovers`` that a person may need, because a failed run was not undone."""
     leftovers: Mapping[ReplicaId, frozenset[str]] = field(default_factory=dict)
     """Snapshots for trials that still exist."""
     unprovisioned: Mapping[VmId, datetime] = field(default_factory=dict)

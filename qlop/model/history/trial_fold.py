@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
+from qlop.model.guest.run import RunKind
 from qlop.model.history import run_fold
 from qlop.model.history.records import (
     EXPECTS_COMPLETION,
@@ -37,7 +38,16 @@ class Trials:
         self.bad: dict[ServiceName, tuple[TrialJudged, ...]] = {}
         self.lost: set[ReplicaId] = set()
         self.leftovers: dict[ReplicaId, frozenset[str]] = {}
+        self._kept: dict[tuple[ReplicaId, RunKind], frozenset[str]] = {}
         self._vmids: dict[ReplicaId, VmId] = {}  # The guests to which the other fields apply.
+
+    def kept_snapshots(self) -> dict[ReplicaId, frozenset[str]]:
+        """Return the snapshots that stay until a run of the failed kind succeeds."""
+        found: dict[ReplicaId, frozenset[str]] = {}
+        for (replica, _), names in self._kept.items():
+            if existing := names & self.leftovers.get(replica, frozenset()):
+                found[replica] = existing | found.get(replica, frozenset())
+        return found
 
     def judge(self, judged: TrialJudged) -> None:
         """Add the result of a trial."""
@@ -52,10 +62,12 @@ class Trials:
             ]
             self.bad[judged.service] = (*others, judged)[-BAD_KEPT:]
             return
-        self.trials.pop(replica, None)
+        ended = self.trials.pop(replica, None)
         self.lost.discard(replica)
         if judged.result is TrialResult.LOST:
             self.lost.add(replica)
+            if ended is not None and ended.run is not None:
+                self._kept[replica, ended.run.kind] = self.leftovers.get(replica, frozenset())
 
     def end(self, in_flight: Inflight, finished: Finished) -> None:
         """Update the trial of a guest after the end of an action, successful or not."""
@@ -113,6 +125,7 @@ class Trials:
             self.bad[intended.service] = others
         if finished.ending is Outcome.SUCCEEDED:
             self.lost.discard(replica)
+            self._kept.pop((replica, run_fold.kind_of(intended)), None)
         if intended.role is not TrialRole.APPLY:
             return
         timeout = timedelta(seconds=int(intended.expects[run_fold.EXPECTS_TIMEOUT]))

@@ -103,6 +103,7 @@ def cleanup(
     """
     replica, history = replica_of(want), builder.source.history
     names = history.leftovers.get(replica, frozenset())
+    names -= history.kept_snapshots.get(replica, frozenset())
     if not names or builder.trial(want, guest) is not None or replica in history.lost:
         return ()
     if not isinstance(guest.snapshots, Known):

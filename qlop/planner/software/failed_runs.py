@@ -54,7 +54,7 @@ def second_attempt(
         return proposal
     key = approval_id(approval_key(step.action))
     name, history = one.want.name, builder.source.history
-    if replica_of(one.want) in history.lost:
+    if replica_of(one.want) in {*history.lost, *history.kept_snapshots}:
         kept = ", ".join(sorted(history.leftovers.get(replica_of(one.want), ())))
         failure += " The guest was not repaired." + (f" Snapshot {kept} is kept." if kept else "")
     remedy = (
