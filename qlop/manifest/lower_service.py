@@ -132,6 +132,8 @@ def _service(
     secret_files: Mapping[str, bytes],
 ) -> DesiredService:
     password = secrets.password_option(spec, secret_files) if is_valid else {}
+    files = guest_files.files(spec, secret_files) if is_valid else ()
+    with_secrets = {file.path: file.content for file in files if file.secrets}
     entry = origins.entry
     return DesiredService(
         name=ServiceName(entry.name),
@@ -144,11 +146,11 @@ def _service(
         rollback=health_and_updates.rollback(spec),
         depends_on=frozenset(map(ServiceName, spec.depends_on or ())),
         backup=copies.backup_policy(spec, cluster) if is_valid else None,
-        files=guest_files.files(spec, secret_files) if is_valid else (),
+        files=files,
         os_updates=provision.os_updates(spec, *_cluster_windows(cluster))
         if is_valid and spec.os_updates
         else None,
-        fingerprint=health_and_updates.fingerprint(spec, password),
+        fingerprint=health_and_updates.fingerprint(spec, {**password, **with_secrets}),
         secrets=secrets.used_secrets(spec),
         labels=entry.text_map("labels"),
         annotations=entry.text_map("annotations"),

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from qlop.controller.load_tests import k6_script
+from qlop.manifest.load import load
 from qlop.model.desired.maintenance_window import CalendarWindow
 from qlop.model.guest.guest import Power
 from qlop.model.history.load_tests import Figures, LoadTested, Stage
@@ -34,7 +35,7 @@ from qlop.render.formats.line import plain
 from qlop.render.load_tests.report import report_lines
 from tests import builders as b
 from tests.load_tests.declared import BEGUN, TEST
-from tests.manifest.trees import VM, loaded, service
+from tests.manifest.trees import CLUSTER, VM, file, loaded, service, tree
 from tests.planner import look
 
 HEAD: dict[str, Any] = {
@@ -225,3 +226,17 @@ def test_load_test_that_cannot_run_is_an_error(text: str, message: str) -> None:
 
     assert result.desired is None
     assert message in " ".join(finding.message for finding in result.findings)
+
+
+def test_changed_secret_in_a_file_needs_a_new_test() -> None:
+    part = "{path: /etc/a, mode: '0600', content: '{secret:db}', secrets: [{secret: db}]}"
+    manifests = tree(CLUSTER, service(f"{VM}agent: true\nfiles: [{part}]\n"))
+    result, revisions = None, []
+    for text in ("old", "old", "new"):
+        secret = file(f"age-encryption.org/v1\n{text}", "secrets/db.age")
+        result = load(replace(manifests, files=(*manifests.files, secret)), result)
+        assert result.desired is not None, result.findings
+        web = result.desired.services[BEGUN.service]
+        revisions.append(replace(web, load_test=TEST).tested_revision)
+
+    assert revisions[0] == revisions[1] != revisions[2]

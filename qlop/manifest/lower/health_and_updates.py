@@ -103,7 +103,7 @@ def rollback(spec: ServiceSpec) -> Rollback:
     )
 
 
-def fingerprint(spec: ServiceSpec, password: Mapping[str, str]) -> str:
+def fingerprint(spec: ServiceSpec, secret_versions: Mapping[str, str]) -> str:
     """Return eight hexadecimal digits that identify the configuration of a service's guests.
 
     qlop uses them to remember a bad change. Tags, notes and similar settings are not included, so
@@ -114,7 +114,7 @@ def fingerprint(spec: ServiceSpec, password: Mapping[str, str]) -> str:
         "health": {"__all__": {"heal"}},
     }
     meaning = spec.model_dump_json(exclude_none=True, exclude=left_out) + "".join(
-        password.values()
+        secret_versions.values()
     )
     return sha256(meaning.encode()).hexdigest()[:8]
 
