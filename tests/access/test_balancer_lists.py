@@ -116,6 +116,6 @@ def test_service_without_a_host_does_not_refuse_redirects_of_other_services() ->
 def test_move_to_https_is_refused_while_a_source_has_only_port_80() -> None:
     tls = (HOST, f"{HOST}, tls: {{localSecret: web}}")
 
-    assert site(tls, ("[8080]", "[80, 443]"))
+    assert site(tls, ("[8080]", "[80, 443]")).services
     with pytest.raises(AssertionError, match="add 443 to its ports"):
         site(tls, ("[8080]", "[80]"))
