@@ -13,7 +13,7 @@ from qlop.model.plan.load_tests import Measurement
 from qlop.ports import CommandResult
 
 SILENCE_MAX_S = 20
-"""k6 is stopped if qlop has not asked for it for this time. So no load continues without qlop."""
+"""k6 stops after so many seconds without contact with qlop."""
 
 ERRORS_MAX = "rate<0.01"
 THRESHOLD_MISSED = 99

@@ -14,7 +14,7 @@ _AT_OWN_ADDRESS = frozenset({Step.COPY_FILES, Step.ADD_SPARE_ADDRESS, Step.CLEAN
 
 
 class Connections:
-    """The connections as root. They must be closed. Each method raises ``PortError``."""
+    """SSH connections as root, which the caller must close. Methods can raise ``PortError``."""
 
     def __init__(self, settings: GuestSshSettings) -> None:
         self._settings = settings

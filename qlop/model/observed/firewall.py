@@ -27,7 +27,7 @@ _VERSION = re.compile(r"(?:qlop |[a-z0-9-]+_)v([0-9]{1,9})[ _]")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GuestPlace:
-    """Where the firewall of a guest is read and written."""
+    """The parts of the API path of a guest's firewall."""
 
     vmid: VmId
     kind: GuestKind

@@ -50,7 +50,7 @@ def document(gateways: Sequence[GatewayStatus]) -> Plain:
 
 
 def _causes(gateways: Sequence[GatewayStatus]) -> tuple[Cause, ...]:
-    """Return the sums of all guests, the most frequent cause first."""
+    """Count each cause over all guests. Return the most frequent one first."""
     sums: dict[object, Cause] = {}
     for gateway in gateways:
         causes = gateway.report.causes if gateway.report is not None else ()
