@@ -52,13 +52,13 @@ def test_tests_of_laws_exist() -> None:
 
     assert named
     for name in sorted(named):
-        assert (ROOT / "tests" / "laws" / f"{name}.py").is_file(), name
+        assert any((ROOT / "tests" / "laws").rglob(f"{name}.py")), name
 
 
 def test_laws_page_lists_every_test() -> None:
     named = set(re.findall(r"`(test_[a-z_]+)`", LAWS))
 
-    assert {path.stem for path in (ROOT / "tests" / "laws").glob("test_*.py")} <= named
+    assert {path.stem for path in (ROOT / "tests" / "laws").rglob("test_*.py")} <= named
 
 
 def test_proofs_of_safety_claims_exist() -> None:

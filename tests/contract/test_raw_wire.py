@@ -17,8 +17,8 @@ from tests.contract.https import StepClock
 FILE = recordings.FOLDER / "14-raw-wire.jsonl"
 
 NOT_PLAYED = {
-    3: "the document is too short to be compressed: see tests/pvesim/test_server.py",
-    7: "a request without TLS: see tests/pvesim/test_server.py",
+    3: "the document is too short to be compressed: see tests/pvesim/api/test_server.py",
+    7: "a request without TLS: see tests/pvesim/api/test_server.py",
     15: "the port of pvedaemon is open only on the node itself",
 }
 """Exchanges that are not compared, and why."""

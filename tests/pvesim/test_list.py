@@ -4,12 +4,12 @@ import re
 from pathlib import Path
 
 from pvesim.core.faults import Effect
-from tests.pvesim.mutant_table import MUTANTS
+from tests.pvesim.broken_rules.mutant_table import MUTANTS
 
 HERE = Path(__file__).parent
 TEXT = (HERE / "README.md").read_text(encoding="utf-8")
 ROWS = [line for line in TEXT.splitlines() if line.startswith("| ") and "| ---" not in line]
-TESTS = re.compile(r"`((?:\.\./\w+/)?test_\w+\.py)::(test_\w+)`")
+TESTS = re.compile(r"`([\w./]*test_\w+\.py)::(test_\w+)`")
 RULES = re.compile(r"rule: (.+?)(?=, rule: |, story: |, `| \|)")
 STORIES = re.compile(r"story: ([a-z0-9-]+)")
 

@@ -1,0 +1,62 @@
+"""Fuse: a plan with too many disruptions is not carried out at all."""
+
+import pytest
+from hypothesis import given
+
+from qlop.model.action.action import (
+    DestroyGuest,
+    MigrateGuest,
+    MigrationMode,
+    RebootGuest,
+    ShutdownGuest,
+)
+from qlop.model.plan.plan import Plan
+from qlop.model.plan.verdict import Held, Hold
+from qlop.planner import planner
+from tests.laws.ownership.test_owned_only import is_ours
+from tests.laws.support.reach import MORE_EXAMPLES, CaseCounter, requires_cases
+from tests.laws.support.world import limit_of, run
+from tests.strategies import World, worlds
+
+COUNTER = CaseCounter()
+
+
+def check(world: World, plan: Plan) -> None:
+    """Check that a plan disrupts no more guests than allowed, and none if the fuse is blown."""
+    disrupted = {
+        planned.action.vmid
+        for planned in plan.actions
+        if isinstance(planned.action, DestroyGuest | ShutdownGuest | RebootGuest)
+        or (
+            isinstance(planned.action, MigrateGuest)
+            and planned.action.mode is MigrationMode.RESTART
+        )
+    }
+    fuse = world.desired.cluster.policy.fuse
+    owned = sum(is_ours(guest, world) for guest in world.observed.guests.values())
+    blown = [
+        one
+        for one in plan.verdicts.values()
+        if isinstance(one.verdict, Held) and one.verdict.reason is Hold.FUSE
+    ]
+
+    assert len(disrupted) <= max(fuse.guests, int(fuse.share * owned))
+    assert not (blown and plan.actions)
+    COUNTER.note("disrupted", when=bool(disrupted))
+    COUNTER.note("blown", when=bool(blown))
+
+
+@pytest.mark.slow  # draws three times as many worlds as others
+@pytest.mark.timeout(120)
+@requires_cases(COUNTER, disrupted=2, blown=1)
+@given(worlds())
+@MORE_EXAMPLES
+def test_plan_disrupts_no_more_guests_than_the_fuse_allows(world: World) -> None:
+    COUNTER.note("drawn")
+    check(world, planner.plan(world.source))
+
+
+@given(worlds())
+def test_fuse_limit_is_kept_at_every_step(world: World) -> None:
+    for stage in run(world, at_most=limit_of(world)):
+        check(stage.world, stage.plan)

@@ -1,0 +1,87 @@
+"""Explained: every guest that differs from its manifest has a verdict with a reason.
+
+The planner never raises an error, and the audit finds no mistake in its plans.
+"""
+
+from dataclasses import replace
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from qlop.model.observed.reading import Known
+from qlop.model.plan.verdict import Act, Converged, Held
+from qlop.planner import planner
+from qlop.planner.audit.audit import audit
+from tests.laws.ownership.test_owned_only import is_ours
+from tests.strategies import World, worlds
+
+
+@given(worlds())
+def test_every_subject_has_a_verdict_with_a_reason(world: World) -> None:
+    plan = planner.plan(world.source)
+    planned_ids = [planned.id for planned in plan.actions]
+
+    assert set(world.desired.guests) <= set(plan.verdicts)
+    assert {planned.action.subject for planned in plan.actions} <= set(plan.verdicts)
+    for name, subject in plan.verdicts.items():
+        assert subject.subject == name
+        match subject.verdict:
+            case Act(actions=ids, held=held):
+                mine = [one.id for one in plan.actions if one.action.subject == name]
+                assert (list(ids), bool(ids)) == (mine, True)
+                assert held is None or held.message
+            case Held(message=message):
+                assert message
+                assert not [one for one in planned_ids if one.startswith(f"{name}/")]
+            case Converged():
+                assert not [one for one in planned_ids if one.startswith(f"{name}/")]
+
+
+@given(worlds())
+def test_every_managed_guest_is_in_a_verdict(world: World) -> None:
+    plan = planner.plan(world.source)
+    vmids = {subject.vmid for subject in plan.verdicts.values()}
+    duplicates = {
+        word.strip(",")
+        for subject in plan.verdicts.values()
+        if isinstance(subject.verdict, Held)
+        for word in subject.verdict.message.split()
+    }
+    for guest in world.observed.guests.values():
+        if is_ours(guest, world) and isinstance(guest.config, Known):
+            assert guest.vmid in vmids or str(guest.vmid) in duplicates
+
+
+@given(worlds())
+def test_every_action_has_a_reason(world: World) -> None:
+    for planned in planner.plan(world.source).actions:
+        assert planned.reason
+        assert planned.id.startswith(f"{planned.action.subject}/")
+        assert all(change.field for change in planned.changes)
+
+
+@given(worlds())
+def test_audit_finds_no_mistake_in_any_plan(world: World) -> None:
+    source = world.source
+
+    assert audit(source, planner.plan(source)) == ()
+
+
+@given(worlds(), st.data())
+def test_planner_never_raises(world: World, data: st.DataObject) -> None:
+    """Some nodes, storages, guests and templates are missing."""
+    seen = world.observed
+    names = data.draw(st.sets(st.sampled_from(sorted(seen.guests))))
+    incomplete = replace(
+        world,
+        observed=replace(
+            seen,
+            guests={vmid: guest for vmid, guest in seen.guests.items() if vmid not in names},
+            nodes={} if data.draw(st.booleans()) else seen.nodes,
+            storages={} if data.draw(st.booleans()) else seen.storages,
+        ),
+    )
+
+    plan = planner.plan(incomplete.source)
+
+    assert set(incomplete.desired.guests) <= set(plan.verdicts)
