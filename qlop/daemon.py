@@ -13,17 +13,17 @@ from typing import TYPE_CHECKING
 import structlog
 
 from qlop import __version__, wiring
-from qlop.controller import preview
 from qlop.controller.background import in_background
 from qlop.controller.cycle import CycleResult
-from qlop.controller.git_watch import GitWatch
+from qlop.controller.git.git_watch import GitWatch
+from qlop.controller.git.pull_requests import PullRequestComments, recent_reports
 from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.controller.lease.file_lease import FileLease
 from qlop.controller.lease.standby_setup import StandbySetup
 from qlop.controller.loop import DEFAULT_INTERVAL
 from qlop.controller.manifests.active import KnownManifests
 from qlop.controller.manifests.reader_process import ManifestProcess
-from qlop.controller.pull_requests import PullRequestComments, recent_reports
+from qlop.controller.prediction import preview
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.desired.manifest_files import SourceTree

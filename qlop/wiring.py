@@ -14,7 +14,8 @@ from qlop import __version__
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.dumps.runner import DumpAccess, DumpRunner
-from qlop.controller.git_watch import GitWatch
+from qlop.controller.git.git_watch import GitWatch
+from qlop.controller.git.pull_requests import PullRequestComments
 from qlop.controller.guest_shells import GuestShellOpener, logins_for_runs
 from qlop.controller.lease import lease_setup
 from qlop.controller.lease.cluster_lease import ClusterLease, LeaseState
@@ -26,7 +27,6 @@ from qlop.controller.loop import Loop
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.manifests.reader_process import COMMAND_DEADLINE_S, ManifestProcess
 from qlop.controller.order_watch import OrderWatch
-from qlop.controller.pull_requests import PullRequestComments
 from qlop.controller.traffic import access_proofs
 from qlop.controller.traffic.gateway_trail import GatewayTrail
 from qlop.controller.traffic.gateway_watch import GatewayWatch

@@ -29,7 +29,7 @@ from qlop.model.desired.state import (
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, derived_uuid
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import ClusterName, GuestName, NodeName, ServiceName, StorageId, Upid, VmId
 from qlop.model.observed.node import ObservedNode, ObservedStorage

@@ -5,13 +5,14 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Protocol
 
-from qlop.controller import backup_status, commit_progress, status, status_events
 from qlop.controller.cluster_clock import ClusterClock
-from qlop.controller.failure_check import FailureCheck
+from qlop.controller.git import commit_progress
 from qlop.controller.load_tests.runner import LoadTestRunner, failed_tests
 from qlop.controller.manifests.active import ActiveManifests, ManifestSource
 from qlop.controller.order_times import with_true_ends
 from qlop.controller.order_watch import OrderWatch
+from qlop.controller.status import backup_status, status, status_events
+from qlop.controller.status.failure_check import FailureCheck
 from qlop.executor.executor import Executor
 from qlop.model.backup_status import BackupStatus
 from qlop.model.desired.rollout import RollbackMode

@@ -24,11 +24,11 @@ from qlop.model.history.records import (
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.ports import Clock, ErrorKind, PortError, PveApi
 from qlop.pve import calls
-from qlop.pve.parse_archives import parse_archives
-from qlop.pve.parse_config import parse_snapshots
-from qlop.pve.parse_resources import vmid_in
-from qlop.pve.payload import FormatError, rows_of
-from qlop.pve.upid import parse_upid
+from qlop.pve.parsers.parse_archives import parse_archives
+from qlop.pve.parsers.parse_config import parse_snapshots
+from qlop.pve.parsers.parse_resources import vmid_in
+from qlop.pve.parsers.payload import FormatError, rows_of
+from qlop.pve.parsers.upid import parse_upid
 
 PATIENCE = timedelta(seconds=60)
 """An effect that is not visible a minute after its task will not appear later. A configuration is

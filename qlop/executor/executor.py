@@ -65,7 +65,7 @@ from qlop.ports import (
     RemoteShell,
 )
 from qlop.pve import calls
-from qlop.pve.parse import parse_dispatched
+from qlop.pve.parsers.parse import parse_dispatched
 from qlop.pve.software.run_records import RunReader
 from qlop.render.action import ending_text, started_text
 from qlop.secrets.store import SecretStore

@@ -24,7 +24,8 @@ from qlop.model.observed.verification import Verification
 from qlop.model.plan.plan import OtherGuest, Planned, PlannedAction, PlannedObject, Precondition
 from qlop.model.subject import SubjectKind
 from qlop.ports import ErrorKind, PortError, PveApi
-from qlop.pve import calls, object_calls, parse, parse_objects
+from qlop.pve import calls, object_calls
+from qlop.pve.parsers import parse, parse_objects
 
 PRESSURE_MAX = 50
 """If an unhealthy guest has to wait for its node half of the time, it is not healed."""

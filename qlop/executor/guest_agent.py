@@ -9,7 +9,7 @@ from qlop.model.action.action import GuestAction
 from qlop.model.observed.firewall import GuestPlace
 from qlop.ports import Clock, CommandResult, ErrorKind, PortError, PveApi
 from qlop.pve import calls
-from qlop.pve.parse_agent import parse_process_id, parse_program_result
+from qlop.pve.parsers.parse_agent import parse_process_id, parse_program_result
 
 SENT = 200
 """The status of errors after a command was sent. Without a status it would count as unsent."""

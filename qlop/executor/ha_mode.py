@@ -6,7 +6,7 @@ from qlop.model.action.action import EditObject
 from qlop.model.history.drains import ENABLE, HA_MODE
 from qlop.ports import Clock, ErrorKind, PortError, PveApi, RemoteShell
 from qlop.pve import calls
-from qlop.pve.payload import FormatError, rows_of
+from qlop.pve.parsers.payload import FormatError, rows_of
 
 SEND_TIMEOUT_S = 60.0
 POLL = timedelta(seconds=3)

@@ -25,7 +25,7 @@ from qlop.model.action.action import (
     verb_of,
 )
 from qlop.model.action.action_id import approval_key
-from qlop.model.history import run_fold
+from qlop.model.history.folds import run_fold
 from qlop.model.history.records import (
     EXPECTS_HOLDER,
     EXPECTS_PROTECTED,

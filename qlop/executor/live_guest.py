@@ -7,8 +7,9 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig
 from qlop.ports import ErrorKind, PortError, PveApi
-from qlop.pve import calls, parse_config, parse_resources
-from qlop.pve.parse_resources import GuestStatus
+from qlop.pve import calls
+from qlop.pve.parsers import parse_config, parse_resources
+from qlop.pve.parsers.parse_resources import GuestStatus
 
 T = TypeVar("T")
 

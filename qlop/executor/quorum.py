@@ -12,8 +12,9 @@ from datetime import datetime, timedelta
 from qlop.executor import live_guest
 from qlop.model.ids import NodeName
 from qlop.ports import Clock, PveApi
-from qlop.pve import calls, parse_resources
-from qlop.pve.parse_resources import ClusterStatus
+from qlop.pve import calls
+from qlop.pve.parsers import parse_resources
+from qlop.pve.parsers.parse_resources import ClusterStatus
 
 VALID_FOR = timedelta(seconds=1)
 """Actions that start together share one answer. Corosync notices a failure after seconds."""

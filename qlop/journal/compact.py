@@ -13,7 +13,8 @@ from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
 from qlop.model.history.access_proof import AccessProbed
 from qlop.model.history.drains import HA_MODE, Home
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
+from qlop.model.history.folds.run_fold import CHANGING_RUNS, fingerprint_of
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.records import (
     EXPECTS_CLOUD_INIT,
@@ -35,7 +36,6 @@ from qlop.model.history.records import (
     Tombstone,
     TombstoneCleared,
 )
-from qlop.model.history.run_fold import CHANGING_RUNS, fingerprint_of
 from qlop.model.history.trial import TrialRole, is_visible
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, ServiceName, VmId

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from datetime import datetime
 
-from qlop.model.history.fold import HistoryFold
+from qlop.model.history.folds.fold import HistoryFold
 from qlop.model.history.records import History, JournalRecord
 from qlop.ports import Journal
 

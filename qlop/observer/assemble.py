@@ -10,9 +10,9 @@ from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
 from qlop.model.units import MIB
-from qlop.pve import parse_resources
-from qlop.pve.parse_resources import ClusterStatus, GuestRow
-from qlop.pve.payload import Row
+from qlop.pve.parsers import parse_resources
+from qlop.pve.parsers.parse_resources import ClusterStatus, GuestRow
+from qlop.pve.parsers.payload import Row
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -33,9 +33,10 @@ from qlop.observer.plan_questions.answer import AnswerReader
 from qlop.observer.plan_questions.backups import BackupReader
 from qlop.observer.usage.reader import UsageReader
 from qlop.ports import Clock, GuestLogins, Json, PveApi, RemoteShell
-from qlop.pve import calls, parse, parse_resources, parse_usage, versions
-from qlop.pve.parse_resources import ClusterStatus
-from qlop.pve.payload import FormatError, objects_of
+from qlop.pve import calls, versions
+from qlop.pve.parsers import parse, parse_resources, parse_usage
+from qlop.pve.parsers.parse_resources import ClusterStatus
+from qlop.pve.parsers.payload import FormatError, objects_of
 
 __all__ = ["Knowledge", "Observer", "ObserverLimits", "WantedReads"]
 

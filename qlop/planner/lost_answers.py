@@ -12,8 +12,8 @@ from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS, Effect
 from qlop.model.guest.guest import Power
 from qlop.model.guest.run import RunState
-from qlop.model.history import run_fold
 from qlop.model.history.drains import ENABLE, HA_MODE
+from qlop.model.history.folds import run_fold
 from qlop.model.history.records import (
     EXPECTS_DIGEST,
     EXPECTS_FILE,

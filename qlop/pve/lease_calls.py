@@ -4,7 +4,7 @@ from http import HTTPStatus
 
 from qlop.model.privileges import LEASE_MAP
 from qlop.ports import ErrorKind, Json, LeaseEntry, Method, PortError, PveCall
-from qlop.pve.payload import FormatError, name_in, row_of, text
+from qlop.pve.parsers.payload import FormatError, name_in, row_of, text
 
 ROUTE = "/cluster/mapping/dir/{id}"
 FIRST_VERSION = (8, 4)

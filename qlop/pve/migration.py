@@ -3,7 +3,16 @@
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.migration import MigrationCheck, MigrationQuestion, NodeLimits, StrictRule
 from qlop.ports import Json, Method, PveCall
-from qlop.pve.payload import FormatError, Row, flag, reading_of, row_of, rows_of, scalar_text, text
+from qlop.pve.parsers.payload import (
+    FormatError,
+    Row,
+    flag,
+    reading_of,
+    row_of,
+    rows_of,
+    scalar_text,
+    text,
+)
 
 
 def preconditions(guest: MigrationQuestion) -> PveCall:

@@ -15,7 +15,7 @@ from qlop.model.desired.site_policy import Limits
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
 from qlop.model.finding import Finding
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import JournalRecord, Outcome
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, CycleId, Upid, VmId

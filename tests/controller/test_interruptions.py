@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.controller import status
+from qlop.controller.status import status
 from qlop.model.guest.guest import Power
 from qlop.model.ids import Upid
 from qlop.model.observed.state import ObservedTask

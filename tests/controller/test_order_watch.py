@@ -4,8 +4,8 @@ import asyncio
 from dataclasses import replace
 from datetime import timedelta
 
-from qlop.controller import status_events
 from qlop.controller.order_watch import POLL, OrderWatch
+from qlop.controller.status import status_events
 from qlop.model.event import EventKind
 from qlop.model.guest.guest import Power
 from qlop.model.ids import OrderId

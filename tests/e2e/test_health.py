@@ -10,7 +10,7 @@ from pvesim.cluster import Cluster
 from pvesim.cluster_spec import DEFAULT_TOKEN
 from pvesim.core.faults import Effect, Fault
 from pvesim.http.server import SimServer
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from tests.e2e.served import (
     PATIENCE_S,
     PREAMBLE,

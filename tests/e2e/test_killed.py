@@ -16,7 +16,7 @@ from pvesim.core.faults import Effect, Fault, Match
 from pvesim.messages import SimRequest
 from qlop.model.action.action import Verb
 from qlop.model.guest.guest import GuestKind
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
 from tests.e2e.served import (
     Daemon,

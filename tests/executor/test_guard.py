@@ -12,7 +12,7 @@ from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import PlannedAction
 from qlop.ports import ErrorKind, Json
-from qlop.pve import parse
+from qlop.pve.parsers import parse
 from tests.executor.executor_harness import SUCCEEDED, Harness, result_of
 from tests.executor.fake_cluster import FakeCluster, FakeGuest, refusing
 from tests.executor.planned import CREATING, GUEST_VERBS, MARK, SUCCESSOR, cluster_for, planned

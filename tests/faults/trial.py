@@ -12,7 +12,7 @@ from pvesim.core.state import Guest
 from qlop.journal.memory import MemoryJournal
 from qlop.model.action.action import Verb
 from qlop.model.guest.guest import GuestKind
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.plan.verdict import Held, Hold
 from qlop.ports import Method, PveCall
 from tests import virtual_time

@@ -10,7 +10,7 @@ import pytest
 
 from qlop.controller.fleet.member import FleetMember
 from qlop.controller.fleet.soak import Soak
-from qlop.controller.git_watch import GitWatch
+from qlop.controller.git.git_watch import GitWatch
 from qlop.model.desired.commit import Commit
 from qlop.model.fleet.report import ClusterReport
 from qlop.model.status import Status

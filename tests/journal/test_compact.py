@@ -10,7 +10,7 @@ from qlop.journal.compact import forgettable
 from qlop.model.action.action import Verb
 from qlop.model.desired.commit import Commit
 from qlop.model.history.commits import CommitActive, CommitDone
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import (
     EXPECTS_CLOUD_INIT,
     EXPECTS_HARDWARE_ID,

@@ -6,7 +6,7 @@ import pytest
 
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import JournalRecord
 from qlop.ports import ErrorKind, PortError
 from tests.journal.records import dispatched, finished, intended

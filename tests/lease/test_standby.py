@@ -16,7 +16,7 @@ from qlop.controller.lease.standby import Standby
 from qlop.journal import sqlite
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.journal.replica import EMPTY, Batch
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import OrderId
 from qlop.model.orders import Freeze

@@ -30,7 +30,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import Hold
 from qlop.planner.audit.audit import audit
 from qlop.ports import CommandResult
-from qlop.pve.parse_usage import parse_guest_load
+from qlop.pve.parsers.parse_usage import parse_guest_load
 from qlop.render.formats.line import plain
 from qlop.render.load_tests.report import report_lines
 from tests import builders as b

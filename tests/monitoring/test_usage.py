@@ -8,7 +8,7 @@ from qlop.model.ids import VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.usage import DAY_S, FileSystem, daily_growth
 from qlop.ports import Json
-from qlop.pve.parse_usage import FILE_SYSTEMS_MAX, parse_file_systems, parse_load
+from qlop.pve.parsers.parse_usage import FILE_SYSTEMS_MAX, parse_file_systems, parse_load
 from tests.monitoring.small_site import DB, LAB, SmallSite, small_site
 
 pytestmark = pytest.mark.slow  # runs the whole daemon

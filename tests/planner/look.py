@@ -6,7 +6,7 @@ from qlop.model.action.action import GuestAction, ResumeGuest, StartGuest, verb_
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import History, JournalRecord
 from qlop.model.ids import GuestName
 from qlop.model.observed.reading import Known

@@ -11,7 +11,7 @@ from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Check, Condition, Health, TcpCheck
 from qlop.model.guest.impact import Impact
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Dispatched, Finished, History, JournalRecord, Outcome
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
 from qlop.model.ids import ActionId, GuestName, ServiceName, VmId

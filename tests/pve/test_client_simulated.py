@@ -14,9 +14,10 @@ from pvesim.http.server import SimServer
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
 from qlop.ports import ErrorKind, Json, PortError, PveCall
-from qlop.pve import calls, parse, parse_config, parse_resources
+from qlop.pve import calls
 from qlop.pve.calls import call_for
 from qlop.pve.http.client import ProxmoxerApi
+from qlop.pve.parsers import parse, parse_config, parse_resources
 from qlop.settings import ApiSettings
 from tests.pve.fixture import known
 from tests.pve.test_calls import configure

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId
 from qlop.ports import Json
-from qlop.pve import parse, parse_agent, parse_config, parse_resources, vmlist
+from qlop.pve.parsers import parse, parse_agent, parse_config, parse_resources, vmlist
 from tests.pve.fixture import known
 from tests.pve.odd import JSON, with_a_change
 

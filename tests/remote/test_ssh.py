@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from qlop.ports import ErrorKind, PortError
-from qlop.pve import vmlist
+from qlop.pve.parsers import vmlist
 from qlop.remote import ssh
 from qlop.remote.ssh import SshShell
 from qlop.settings import SshSettings

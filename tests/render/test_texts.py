@@ -16,7 +16,7 @@ from qlop.model.event import EventKind
 from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Condition, Health
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.ids import GuestName, PoolId, VmId
 from qlop.model.observed.cluster_object import DesiredObject
 from qlop.model.observed.reading import Absent, Known, Unknown

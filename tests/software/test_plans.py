@@ -16,7 +16,8 @@ from qlop.model.desired.software.provision import DesiredProvision, DriftMode, O
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.run import INTERRUPTED, GuestRun, GuestRuns, RunKind, RunState
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
+from qlop.model.history.folds.run_fold import run_id
 from qlop.model.history.records import (
     Dispatched,
     Finished,
@@ -25,7 +26,6 @@ from qlop.model.history.records import (
     JournalRecord,
     Outcome,
 )
-from qlop.model.history.run_fold import run_id
 from qlop.model.history.trial import TrialResult
 from qlop.model.ids import CycleId, ObjectId, OrderId, ServiceName
 from qlop.model.observed.reading import Known, Unknown

@@ -14,7 +14,7 @@ from qlop.model.action.action import ProvisionGuest
 from qlop.model.desired.software.provision import DesiredProvision
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.run import GuestRun, RunKind, RunState
-from qlop.model.history.run_fold import run_id
+from qlop.model.history.folds.run_fold import run_id
 from qlop.model.ids import GuestName
 from qlop.pve import run_scripts
 from qlop.pve.software.run_records import parse_records

@@ -28,8 +28,9 @@ from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import Observed
 from qlop.observer.cluster import api_reads
 from qlop.ports import PortError
-from qlop.pve import calls, parse
+from qlop.pve import calls
 from qlop.pve.http.client import ProxmoxerApi
+from qlop.pve.parsers import parse
 from qlop.settings import Settings
 from qlop.sources import tree_process
 

@@ -9,9 +9,10 @@ from qlop.controller.cluster_clock import ClusterClock
 from qlop.model.check_result import CheckResult, failure, passed, warning
 from qlop.model.observed.reading import Unknown
 from qlop.ports import ErrorKind, PortError
-from qlop.pve import calls, parse, versions
+from qlop.pve import calls, versions
 from qlop.pve.http import certificate
 from qlop.pve.http.client import ProxmoxerApi
+from qlop.pve.parsers import parse
 from qlop.settings import Address, ApiSettings
 from qlop.telemetry.clock import SystemClock
 

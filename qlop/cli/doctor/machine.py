@@ -12,7 +12,7 @@ from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.model.check_result import CheckResult, failure, passed, skipped, warning
 from qlop.model.units import GIB, MIB, rounded_size
 from qlop.ports import PortError
-from qlop.pve import vmlist
+from qlop.pve.parsers import vmlist
 from qlop.remote.ssh import SshShell
 from qlop.settings import Settings, SshSettings
 from qlop.sources import git

@@ -10,8 +10,9 @@ from qlop.model.observed.account import Account
 from qlop.model.observed.reading import Known, Unknown
 from qlop.observer.cluster import api_reads
 from qlop.ports import PveApi
-from qlop.pve import calls, parse
-from qlop.pve.parse_accounts import parse_accounts
+from qlop.pve import calls
+from qlop.pve.parsers import parse
+from qlop.pve.parsers.parse_accounts import parse_accounts
 from qlop.render.handbook.facts import Privileges
 from qlop.settings import WebSettings
 from qlop.web.access import Right

@@ -11,7 +11,7 @@ from qlop.cli.support import daemon_client, read_cluster
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
-from qlop.controller.preview import problem_of
+from qlop.controller.prediction.preview import problem_of
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.plan.questions import Questions

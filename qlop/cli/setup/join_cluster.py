@@ -15,10 +15,11 @@ from qlop.model.ids import NodeName
 from qlop.model.observed.reading import Known, Unknown
 from qlop.observer.cluster import api_reads
 from qlop.ports import PortError
-from qlop.pve import calls, parse_members
+from qlop.pve import calls
 from qlop.pve.http import certificate
 from qlop.pve.http.client import ProxmoxerApi
-from qlop.pve.parse_members import Members
+from qlop.pve.parsers import parse_members
+from qlop.pve.parsers.parse_members import Members
 from qlop.settings import Address, ApiSettings
 
 TIMEOUT_S = 5.0

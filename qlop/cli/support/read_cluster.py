@@ -8,7 +8,7 @@ from typing import TypeVar
 from qlop import wiring
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
-from qlop.controller.preview import problem_of
+from qlop.controller.prediction.preview import problem_of
 from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.history.records import JournalRecord

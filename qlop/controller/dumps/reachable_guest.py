@@ -11,7 +11,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.planner.ownership import ownership
 from qlop.ports import PortError, PveApi
 from qlop.pve import calls
-from qlop.pve.parse_agent import parse_addresses
+from qlop.pve.parsers.parse_agent import parse_addresses
 from qlop.remote.login import Login
 from qlop.settings import GuestSshSettings
 

@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import Final
 
 from qlop.controller.fleet.soak import Soak
-from qlop.controller.git_watch import GitWatch
+from qlop.controller.git.git_watch import GitWatch
 from qlop.model.finding import Finding, Severity
 from qlop.model.fleet.report import (
     COMMIT_WAITING,

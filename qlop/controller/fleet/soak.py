@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from qlop.controller.commit_progress import is_settled
+from qlop.controller.git.commit_progress import is_settled
 from qlop.model.outage import Cause, outages
 from qlop.model.plan.verdict import held_in
 from qlop.model.status import Status

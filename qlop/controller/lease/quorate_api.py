@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterable
 
 from qlop.executor import live_guest
 from qlop.ports import ErrorKind, Json, PortError, PveApi, PveCall
-from qlop.pve import calls, parse_resources
+from qlop.pve import calls
+from qlop.pve.parsers import parse_resources
 
 ENDPOINTS_MIN = 3
 """With fewer, the failure of one node would prevent changes on the other."""

@@ -16,8 +16,8 @@ from qlop.model.observed.usage import Load
 from qlop.model.plan.load_tests import Measurement
 from qlop.ports import Clock, CommandResult, PortError, PveApi
 from qlop.pve import calls
-from qlop.pve.parse_agent import parse_process_id, parse_program_result
-from qlop.pve.parse_usage import parse_guest_load
+from qlop.pve.parsers.parse_agent import parse_process_id, parse_program_result
+from qlop.pve.parsers.parse_usage import parse_guest_load
 
 POLL = timedelta(seconds=2.5)
 USAGE_EVERY_S = 10

@@ -22,8 +22,9 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, NodeName, StorageId, VmId
 from qlop.model.observed.state import GuestConfig, ObservedTask
 from qlop.ports import Clock, ErrorKind, PortError, PveApi, PveCall
-from qlop.pve import calls, parse
-from qlop.pve.parse_archives import parse_archives
+from qlop.pve import calls
+from qlop.pve.parsers import parse
+from qlop.pve.parsers.parse_archives import parse_archives
 
 SHUTDOWN_S = 600
 """Windows may install updates before it shuts down. A VM is never stopped by force."""

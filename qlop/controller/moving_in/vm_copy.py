@@ -17,7 +17,8 @@ from qlop.model.observed.state import Observed
 from qlop.observer.limits import WantedReads
 from qlop.observer.observer import Observer
 from qlop.ports import Clock, PortError, PveApi
-from qlop.pve import calls, parse, parse_site
+from qlop.pve import calls
+from qlop.pve.parsers import parse, parse_site
 
 AT_ONCE = 8
 """So many VMs may be down at the same time."""

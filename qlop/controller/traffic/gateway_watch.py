@@ -15,7 +15,8 @@ from qlop.model.observed.reading import Absent, Known, Reading, Unknown
 from qlop.model.status import Status, SubjectStatus
 from qlop.observer.cluster import api_reads
 from qlop.ports import Clock, PveApi
-from qlop.pve import calls, parse_agent
+from qlop.pve import calls
+from qlop.pve.parsers import parse_agent
 from qlop.render.traffic.gateways import findings_of
 
 PERIOD = timedelta(seconds=15)

@@ -15,8 +15,8 @@ from qlop.executor.software.run_archive import archive
 from qlop.journal import run_output
 from qlop.model.action.action import RunAction
 from qlop.model.guest.run import GuestRun, RunKind, RunState
+from qlop.model.history.folds.run_fold import EXPECTS_TIMEOUT, kind_of, place_of, run_id
 from qlop.model.history.records import Intended
-from qlop.model.history.run_fold import EXPECTS_TIMEOUT, kind_of, place_of, run_id
 from qlop.model.units import counted
 from qlop.ports import Clock, CommandResult, ErrorKind, PortError
 from qlop.pve import run_scripts

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Mapping
 from qlop.model.action.action import RunAction
 from qlop.model.desired.software.provision import DesiredProvision
 from qlop.model.guest.run import GuestRun, RunKind, RunState
+from qlop.model.history.folds.run_fold import run_id
 from qlop.model.history.records import Intended
-from qlop.model.history.run_fold import run_id
 from qlop.model.masking import spellings
 from qlop.pve import run_scripts
 from qlop.pve.software import run_records

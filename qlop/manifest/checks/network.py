@@ -4,9 +4,9 @@ from collections.abc import Iterator
 
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.lower import devices
-from qlop.manifest.schema import pve_limits
 from qlop.manifest.schema.documents import ServiceSpec
-from qlop.manifest.schema.hardware import Network
+from qlop.manifest.schema.guest.hardware import Network
+from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding
 from qlop.model.units import counted

@@ -2,7 +2,7 @@
 
 import re
 
-from qlop.manifest.schema.pve_limits import LABEL_LENGTH_MAX, LABEL_PATTERN
+from qlop.manifest.schema.values.pve_limits import LABEL_LENGTH_MAX, LABEL_PATTERN
 from qlop.model.guest.guest import GuestKind
 from qlop.model.observed.state import ObservedGuest
 

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import get_args
 
-from qlop.manifest.schema import pve_limits
+from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.yaml.paths import without
 from qlop.manifest.yaml.positions import Path, Yaml
 

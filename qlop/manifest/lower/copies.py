@@ -2,7 +2,7 @@
 
 from qlop.manifest.schema import windows
 from qlop.manifest.schema.documents import ClusterSpec, ServiceSpec
-from qlop.manifest.schema.lifecycle import Snapshots
+from qlop.manifest.schema.guest.lifecycle import Snapshots
 from qlop.model.desired import state
 from qlop.model.desired.backup import BackupMode, BackupPolicy
 from qlop.model.desired.retention import Retention

@@ -6,8 +6,8 @@ from typing import Any
 from qlop.manifest.lower import option_map
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.documents import ServiceSpec
-from qlop.manifest.schema.hardware import Disk, MountPoint, Network
-from qlop.manifest.schema.placeholder import fill
+from qlop.manifest.schema.guest.hardware import Disk, MountPoint, Network
+from qlop.manifest.schema.values.placeholder import fill
 from qlop.model.desired.state import DesiredDisk, DesiredNic
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import GuestKind

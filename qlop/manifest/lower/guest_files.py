@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from qlop.manifest.lower import secrets
 from qlop.manifest.schema.documents import ServiceSpec
-from qlop.manifest.schema.guest_files import GuestFile
+from qlop.manifest.schema.guest.guest_files import GuestFile
 from qlop.model.guest.guest_file import DesiredFile
 
 

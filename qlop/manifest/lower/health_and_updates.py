@@ -5,8 +5,9 @@ from hashlib import sha256
 from typing import Any
 
 from qlop.manifest.lower import secrets
-from qlop.manifest.schema import health_and_updates, windows
+from qlop.manifest.schema import windows
 from qlop.manifest.schema.documents import ServiceSpec
+from qlop.manifest.schema.guest import health_and_updates
 from qlop.model.desired.healing import HealingMode, HealingRule, HealingStep, StepKind
 from qlop.model.desired.maintenance_window import Window
 from qlop.model.desired.rollout import ReplacementOrder, Rollback, RollbackMode, Update

@@ -11,7 +11,7 @@ from datetime import timedelta
 from typing import Any
 from urllib.parse import quote
 
-from qlop.manifest.schema import placeholder
+from qlop.manifest.schema.values import placeholder
 from qlop.manifest.yaml.paths import put, value_at
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.guest.guest import GuestKind

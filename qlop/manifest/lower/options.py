@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from qlop.manifest.lower import devices, option_map
 from qlop.manifest.schema.documents import ServiceSpec
-from qlop.manifest.schema.placeholder import fill
+from qlop.manifest.schema.values.placeholder import fill
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.option import canonical
 from qlop.model.ids import GuestName

@@ -5,8 +5,9 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from qlop import age
-from qlop.manifest.schema import field_types, schedules, value_formats
+from qlop.manifest.schema import schedules
 from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.values import field_types, value_formats
 
 
 def _recipient(value: object) -> str:

@@ -4,27 +4,25 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from qlop.manifest.schema import (
+from qlop.manifest.schema import database_dump, restore_tests
+from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.cluster import cluster_objects
+from qlop.manifest.schema.cluster.inventory import NodeHardware
+from qlop.manifest.schema.cluster.rebalance import RebalancePart
+from qlop.manifest.schema.guest import (
     backups,
-    cluster_objects,
-    database_dump,
-    field_types,
     guest_files,
     hardware,
     health_and_updates,
     lifecycle,
-    pve_limits,
-    restore_tests,
 )
-from qlop.manifest.schema.base import ManifestModel
-from qlop.manifest.schema.exporters import Exporter
-from qlop.manifest.schema.inventory import NodeHardware
+from qlop.manifest.schema.guest.exporters import Exporter
 from qlop.manifest.schema.load_tests.load_test import LoadTest
-from qlop.manifest.schema.rebalance import RebalancePart
 from qlop.manifest.schema.software.provision import OsUpdates, Provision
 from qlop.manifest.schema.traffic.access import AccessPart, AllowFrom, NamedNetwork
 from qlop.manifest.schema.traffic.balancer import BalancerSettings, Publish
 from qlop.manifest.schema.traffic.vpn import VpnSettings
+from qlop.manifest.schema.values import field_types, pve_limits
 from qlop.manifest.schema.windows import Blackout, Window, WindowOrName
 
 API_VERSION = "qlop/v1"

@@ -4,8 +4,9 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from qlop.manifest.schema import field_types, pve_limits, schedules
+from qlop.manifest.schema import schedules
 from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.values import field_types, pve_limits
 
 
 class TestNetwork(ManifestModel):

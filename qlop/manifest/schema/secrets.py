@@ -4,8 +4,8 @@ from typing import Annotated
 
 from pydantic import Field, model_validator
 
-from qlop.manifest.schema import field_types, value_formats
 from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.values import field_types, value_formats
 from qlop.model.secret import NAME_PATTERN
 
 SecretName = Annotated[str, field_types.Matching(NAME_PATTERN, "name of a secret")]

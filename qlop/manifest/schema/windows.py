@@ -6,8 +6,8 @@ from typing import Annotated
 
 from pydantic import Field
 
-from qlop.manifest.schema import field_types
 from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.values import field_types
 from qlop.model.desired import maintenance_window
 from qlop.model.units import format_span
 

@@ -1,6 +1,6 @@
 """Describe the records of the journal, and the history that results from them.
 
-``qlop.model.history.fold`` builds the history.
+``qlop.model.history.folds.fold`` builds the history.
 """
 
 from collections.abc import Mapping

@@ -11,7 +11,8 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig
 from qlop.ports import Json, PortError, PveApi, PveCall, RemoteShell
-from qlop.pve import calls, parse_config, vmlist
+from qlop.pve import calls
+from qlop.pve.parsers import parse_config, vmlist
 
 T = TypeVar("T")
 

@@ -8,8 +8,9 @@ from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedTask
 from qlop.observer.cluster.api_reads import Listings
 from qlop.ports import Json
-from qlop.pve import calls, parse, vmlist
-from qlop.pve.payload import FormatError, Row, objects_of
+from qlop.pve import calls
+from qlop.pve.parsers import parse, vmlist
+from qlop.pve.parsers.payload import FormatError, Row, objects_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,7 +14,7 @@ from qlop.model.observed.reading import Reading, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
 from qlop.observer.assemble import Override
 from qlop.ports import Json
-from qlop.pve.parse_resources import (
+from qlop.pve.parsers.parse_resources import (
     GUEST_FIELDS,
     GuestRow,
     RowKey,
@@ -22,7 +22,7 @@ from qlop.pve.parse_resources import (
     is_guest,
     parse_guest_row,
 )
-from qlop.pve.payload import Row
+from qlop.pve.parsers.payload import Row
 
 NOT_READ = Unknown("not read yet")
 NOT_ASKED = Unknown("not asked for")

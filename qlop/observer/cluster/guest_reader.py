@@ -24,7 +24,8 @@ from qlop.observer.cluster.guest_cache import (
 from qlop.observer.cluster.read_workers import ReadJob, ReadWorkers
 from qlop.observer.limits import ObserverLimits, WantedReads
 from qlop.ports import PveApi
-from qlop.pve import calls, parse_config, parse_resources
+from qlop.pve import calls
+from qlop.pve.parsers import parse_config, parse_resources
 
 T = TypeVar("T")
 UNSURE_MAX = 16

@@ -9,8 +9,8 @@ from collections.abc import Collection, Iterable, Mapping
 
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
-from qlop.pve.parse_resources import vmid_in
-from qlop.pve.payload import FormatError, Row, integer
+from qlop.pve.parsers.parse_resources import vmid_in
+from qlop.pve.parsers.payload import FormatError, Row, integer
 
 _COUNTERS = ("diskwrite", "netout")
 

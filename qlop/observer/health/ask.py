@@ -23,7 +23,7 @@ from qlop.model.secret import SecretRef
 from qlop.observer.health.checked_guest import CheckedGuest
 from qlop.ports import ErrorKind, Json, PortError, Prober, PveApi, PveCall
 from qlop.pve import calls
-from qlop.pve.parse_agent import parse_addresses
+from qlop.pve.parsers.parse_agent import parse_addresses
 from qlop.secrets.store import SecretStore
 
 PVE_TIMEOUT_S = 15.0

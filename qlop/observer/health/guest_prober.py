@@ -14,7 +14,7 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Unknown
 from qlop.ports import Clock, CommandResult, PortError, Prober, PveApi
 from qlop.pve import calls
-from qlop.pve.parse_agent import parse_process_id, parse_program_result
+from qlop.pve.parsers.parse_agent import parse_process_id, parse_program_result
 
 POLL = timedelta(seconds=0.5)
 

@@ -18,7 +18,8 @@ from qlop.observer.assemble import Overview
 from qlop.observer.cluster import api_reads
 from qlop.observer.plan_questions.backups import VERIFYING
 from qlop.ports import PveApi
-from qlop.pve import calls, parse_archives
+from qlop.pve import calls
+from qlop.pve.parsers import parse_archives
 
 TIMEOUT_S = 30.0
 """The timeout of pveproxy for requests to other nodes."""

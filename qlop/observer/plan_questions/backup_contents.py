@@ -10,7 +10,8 @@ from qlop.model.observed.state import BackupContent
 from qlop.observer.assemble import Overview
 from qlop.observer.cluster import api_reads
 from qlop.ports import PveApi
-from qlop.pve import calls, parse_backup_content
+from qlop.pve import calls
+from qlop.pve.parsers import parse_backup_content
 
 TIMEOUT_S = 30.0
 """PVE opens the backup for this, which takes seconds on a slow storage."""

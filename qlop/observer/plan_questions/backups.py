@@ -14,7 +14,8 @@ from qlop.observer.assemble import Overview
 from qlop.observer.cluster import api_reads
 from qlop.observer.limits import ObserverLimits
 from qlop.ports import PveApi
-from qlop.pve import calls, parse
+from qlop.pve import calls
+from qlop.pve.parsers import parse
 
 VERIFYING = frozenset({"pbs"})
 """Storage types that verify backups. For the others, PVE only checks that the file exists."""

@@ -10,7 +10,7 @@ from qlop.model.observed.balancer import BalancerQuestion, ObservedBalancer
 from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.ports import PortError, PveApi
 from qlop.pve import calls
-from qlop.pve.parse_agent import parse_process_id, parse_program_result
+from qlop.pve.parsers.parse_agent import parse_process_id, parse_program_result
 from qlop.pve.traffic import haproxy_socket
 
 PERIOD = timedelta(seconds=30)

@@ -14,7 +14,8 @@ from qlop.model.observed.reading import Known, Unknown
 from qlop.model.subject import SubjectKind
 from qlop.observer.cluster import api_reads
 from qlop.ports import PveApi
-from qlop.pve import calls, object_calls, parse, parse_objects
+from qlop.pve import calls, object_calls
+from qlop.pve.parsers import parse, parse_objects
 
 TIMEOUT_S = 5.0
 

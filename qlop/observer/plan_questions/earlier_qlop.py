@@ -14,7 +14,8 @@ from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.observer.cluster import api_reads
 from qlop.observer.plan_questions.guest_tasks import tasks_in
 from qlop.ports import PveApi
-from qlop.pve import calls, parse_backup_content
+from qlop.pve import calls
+from qlop.pve.parsers import parse_backup_content
 
 TIMEOUT_S = 30.0
 BACKUPS_MAX = 500

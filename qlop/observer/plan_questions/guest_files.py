@@ -13,7 +13,8 @@ from qlop.model.guest.guest_file import FileLocation, ObservedFile
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Reading, Unknown
 from qlop.ports import PortError, PveApi
-from qlop.pve import calls, parse_agent
+from qlop.pve import calls
+from qlop.pve.parsers import parse_agent
 
 PERIOD = timedelta(minutes=5)
 """After this time a change by hand is noticed."""

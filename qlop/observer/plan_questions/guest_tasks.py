@@ -11,7 +11,8 @@ from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import ObservedTask
 from qlop.observer.cluster import api_reads
 from qlop.ports import PveApi, PveCall
-from qlop.pve import calls, parse
+from qlop.pve import calls
+from qlop.pve.parsers import parse
 
 TIMEOUT_S = 30.0
 

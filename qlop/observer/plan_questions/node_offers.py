@@ -16,7 +16,8 @@ from qlop.model.subject import SubjectKind
 from qlop.observer.assemble import Overview
 from qlop.observer.cluster import api_reads
 from qlop.ports import Json, PveApi, PveCall
-from qlop.pve import calls, object_calls, parse, parse_objects, parse_site
+from qlop.pve import calls, object_calls
+from qlop.pve.parsers import parse, parse_objects, parse_site
 
 T = TypeVar("T")
 

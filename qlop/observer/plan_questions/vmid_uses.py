@@ -15,7 +15,8 @@ from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.observer.assemble import Overview
 from qlop.observer.cluster import api_reads
 from qlop.ports import PveApi
-from qlop.pve import calls, parse_site
+from qlop.pve import calls
+from qlop.pve.parsers import parse_site
 
 TIMEOUT_S = 30.0
 """The timeout of pveproxy for requests to other nodes."""

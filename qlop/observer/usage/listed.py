@@ -10,9 +10,9 @@ from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import Load, VmDetails
-from qlop.pve.parse_resources import vmid_in
-from qlop.pve.parse_usage import parse_load
-from qlop.pve.payload import Row
+from qlop.pve.parsers.parse_resources import vmid_in
+from qlop.pve.parsers.parse_usage import parse_load
+from qlop.pve.parsers.payload import Row
 
 StorageKey = tuple[StorageId, NodeName | None]
 """A storage and its node, None for a shared storage."""

@@ -16,8 +16,9 @@ from qlop.observer.cluster import api_reads
 from qlop.observer.usage import listed
 from qlop.observer.usage.listed import GuestLoads, StorageKey
 from qlop.ports import Clock, Json, PveApi, PveCall
-from qlop.pve import calls, parse_usage
-from qlop.pve.payload import Row
+from qlop.pve import calls
+from qlop.pve.parsers import parse_usage
+from qlop.pve.parsers.payload import Row
 
 T = TypeVar("T")
 

@@ -13,7 +13,7 @@ from qlop.model.desired.software.provision import DesiredProvision
 from qlop.model.desired.state import DesiredService
 from qlop.model.guest.guest import Power
 from qlop.model.guest.run import RunKind
-from qlop.model.history.run_fold import EXPECTS_RUN
+from qlop.model.history.folds.run_fold import EXPECTS_RUN
 from qlop.model.ids import GuestName, ObjectId
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Converged, Held, Hold

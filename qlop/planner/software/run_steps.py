@@ -11,7 +11,7 @@ from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.run import GuestRuns, RunKind, RunPlace, RunState
-from qlop.model.history import run_fold
+from qlop.model.history.folds import run_fold
 from qlop.model.history.records import EXPECTS_SNAPSHOT
 from qlop.model.history.trial import TrialRole
 from qlop.model.observed.reading import Known, Unknown

@@ -13,7 +13,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.run import INTERRUPTED, GuestRun, RunKind, RunState
-from qlop.model.history.run_fold import EXPECTS_RUN
+from qlop.model.history.folds.run_fold import EXPECTS_RUN
 from qlop.model.history.trial import RunOnTrial, Trial, TrialResult, TrialRole
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.text import sentence

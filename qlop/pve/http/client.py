@@ -31,11 +31,12 @@ from urllib3.exceptions import HTTPError
 
 from qlop.model.observed.reading import Known
 from qlop.ports import ErrorKind, Json, Method, PortError, PveApi, PveCall, Scalar
-from qlop.pve import calls, parse_resources
+from qlop.pve import calls
 from qlop.pve.http import no_answer, tls
 from qlop.pve.http.answer import HttpAnswer, NoAnswerError, data_of, date_of, utf8_reason
 from qlop.pve.http.endpoints import Endpoints
 from qlop.pve.http.mask_answer import AnswerMasker
+from qlop.pve.parsers import parse_resources
 from qlop.settings import ApiSettings
 
 with warnings.catch_warnings():  # The import turns off warnings of urllib3.

@@ -8,7 +8,8 @@ from qlop.model.guest.run import INTERRUPTED, GuestRun, GuestRuns, RunKind, RunP
 from qlop.model.masking import Masker
 from qlop.model.observed.reading import Absent, Known
 from qlop.ports import ErrorKind, GuestLogins, PortError, PveApi
-from qlop.pve import calls, parse_agent
+from qlop.pve import calls
+from qlop.pve.parsers import parse_agent
 from qlop.pve.run_scripts import RECORDS
 
 READ_S = 20.0

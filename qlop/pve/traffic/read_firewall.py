@@ -20,7 +20,7 @@ from qlop.model.observed.firewall import (
     group_name,
 )
 from qlop.ports import ErrorKind, PortError, PveApi, PveCall
-from qlop.pve.payload import FormatError, row_of, rows_of, text
+from qlop.pve.parsers.payload import FormatError, row_of, rows_of, text
 from qlop.pve.traffic import firewall_calls as calls
 
 LOG_LINES_MAX = 1_000_000

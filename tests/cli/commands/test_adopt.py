@@ -5,12 +5,12 @@ from dataclasses import replace
 import pytest
 
 from qlop.cli.commands.ownership import adopt
-from qlop.cli.support import run_adoption
+from qlop.cli.support.ownership import run_adoption
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark, mark_text
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
 from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.model.plan.plan import Change, Plan, PlannedAction, Precondition

@@ -6,12 +6,13 @@ from pathlib import Path
 from qlop.cli.commands.manifests import apply
 from qlop.cli.commands.manifests import plan as plan_command
 from qlop.cli.commands.manifests.apply import Activity, ApplyResult
-from qlop.cli.support import plan_file, read_cluster
-from qlop.cli.support.apply_state import ApplyState
-from qlop.cli.support.plan_file import SavedPlan
-from qlop.controller import preview
+from qlop.cli.support import read_cluster
+from qlop.cli.support.applying import plan_file
+from qlop.cli.support.applying.apply_state import ApplyState
+from qlop.cli.support.applying.plan_file import SavedPlan
 from qlop.controller.cycle import CycleResult
-from qlop.controller.lookahead import Lookahead
+from qlop.controller.prediction import preview
+from qlop.controller.prediction.lookahead import Lookahead
 from qlop.model.finding import Finding, Severity
 from qlop.model.history.records import Failure, History
 from qlop.model.ids import ActionId, GuestName

@@ -5,11 +5,11 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.cli.support import import_selection
-from qlop.cli.support.import_selection import Choice
+from qlop.cli.support.ownership import import_selection
+from qlop.cli.support.ownership.import_selection import Choice
 from qlop.manifest.load import load
 from qlop.model.action.action import Verb
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import Dispatched, History, JournalRecord
 from qlop.model.ids import NodeName, PoolId, Upid, VmId

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from qlop.cli.support import plan_file
-from qlop.cli.support.plan_file import PlanFilter, SavedPlan
+from qlop.cli.support.applying import plan_file
+from qlop.cli.support.applying.plan_file import PlanFilter, SavedPlan
 from qlop.cli.support.terminal import CommandError
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot, WriteFile
 from qlop.model.guest.guest import GuestKind

@@ -8,7 +8,7 @@ from typing_extensions import override
 from qlop.controller.dumps.reachable_guest import owned_guest, reach, why_busy
 from qlop.dumps.job import ReachableGuest
 from qlop.model.guest.guest import Power
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.ports import ErrorKind, Json, PortError, PveApi, PveCall

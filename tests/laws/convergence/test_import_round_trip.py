@@ -19,7 +19,7 @@ from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.desired.state import Desired, DesiredDisk, DesiredGuest, DesiredNic
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import property_default
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.ids import ClusterName, OrderId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest

@@ -6,7 +6,7 @@ from datetime import timedelta
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from qlop.controller import predicted_effect
+from qlop.controller.prediction import predicted_effect
 from qlop.model.action.action import DeleteBackup, EditObject, RemoveObject
 from qlop.model.desired.retention import Retention
 from qlop.model.guest.guest import GuestKind

@@ -24,7 +24,7 @@ from qlop.model.desired.state import (
     ImageSource,
 )
 from qlop.model.guest.guest import GuestKind
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.ids import OrderId
 from qlop.model.orders import ConfirmMissing
 from qlop.model.plan.verdict import Converged, Held

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from qlop.model.action.action import CloneGuest, CreateGuest, DestroyGuest, MarkForReplacement
 from qlop.model.desired.state import WhenMissing
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.ids import GuestName, OrderId, ServiceName, Upid, VmId
 from qlop.model.observed.last_known import ArchivedGuest, KnownGuest
 from qlop.model.observed.state import ObservedTask

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from qlop.model.action.action import CloneGuest, CreateGuest
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.planner import planner
 from tests.laws.support.world import limit_of, run
 from tests.strategies import World, healthy_worlds

@@ -6,7 +6,7 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from qlop.controller import predicted_effect
+from qlop.controller.prediction import predicted_effect
 from qlop.model.action.action import AddObject, RemoveObject
 from qlop.model.desired.site_policy import Policy, Prune, Pruning
 from qlop.model.finding import Origin

@@ -3,7 +3,7 @@
 from hypothesis import given
 
 from qlop.model.action.action import CloneGuest, CreateGuest
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.planner import planner

@@ -39,7 +39,7 @@ from qlop.model.plan.plan import Plan, PlannedAction
 from qlop.model.units import GIB, MIB
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
-from qlop.pve.parse_config import parse_disk, parse_nic
+from qlop.pve.parsers.parse_config import parse_disk, parse_nic
 from tests import builders as b
 from tests.strategies import World
 

@@ -6,7 +6,7 @@ from typing import get_args
 import pytest
 
 from pvesim.schema.schema import Route, Spec, table
-from qlop.manifest.schema import field_types, pve_limits
+from qlop.manifest.schema.values import field_types, pve_limits
 
 
 def _create(kind: str) -> Route:

@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 from pydantic_core import PydanticCustomError
 
-from qlop.manifest.schema import value_formats
+from qlop.manifest.schema.values import value_formats
 from qlop.model.units import GIB, MIB
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOUQ me@here"

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from qlop.model.guest.device import disk_text, is_local_path, new_disk_text, nic_text, pve_size
 from qlop.model.guest.guest import Disk, GuestKind, Properties
 from qlop.model.units import GIB, KIB, MIB, TIB
-from qlop.pve.parse_config import parse_disk, parse_nic
+from qlop.pve.parsers.parse_config import parse_disk, parse_nic
 from tests import builders as b
 
 VM, CT = GuestKind.VM, GuestKind.CONTAINER

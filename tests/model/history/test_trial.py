@@ -7,7 +7,7 @@ import pytest
 
 from qlop.model.action.action import Verb
 from qlop.model.guest.impact import Impact
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import EXPECTS_COMPLETION, EXPECTS_OWNER, Intended, JournalRecord
 from qlop.model.history.trial import BAD_KEPT, Changed, Trial, TrialResult, TrialRole
 from qlop.model.ids import ServiceName, VmId

@@ -7,7 +7,7 @@ import pytest
 
 from qlop.observer.cluster.guest_cache import GuestCache
 from qlop.ports import Json
-from qlop.pve.parse_resources import guest_key
+from qlop.pve.parsers.parse_resources import guest_key
 
 Row = dict[str, Json]
 

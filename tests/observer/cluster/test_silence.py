@@ -7,7 +7,7 @@ import pytest
 from qlop.model.ids import VmId
 from qlop.observer.cluster.silence import SilenceWatch
 from qlop.ports import Json
-from qlop.pve.payload import Row
+from qlop.pve.parsers.payload import Row
 
 WEB = VmId(110)
 

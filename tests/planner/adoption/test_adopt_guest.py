@@ -18,7 +18,7 @@ from qlop.model.desired.state import (
 )
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.guest.owner_mark import signed_description
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, NodeName, OrderId, ServiceName, Upid, VmId
 from qlop.model.observed.reading import Unknown

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from qlop.controller.failure_check import FailureCheck
+from qlop.controller.status.failure_check import FailureCheck
 from qlop.model.desired.state import Placement
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, OrderId, VmId

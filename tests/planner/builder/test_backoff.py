@@ -9,7 +9,7 @@ import pytest
 from qlop.model.action.action import Verb
 from qlop.model.desired.site_policy import Policy
 from qlop.model.guest.guest import Power
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Failure, JournalRecord, Outcome, Repetition
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence

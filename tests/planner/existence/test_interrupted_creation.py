@@ -7,7 +7,7 @@ import pytest
 from qlop.model.action.action import Verb
 from qlop.model.desired.state import ArchiveSource, DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Dispatched, Finished, JournalRecord, Outcome
 from qlop.model.ids import Upid
 from qlop.model.observed.state import ObservedGuest, ObservedTask

@@ -8,7 +8,7 @@ import pytest
 
 from qlop.model.action.action import Verb
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import OrderId, ServiceName, Upid, VmId
 from qlop.model.observed.last_known import ArchivedGuest, KnownGuest

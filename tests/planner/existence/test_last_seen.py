@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from qlop.model.guest.guest import Power
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import GuestsSeen, JournalRecord
 from qlop.model.ids import VmId
 from qlop.model.observed.last_known import VanishedGuest

@@ -9,7 +9,7 @@ import pytest
 from qlop.model.action.action import Verb
 from qlop.model.desired.state import DesiredGuest, ExistingSource, WhenMissing
 from qlop.model.guest.guest import Power
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import OrderId, Upid, VmId
 from qlop.model.observed.last_known import Deletion

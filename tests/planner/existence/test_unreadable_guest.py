@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from qlop.model.action.action import Verb
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import (
     OURS,
     UNMANAGED,

@@ -6,7 +6,7 @@ import pytest
 
 from qlop.model.action.action import Verb
 from qlop.model.desired.state import CloneSource, DesiredDisk, DesiredGuest, EmptySource
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Dispatched, History
 from qlop.model.ids import Upid, VmId
 from qlop.model.observed.state import ObservedTask

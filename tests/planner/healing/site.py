@@ -8,7 +8,7 @@ from qlop.model.desired.healing import HealingMode, HealingRule, HealingStep, St
 from qlop.model.desired.maintenance_window import Window
 from qlop.model.desired.state import Desired
 from qlop.model.guest.health import Check, CheckState, Condition, Health, TcpCheck, health_of
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import NodeName, ServiceName, VmId
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask

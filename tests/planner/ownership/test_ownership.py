@@ -6,7 +6,7 @@ import pytest
 
 from qlop.model.action.action import Verb
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import (
     EXPECTS_HARDWARE_ID,
     Dispatched,

@@ -8,7 +8,7 @@ import pytest
 from qlop.model.action.action import Verb
 from qlop.model.desired.state import EmptySource, Placement
 from qlop.model.guest.guest import Power
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import GuestName, Upid

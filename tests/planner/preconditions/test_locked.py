@@ -4,7 +4,7 @@ import pytest
 
 from qlop.model.action.action import Verb
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.ids import NodeName, Upid
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot, ObservedTask

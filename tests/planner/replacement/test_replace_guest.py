@@ -16,7 +16,7 @@ from qlop.model.desired.state import (
 )
 from qlop.model.guest.guest import Disk, GuestKind, OptionValue, Power
 from qlop.model.guest.impact import Impact
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.ids import GuestName, NodeName
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest

@@ -9,7 +9,7 @@ from qlop.model.desired.rollout import ReplacementOrder, Rollback, Update
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.owner_mark import derived_uuid
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Intended, JournalRecord
 from qlop.model.history.trial import TrialResult
 from qlop.model.ids import ServiceName

@@ -10,9 +10,10 @@ from typing import Annotated
 import typer
 
 from qlop import wiring
-from qlop.cli.support import apply_state, options, plan_file, terminal
-from qlop.cli.support.apply_state import ApplyState
-from qlop.cli.support.plan_file import PlanFilter, SavedPlan
+from qlop.cli.support import options, terminal
+from qlop.cli.support.applying import apply_state, plan_file
+from qlop.cli.support.applying.apply_state import ApplyState
+from qlop.cli.support.applying.plan_file import PlanFilter, SavedPlan
 from qlop.cli.support.progress import Progress
 from qlop.cli.support.read_cluster import observe
 from qlop.controller.cycle import CycleResult

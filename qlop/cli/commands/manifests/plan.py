@@ -147,9 +147,10 @@ def _new_plan(
     overrides: list[str] | None,
 ) -> DaemonReply:
     """Read the cluster, and return a plan. Also write it to the file ``out``."""
-    from qlop.cli.support import plan_file, read_cluster
-    from qlop.controller.lookahead import Lookahead, look_ahead
-    from qlop.controller.preview import preview_of, problem_of
+    from qlop.cli.support import read_cluster
+    from qlop.cli.support.applying import plan_file
+    from qlop.controller.prediction.lookahead import Lookahead, look_ahead
+    from qlop.controller.prediction.preview import preview_of, problem_of
     from qlop.render.preview import preview_document, preview_lines
 
     settings = options.settings_of(config, overrides).with_directory(directory)

@@ -23,11 +23,11 @@ from qlop.controller.moving_in.failure import CopyError
 from qlop.controller.moving_in.vm_copy import AT_ONCE, VmCopies
 from qlop.controller.moving_in.vm_plan import VmRequest
 from qlop.controller.moving_in.vm_record import VmRecord, VmStep
-from qlop.controller.preview import problem_of
+from qlop.controller.prediction.preview import problem_of
 from qlop.model.ids import StorageId, VmId
 from qlop.model.plan.questions import Questions
 from qlop.pve.http.client import ProxmoxerApi
-from qlop.pve.upid import vmid_of
+from qlop.pve.parsers.upid import vmid_of
 from qlop.secrets import secret_file
 from qlop.settings import ApiSettings, Settings
 from qlop.telemetry.clock import SystemClock, SystemIds

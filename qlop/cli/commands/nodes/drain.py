@@ -156,7 +156,7 @@ async def read_with(orders: Sequence[Order], given: OrderOptions) -> tuple[PlanI
     from qlop import wiring
     from qlop.cli.support import read_cluster
     from qlop.controller.order_watch import OrderWatch
-    from qlop.controller.preview import problem_of
+    from qlop.controller.prediction.preview import problem_of
 
     assumed = orders_of([*order_options.active_orders(given), *orders])
 

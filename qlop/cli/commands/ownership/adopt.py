@@ -7,9 +7,10 @@ from typing import Annotated, TypeVar
 
 import typer
 
-from qlop.cli.support import options, order_options, read_cluster, run_adoption, terminal
+from qlop.cli.support import options, order_options, read_cluster, terminal
 from qlop.cli.support.order_options import EndOptions, OrderOptions
-from qlop.cli.support.run_adoption import MarkOrder
+from qlop.cli.support.ownership import run_adoption
+from qlop.cli.support.ownership.run_adoption import MarkOrder
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.model.history.records import OURS, UNMANAGED

@@ -9,16 +9,17 @@ from typing import Annotated
 import typer
 
 from qlop import wiring
-from qlop.cli.support import import_files, import_selection, options, terminal
-from qlop.cli.support.import_files import Grouping, Import
-from qlop.cli.support.import_selection import Choice
+from qlop.cli.support import options, terminal
+from qlop.cli.support.ownership import import_files, import_selection
+from qlop.cli.support.ownership.import_files import Grouping, Import
+from qlop.cli.support.ownership.import_selection import Choice
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import ObserverPort
 from qlop.manifest.export import write_manifests
 from qlop.manifest.load import load
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.finding import Finding, Severity
-from qlop.model.history.fold import fold
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, NodeName, PoolId, VmId

@@ -29,7 +29,7 @@ def backups(
 def _backups_now(config: Path | None, overrides: list[str] | None) -> tuple[DaemonReply, int]:
     """Read the cluster, and return the backups and the exit code."""
     from qlop.cli.support import read_cluster
-    from qlop.controller.preview import problem_of
+    from qlop.controller.prediction.preview import problem_of
     from qlop.render.recovery.backups import backup_document, backup_lines
 
     result, _ = read_cluster.read(options.settings_of(config, overrides))

@@ -8,14 +8,9 @@ from typing import Annotated
 import typer
 
 from qlop.cli.commands.manifests import plan
-from qlop.cli.support import (
-    chosen_backup,
-    options,
-    order_options,
-    restore_orders,
-    terminal,
-)
+from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import EndOptions, OrderOptions
+from qlop.cli.support.recovery import chosen_backup, restore_orders
 from qlop.cli.support.terminal import CommandError
 from qlop.manifest.load import load
 from qlop.model.desired.manifest_files import SourceTree

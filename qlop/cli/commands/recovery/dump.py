@@ -4,7 +4,8 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import dump_tasks, options, terminal
+from qlop.cli.support import options, terminal
+from qlop.cli.support.recovery import dump_tasks
 from qlop.model.dump_status import TakeRequest
 from qlop.render.formats.line import Span, Tone, line
 

@@ -5,7 +5,8 @@ from typing import Annotated
 import typer
 
 from qlop.cli.commands.state.status import show_reply
-from qlop.cli.support import daemon_client, dump_tasks, options
+from qlop.cli.support import daemon_client, options
+from qlop.cli.support.recovery import dump_tasks
 from qlop.cli.support.terminal import CommandError
 
 Name = Annotated[

@@ -9,7 +9,7 @@ from qlop.cli.support import options, order_options, read_cluster, terminal
 from qlop.cli.support.order_options import EndOptions, OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
-from qlop.controller.preview import problem_of
+from qlop.controller.prediction.preview import problem_of
 from qlop.model.ids import GuestName
 from qlop.model.orders import Recreate
 from qlop.model.plan.verdict import Held, Hold, held_in

@@ -5,15 +5,9 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import (
-    chosen_backup,
-    options,
-    order_options,
-    read_cluster,
-    restore_orders,
-    terminal,
-)
+from qlop.cli.support import options, order_options, read_cluster, terminal
 from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.support.recovery import chosen_backup, restore_orders
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.model.desired.state import DesiredGuest

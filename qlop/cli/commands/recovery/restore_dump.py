@@ -8,7 +8,8 @@ from zoneinfo import ZoneInfo
 
 import typer
 
-from qlop.cli.support import dump_tasks, options, terminal
+from qlop.cli.support import options, terminal
+from qlop.cli.support.recovery import dump_tasks
 from qlop.cli.support.terminal import CommandError
 from qlop.model.dump_status import RestoreRequest
 from qlop.model.ids import GuestName

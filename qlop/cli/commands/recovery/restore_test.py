@@ -8,16 +8,10 @@ from typing import Annotated
 import typer
 
 from qlop.cli.commands.state.status import show_reply
-from qlop.cli.support import (
-    chosen_backup,
-    daemon_client,
-    dump_tasks,
-    options,
-    order_options,
-    restore_orders,
-)
+from qlop.cli.support import daemon_client, options, order_options
 from qlop.cli.support.daemon_client import DaemonReply
 from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.support.recovery import chosen_backup, dump_tasks, restore_orders
 from qlop.model.dump_status import VerifyRequest
 from qlop.model.guest.guest_copy import Purpose, Recovery
 from qlop.render.recovery import restore_report

@@ -51,7 +51,7 @@ def _status_now(config: Path | None, overrides: list[str] | None) -> tuple[Daemo
     """Read the cluster, and return its status and the exit code."""
     from qlop.cli.support import read_cluster
     from qlop.controller.loop import DEFAULT_INTERVAL
-    from qlop.controller.preview import problem_of
+    from qlop.controller.prediction.preview import problem_of
     from qlop.render.status import status_document, status_lines
 
     result, _ = read_cluster.read(options.settings_of(config, overrides))

@@ -22,7 +22,7 @@ def access(
 
     from qlop.cli.support import read_cluster
     from qlop.cli.support.traffic import undeclared_clients
-    from qlop.controller.preview import problem_of
+    from qlop.controller.prediction.preview import problem_of
     from qlop.model.ids import ServiceName
     from qlop.model.observed.firewall import access_of
     from qlop.model.plan.verdict import held_in

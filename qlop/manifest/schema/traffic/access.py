@@ -6,10 +6,10 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from qlop.manifest.schema import field_types
 from qlop.manifest.schema.base import ManifestModel
-from qlop.manifest.schema.health_and_updates import Port
-from qlop.manifest.schema.value_formats import invalid_value
+from qlop.manifest.schema.guest.health_and_updates import Port
+from qlop.manifest.schema.values import field_types
+from qlop.manifest.schema.values.value_formats import invalid_value
 
 _PORT_MAX = 65535
 

@@ -4,12 +4,12 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from qlop.manifest.schema import field_types
 from qlop.manifest.schema.base import ManifestModel
-from qlop.manifest.schema.field_types import Matching
-from qlop.manifest.schema.health_and_updates import Port
+from qlop.manifest.schema.guest.health_and_updates import Port
 from qlop.manifest.schema.secrets import FileSecret
 from qlop.manifest.schema.traffic.waf import WafField
+from qlop.manifest.schema.values import field_types
+from qlop.manifest.schema.values.field_types import Matching
 
 _LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
 HostName = Annotated[str, Matching(rf"{_LABEL}(\.{_LABEL}){{0,9}}", "host name in lower case")]

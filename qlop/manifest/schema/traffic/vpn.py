@@ -6,12 +6,12 @@ from typing import Annotated
 
 from pydantic import Field
 
-from qlop.manifest.schema import field_types
 from qlop.manifest.schema.base import ManifestModel
-from qlop.manifest.schema.health_and_updates import Port
+from qlop.manifest.schema.guest.health_and_updates import Port
 from qlop.manifest.schema.secrets import FileSecret
 from qlop.manifest.schema.traffic.access import Addresses
-from qlop.manifest.schema.value_formats import invalid_value
+from qlop.manifest.schema.values import field_types
+from qlop.manifest.schema.values.value_formats import invalid_value
 from qlop.model.guest.vpn_peer import KEY_PATTERN
 
 PEERS_MAX = 250

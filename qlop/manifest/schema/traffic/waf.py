@@ -4,9 +4,9 @@ from typing import Annotated, Literal, Self
 
 from pydantic import AfterValidator, Field, model_validator
 
-from qlop.manifest.schema import field_types
 from qlop.manifest.schema.base import ManifestModel
-from qlop.manifest.schema.value_formats import invalid_value
+from qlop.manifest.schema.values import field_types
+from qlop.manifest.schema.values.value_formats import invalid_value
 from qlop.model.desired.traffic import waf
 
 

@@ -1,0 +1,1 @@
+"""The parts of ``qlop apply``: plan files, and the end of a run."""

@@ -1,0 +1,113 @@
+"""Write manifests for chosen guests, check that they match, and group them into files."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from enum import Enum
+from pathlib import Path
+
+from qlop.cli.support.ownership import import_selection
+from qlop.cli.support.ownership.import_selection import Choice
+from qlop.manifest.export import write_manifests
+from qlop.manifest.export.write_manifests import Manifest, Skipped
+from qlop.manifest.load import load
+from qlop.model.desired.manifest_files import SourceFile, SourceTree
+from qlop.model.history.records import History
+from qlop.model.ids import ClusterName, GuestName
+from qlop.model.observed.state import Observed
+from qlop.model.orders import Orders
+from qlop.model.plan.adoption_preview import AdoptionPreview
+from qlop.model.plan.plan import PlanInput
+from qlop.planner.adoption import adopt_guest
+
+CLUSTER_FILE = "cluster.yaml"
+
+
+class Grouping(Enum):
+    """Which guests share a file."""
+
+    GUEST = "guest"
+    POOL = "pool"
+    NODE = "node"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Import:
+    """The result of an import."""
+
+    manifests: tuple[Manifest, ...]
+    previews: Mapping[GuestName, AdoptionPreview]
+    """What adopting each guest with its manifest would change."""
+    skipped: tuple[Skipped, ...]
+    cluster: str = ""
+    """The text of a new ``Cluster`` document, empty if there was one."""
+
+
+def imported(
+    tree: SourceTree,
+    observed: Observed,
+    history: History,
+    choice: Choice,
+    *,
+    profiles: tuple[str, ...],
+    cluster: ClusterName,
+    orders: Orders | None = None,
+) -> Import:
+    """Return manifests for the guests that ``choice`` matches.
+
+    ``tree`` contains the existing manifests. They have no errors, except that the ``Cluster`` may
+    be missing: a new one is written with the name ``cluster``. ``observed`` is complete, and
+    ``history`` is as of the same time (``model.history.observation_lag``).
+    """
+    cluster_text = ""
+    if not write_manifests.cluster_name(load(tree)):
+        cluster_text = write_manifests.cluster_text(cluster, observed)
+        tree = _with(tree, {CLUSTER_FILE: cluster_text})
+    wanted, skipped = import_selection.select(
+        load(tree), observed, history, choice, orders or Orders()
+    )
+    exported = write_manifests.export(wanted, tree, profiles=profiles)
+    texts = {f"qlop-import/{new.service}.yaml": new.text for new in exported.manifests}
+    desired = load(_with(tree, texts), exported.loaded).desired
+    previews: Mapping[GuestName, AdoptionPreview] = {}
+    if desired is not None:
+        source = PlanInput(
+            desired=desired, observed=observed, history=history, now=observed.taken_at
+        )
+        previews = adopt_guest.adoption_previews(source)
+    new_guests = {manifest.service for manifest in exported.manifests}
+    return Import(
+        manifests=exported.manifests,
+        previews={name: preview for name, preview in previews.items() if name in new_guests},
+        skipped=tuple(sorted((*skipped, *exported.skipped), key=lambda left: left.guest.vmid)),
+        cluster=cluster_text,
+    )
+
+
+def files_of(found: Import, grouping: Grouping) -> dict[Path, str]:
+    """Return the text of each file, by its path in the output directory."""
+    documents: dict[Path, list[str]] = {}
+    if found.cluster:
+        documents[Path(CLUSTER_FILE)] = [found.cluster]
+    for manifest in found.manifests:
+        documents.setdefault(_path(manifest, grouping), []).append(manifest.text)
+    return {path: "---\n".join(texts) for path, texts in documents.items()}
+
+
+def _path(manifest: Manifest, grouping: Grouping) -> Path:
+    match grouping:
+        case Grouping.GUEST:
+            return Path(f"{manifest.service}.yaml")
+        case Grouping.NODE:
+            return Path(f"node-{manifest.guest.node}.yaml")
+        case Grouping.POOL:
+            pool = (manifest.guest.pool or "none").replace("/", "-")
+            return Path(f"pool-{pool}.yaml")
+
+
+def _with(tree: SourceTree, texts: Mapping[str, str]) -> SourceTree:
+    """Return ``tree`` with more files."""
+    files = [
+        SourceFile(path=path, content=text.encode(), size_bytes=len(text.encode()))
+        for path, text in texts.items()
+    ]
+    return SourceTree(root=tree.root, files=(*tree.files, *files), findings=tree.findings)

@@ -1,0 +1,104 @@
+"""Find the backup of a guest that a person means, and show its age."""
+
+from datetime import UTC, datetime
+from typing import Annotated
+
+import typer
+
+from qlop.cli.support import read_cluster, terminal
+from qlop.cli.support.recovery import restore_orders
+from qlop.cli.support.terminal import CommandError
+from qlop.controller.cycle import CycleResult
+from qlop.controller.prediction.preview import problem_of
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.ids import GuestName
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedBackup
+from qlop.model.plan.questions import Questions
+from qlop.planner.builder.maintenance_windows import instant_text
+from qlop.render.formats.duration import duration_text
+from qlop.render.formats.line import Span, Tone, line
+from qlop.settings import Settings
+
+At = Annotated[
+    str | None,
+    typer.Option(
+        "--at",
+        metavar="TIME",
+        help="Use the newest backup from this time or before: 2026-11-25T08:00, local time."
+        " By default the newest backup.",
+    ),
+]
+
+
+def read(
+    settings: Settings, guest: GuestName, at: str | None
+) -> tuple[CycleResult, ObservedBackup]:
+    """Return the state of the cluster, and the newest backup of a guest from ``at`` or before.
+
+    Raises:
+        CommandError: if there is none, or the cluster could not be read.
+        typer.BadParameter: if ``at`` is not a time.
+    """
+    until = _time(at)
+
+    def choose(seen: CycleResult) -> ObservedBackup:
+        want = restore_orders.wanted_guest(seen, guest)
+        return restore_orders.choose(restore_orders.backups_of(seen, want), until)
+
+    seen = read_cluster.read_more(
+        settings,
+        lambda seen: check(seen, guest),
+        lambda seen: restore_orders.backup_question(seen, guest),
+        lambda seen: Questions(backup_contents=frozenset({choose(seen).volume})),
+    )
+    backup = choose(seen)
+    restore_orders.check_content(seen, restore_orders.wanted_guest(seen, guest), backup)
+    _show(seen, backup)
+    return seen, backup
+
+
+def guests_called(settings: Settings, name: str) -> tuple[CycleResult, list[DesiredGuest]]:
+    """Return the state of the cluster, and the guest ``name`` or all guests of this service.
+
+    Raises:
+        CommandError: if no manifest has this name, or the cluster could not be read.
+    """
+    seen, _ = read_cluster.read(settings)
+    names = [GuestName(name)]
+    if seen.source is not None and name not in seen.source.desired.guests:
+        guests = seen.source.desired.guests.values()
+        names = [want.name for want in guests if want.service == name] or names
+    check(seen, names[0])
+    return seen, [restore_orders.wanted_guest(seen, guest) for guest in names]
+
+
+def check(seen: CycleResult, guest: GuestName) -> None:
+    """Check that the cluster was read, and that a manifest has the guest.
+
+    Raises:
+        CommandError: if not.
+    """
+    if problem := problem_of(seen):
+        raise CommandError(f"{guest} can't be restored now: {problem}")
+    restore_orders.wanted_guest(seen, guest)
+
+
+def _time(text: str | None) -> datetime | None:
+    if text is None:
+        return None
+    try:
+        return datetime.fromisoformat(text).astimezone(UTC)
+    except ValueError:
+        raise typer.BadParameter(f"--at {text}: write it 2026-11-25T08:00") from None
+
+
+def _show(seen: CycleResult, backup: ObservedBackup) -> None:
+    """Show the age of a backup, and which disks are not in it."""
+    age = duration_text(datetime.now(UTC) - backup.taken_at)
+    lines = [line(f"Backup: {instant_text(backup.taken_at)} ({age} old), {backup.volume}")]
+    content = seen.source.observed.backup_contents.get(backup.volume) if seen.source else None
+    if isinstance(content, Known) and content.value.left_out:
+        slots = ", ".join(content.value.left_out)
+        lines.append(line(Span(f"The data of {slots} is not in this backup.", Tone.WARN)))
+    terminal.show_on_stderr(lines)

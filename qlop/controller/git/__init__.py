@@ -1,0 +1,1 @@
+"""Follow the commits in the repository of the manifests."""

@@ -1,0 +1,1 @@
+"""Predict what a plan or other manifests would change."""

@@ -1,0 +1,128 @@
+"""Predict the actions that follow after a plan, if all actions succeed.
+
+The planner uses the current state. Actions that wait for another guest are not in the plan yet.
+So the effect of each first action is simulated, and the planner runs again, until it has no
+more actions. This only depends on its input.
+"""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+
+from qlop.controller.prediction import predicted_effect
+from qlop.executor.intent import intended_for
+from qlop.model.action.action import SetServers
+from qlop.model.history.folds.fold import HistoryFold
+from qlop.model.history.records import Finished, JournalRecord, Outcome
+from qlop.model.ids import ActionId, CycleId
+from qlop.model.observed.state import Observed
+from qlop.model.plan.plan import Plan, PlanInput, Planned
+from qlop.model.plan.verdict import Act, Held, Hold
+from qlop.planner import planner
+from qlop.planner.audit.audit import audit
+
+ROUNDS_MAX = 200
+"""One guest needs about five rounds. Services that depend on each other need more."""
+HORIZON = timedelta(days=1)
+"""No ``qlop apply`` takes longer."""
+STEP = timedelta(seconds=1)
+_ENDS_SOON = frozenset({Hold.VERIFYING, Hold.ROLLOUT, Hold.DEPENDENCY, Hold.BUDGET})
+"""Holds that end while guests start or are checked. ``qlop apply`` does not wait for maintenance
+windows and approvals."""
+_CYCLE = CycleId("predicted")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Lookahead:
+    """The predicted actions after a plan. ``whole`` is False if the prediction stops early."""
+
+    actions: tuple[Planned, ...] = ()
+    whole: bool = True
+    observed: Observed | None = field(default=None, compare=False)
+    """The cluster after all actions. None if there are none."""
+
+
+@dataclass(slots=True, kw_only=True)
+class _Prediction:
+    """The predicted cluster and history, and the actions that led to them."""
+
+    observed: Observed
+    now: datetime
+    folding: HistoryFold
+    done: dict[ActionId, Planned] = field(default_factory=dict)
+
+    def carry_out(self, planned: Planned) -> None:
+        """Add the effect of an action."""
+        history = self.folding.history()
+        attempt = history.attempts.get(planned.id, 0) + 1
+        self.folding.add(intended_for(planned, cycle=_CYCLE, attempt=attempt, at=self.now))
+        self.folding.add(
+            Finished(at=self.now, action=planned.id, attempt=attempt, ending=Outcome.SUCCEEDED)
+        )
+        self.observed = predicted_effect.after(self.observed, planned, self.now)
+        self.done[planned.id] = planned
+
+    def pass_time(self, until: datetime) -> None:
+        """Set the time to ``until``, but at least one step later."""
+        self.now = max(until, self.now + STEP)
+        self.observed = replace(self.observed, taken_at=self.now)
+
+
+def look_ahead(source: PlanInput, plan: Plan, records: Iterable[JournalRecord]) -> Lookahead:
+    """Return the predicted actions after ``plan``, which was made from ``source``.
+
+    ``records`` are the records of ``source.history``. All actions succeed in this prediction,
+    and started guests are healthy at once. The actions of the plan itself are not included.
+    """
+    folding = HistoryFold()
+    for record in records:
+        folding.add(record)
+    future = _Prediction(observed=source.observed, now=source.now, folding=folding)
+    current = plan
+    for _ in range(ROUNDS_MAX):
+        if not _advance(future, current, until=source.now + HORIZON):
+            return Lookahead(
+                actions=_later_actions(future, plan),
+                observed=future.observed if future.done else None,
+            )
+        source = replace(
+            source, observed=future.observed, history=folding.history(), now=future.now
+        )
+        current = planner.plan(source)
+        if audit(source, current):
+            break
+    return Lookahead(actions=_later_actions(future, plan), whole=False, observed=future.observed)
+
+
+def _later_actions(future: _Prediction, plan: Plan) -> tuple[Planned, ...]:
+    first = {planned.id for planned in plan.actions}
+    return tuple(planned for id_, planned in future.done.items() if id_ not in first)
+
+
+def _advance(future: _Prediction, plan: Plan, *, until: datetime) -> bool:
+    """Carry out the first actions of a plan, or let time pass. Return False if neither helps."""
+    planned_ids = {planned.id for planned in plan.actions}
+    ready = [
+        planned
+        for planned in plan.actions
+        if (planned.id not in future.done or isinstance(planned.action, SetServers))
+        and not planned_ids & set(planned.after)
+    ]
+    for planned in ready:
+        future.carry_out(planned)
+    for judged in plan.trial_results:
+        future.folding.add(judged)
+    if ready or plan.trial_results:
+        future.pass_time(future.now)
+        return True
+    later = plan.reconsider_at
+    if later is None or not future.now < later <= until or not _has_short_hold(plan):
+        return False
+    future.pass_time(later)
+    return True
+
+
+def _has_short_hold(plan: Plan) -> bool:
+    verdicts = [status.verdict for status in plan.verdicts.values()]
+    holds = [verdict.held if isinstance(verdict, Act) else verdict for verdict in verdicts]
+    return any(isinstance(hold, Held) and hold.reason in _ENDS_SOON for hold in holds)

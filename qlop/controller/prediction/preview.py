@@ -1,0 +1,150 @@
+"""Make a plan for other manifests from the last observation of the daemon.
+
+This uses the same checks, planner and audit as a cycle. It reads and changes nothing in the
+cluster.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from qlop.controller.cycle import CycleResult, CycleRunner, wanted_reads
+from qlop.controller.manifests.active import ManifestSource
+from qlop.controller.order_watch import OrderWatch
+from qlop.controller.prediction.lookahead import Lookahead, look_ahead
+from qlop.controller.status.failure_check import FailureCheck
+from qlop.model.finding import Severity
+from qlop.model.history.downtime import usual_downtimes
+from qlop.model.history.records import JournalRecord
+from qlop.model.ids import VmId
+from qlop.model.observed.state import Observed
+from qlop.model.observed.vmid_uses import VmidUses
+from qlop.model.orders import Orders
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.preview import Preview
+from qlop.observer.observer import WantedReads
+from qlop.planner.balance.node_failures import node_failures
+from qlop.ports import ErrorKind, Ids, PortError
+
+
+async def planned(
+    manifests: ManifestSource,
+    seen: CycleResult,
+    records: Sequence[JournalRecord],
+    ids: Ids,
+    *,
+    orders: Orders | None = None,
+) -> Preview:
+    """Return the plan for ``manifests`` with the observation of the cycle ``seen``.
+
+    ``records`` is the journal. ``orders`` are the current orders, by default those of the cycle.
+    This takes too long for the event loop of the daemon.
+
+    Raises:
+        PortError: ``NOT_FOUND`` if these manifests need data that the daemon has not read.
+    """
+    if seen.source is None:
+        raise PortError(ErrorKind.NOT_FOUND, "the daemon has not read the cluster yet")
+    source = _with_vmid_uses(seen.source)
+    current = source.orders if orders is None else orders
+    engine = CycleRunner(
+        manifests=manifests,
+        observer=_LastObservation(source),
+        executor=None,
+        history=lambda: source.history,
+        clock=_StoppedClock(source.now),
+        ids=ids,
+        is_leading=lambda: True,
+        on_event=lambda _: None,
+        ordering=OrderWatch(lambda: current),
+        caller=source.caller,
+        machine=source.machine,
+        has_node_ssh=source.has_node_ssh,
+        placements=source.placements,
+        failure_check=FailureCheck(source, seen.status.node_failures),
+        last=replace(seen, source=source),
+    )
+    result = await engine.cycle(read_manifests=True, act=False)
+    if result.plan is None or result.source is None or problem_of(result):
+        return preview_of(result, Lookahead(), records)
+    return preview_of(result, look_ahead(result.source, result.plan, records), records)
+
+
+def preview_of(result: CycleResult, later: Lookahead, records: Sequence[JournalRecord]) -> Preview:
+    """Return the plan of a cycle that has changed nothing, with the actions after it."""
+    observed = result.source.observed if result.source is not None else None
+    failures = result.status.node_failures
+    if result.source is not None and later.observed is not None:
+        failures = node_failures(replace(result.source, observed=later.observed))
+    return Preview(
+        zone=result.status.zone,
+        node_failures=failures,
+        plan=result.plan,
+        is_seen_whole=observed is not None and observed.complete,
+        later=later.actions,
+        later_is_whole=later.whole,
+        findings=result.status.findings,
+        problem=problem_of(result),
+        gaps=observed.gaps if observed is not None else (),
+        seen_at=observed.taken_at if observed is not None else None,
+        commit=result.status.commit,
+        usual_downtimes=usual_downtimes(records),
+    )
+
+
+def problem_of(result: CycleResult) -> str:
+    """Return why there is no plan, or why it may be wrong. Empty if the plan is valid."""
+    if result.plan is None or result.source is None:
+        return result.status.stalled or "no plan could be made"
+    if any(finding.severity is Severity.ERROR for finding in result.status.findings):
+        return "the manifests have errors"
+    if not result.source.observed.complete or not result.status.quorate:
+        return result.status.stalled or "the cluster could not be read completely"
+    return ""
+
+
+def _with_vmid_uses(source: PlanInput) -> PlanInput:
+    """Return the data of a cycle. If it has no list of used VMIDs, add an empty one.
+
+    The daemon reads this list only before it creates a guest. Then it may choose another VMID
+    than this plan.
+    """
+    uses = source.observed.vmid_uses or VmidUses()
+    return replace(source, observed=replace(source.observed, vmid_uses=uses))
+
+
+@dataclass(frozen=True, slots=True)
+class _LastObservation:
+    """An observer that returns the last observation again."""
+
+    source: PlanInput
+    remark: str = ""
+
+    async def observe(self, interest: WantedReads) -> Observed:
+        """Return the last observation, if it has all data that is needed."""
+        known = wanted_reads(self.source.desired)
+        leftovers = {service for service, _ in self.source.history.leftovers}
+        is_known = interest.snapshots_of <= known.snapshots_of | leftovers
+        if interest.cluster != known.cluster or not is_known:
+            raise PortError(
+                ErrorKind.NOT_FOUND, "the daemon has not read the data that these manifests need"
+            )
+        return self.source.observed
+
+    def touch(self, vmid: VmId) -> None:
+        """Do nothing."""
+
+
+@dataclass(frozen=True, slots=True)
+class _StoppedClock:
+    """A clock that always shows the time of the last observation."""
+
+    at: datetime
+
+    def now(self) -> datetime:
+        """Return this time."""
+        return self.at
+
+    async def sleep(self, span: timedelta) -> None:
+        """Return at once."""
+        del span

@@ -1,0 +1,1 @@
+"""Build the status that the daemon publishes after each cycle."""

@@ -1,0 +1,1 @@
+"""The parts of a manifest that describe a guest."""

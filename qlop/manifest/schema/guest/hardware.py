@@ -1,0 +1,422 @@
+"""The schema of a guest's source, processor, disks and networks.
+
+Most fields are optional here, because a profile may have them. Required fields are checked after
+profiles and defaults are merged. The descriptions are the text of the manifest reference.
+"""
+
+from typing import Annotated, Literal
+
+from pydantic import ConfigDict, Field
+
+from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.secrets import Password
+from qlop.manifest.schema.values import field_types, pve_limits
+
+
+class Clone(ManifestModel):
+    """Clone a template."""
+
+    template: field_types.TemplateRef | None = Field(
+        None,
+        description="VMID or name of the template. With a name, a template on the chosen node"
+        " is preferred; otherwise one whose disks that node can reach. Required.",
+    )
+    full: bool | None = Field(
+        None,
+        description="Copy the disks (`true`, the default) or link to the template's (`false`).",
+    )
+    storage: field_types.StorageRef | None = Field(
+        None,
+        description="Storage for the copied disks; by default that of the template. Not for a"
+        " linked clone.",
+    )
+
+
+class BackupSource(ManifestModel):
+    """Restore a backup as a new guest, with new MAC addresses."""
+
+    volume: field_types.Volume | None = Field(
+        None,
+        description="The backup (`nas:backup/vzdump-qemu-110-2026_12_01-02_00_00.vma.zst`)."
+        " Required.",
+    )
+    storage: field_types.StorageRef | None = Field(
+        None,
+        description="Storage for all disks; by default each goes to the storage on which it was.",
+    )
+
+
+class Source(ManifestModel):
+    """How the guest is created: exactly one of these keys.
+
+    If you change the source of an existing guest, it is replaced by a new one. This needs an
+    approval, unless `changes` allows it.
+    """
+
+    model_config = ConfigDict(json_schema_extra={"maxProperties": 1})
+
+    clone: Clone | None = Field(None, description="Clone a template.")
+    image: field_types.Volume | None = Field(
+        None,
+        description="VM: a disk image that becomes the first disk of `disks`"
+        " (`local:import/debian-12-genericcloud-amd64.qcow2`).",
+    )
+    iso: field_types.Volume | None = Field(
+        None,
+        description="VM: an installation medium in drive `ide2`"
+        " (`local:iso/debian-12.8.0-amd64-netinst.iso`).",
+    )
+    archive: field_types.Volume | None = Field(
+        None,
+        description="Container: a template archive"
+        " (`local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst`).",
+    )
+    backup: Annotated[BackupSource, field_types.Shorthand("volume")] | None = Field(
+        None,
+        description="A backup of a guest. `backup: VOLUME` is short for `backup: {volume:"
+        " VOLUME}`. To restore a guest that exists or existed, use `qlop restore`.",
+    )
+    empty: Literal[True] | None = Field(
+        None, description="VM: empty disks, for a boot from the network."
+    )
+    existing: Literal[True] | None = Field(
+        None,
+        description="An existing guest, to be adopted with `qlop adopt`. Requires `vmid`;"
+        " qlop never creates this guest. Its tags and its name in PVE stay"
+        " unchanged unless `tags` and `guestName` are set.",
+    )
+
+
+class Cpu(ManifestModel):
+    """The processor."""
+
+    sockets: int | None = Field(None, ge=1, description="VM: processor sockets.")
+    cores: int | None = Field(
+        None,
+        ge=1,
+        le=pve_limits.CONTAINER_CORES_MAX,
+        description="VM: cores per socket. Container: how many of the node's cores it may use.",
+    )
+    type: field_types.CpuType | None = Field(
+        None,
+        description="VM: processor type. `host` is fastest; a named type such as"
+        " `x86-64-v2-AES` allows migration between different nodes.",
+    )
+    flags: list[field_types.CpuFlag] | None = Field(
+        None, description="VM: processor flags to add (`+aes`) or take away (`-pcid`)."
+    )
+    limit: float | None = Field(
+        None,
+        ge=0,
+        le=pve_limits.CONTAINER_CPU_LIMIT_MAX,
+        description="Limit of processor time, in cores; `0` is no limit. For a VM at most"
+        f" {pve_limits.VM_CPU_LIMIT_MAX}.",
+    )
+    units: int | None = Field(
+        None,
+        ge=1,
+        le=pve_limits.VM_CPU_UNITS_MAX,
+        description="Weight compared with other guests on the node; PVE's default is 100.",
+    )
+    numa: bool | None = Field(None, description="VM: NUMA topology.")
+    vcpus: int | None = Field(
+        None,
+        ge=1,
+        description="VM: number of cores that are plugged in. See [scaling](scaling.md).",
+    )
+
+
+class EfiDisk(ManifestModel):
+    """The disk with the UEFI variables. It needs `bios: ovmf`."""
+
+    storage: field_types.StorageRef | None = Field(None, description="Storage.")
+    type: pve_limits.EfiType | None = Field(
+        None, description="Type; `4m` is newer, and required for Secure Boot."
+    )
+    pre_enrolled_keys: bool | None = Field(None, description="With the Secure Boot keys enrolled.")
+
+
+class Tpm(ManifestModel):
+    """A trusted platform module."""
+
+    storage: field_types.StorageRef | None = Field(None, description="Storage for its state.")
+    version: pve_limits.TpmVersion | None = Field(None, description="`v2.0` for Windows 11.")
+
+
+class DiskLimits(ManifestModel):
+    """Speed limits of a disk. Without a value there is no limit."""
+
+    mbps: float | None = Field(None, gt=0, description="MB/s, reading and writing together.")
+    mbps_read: float | None = Field(None, gt=0, description="MB/s when reading.")
+    mbps_write: float | None = Field(None, gt=0, description="MB/s when writing.")
+    iops: int | None = Field(
+        None, ge=1, description="Operations per second, reading and writing together."
+    )
+    iops_read: int | None = Field(None, ge=1, description="Read operations per second.")
+    iops_write: int | None = Field(None, ge=1, description="Write operations per second.")
+
+
+class Disk(ManifestModel):
+    """A disk of a VM: in a `slot`, or on a `bus` at an `index`."""
+
+    slot: field_types.DiskSlot | None = Field(
+        None, description="Bus and number together: `scsi0`."
+    )
+    bus: pve_limits.Bus | None = Field(None, description="The bus, if there is no `slot`.")
+    index: int | None = Field(None, ge=0, le=30, description="The number on the `bus`.")
+    storage: field_types.StorageRef | None = Field(
+        None,
+        description="Storage for a new disk. Not needed for a disk that comes with the template.",
+    )
+    size: field_types.Size | None = Field(
+        None,
+        description="Minimum size. qlop grows disks and never shrinks them. Not needed for a"
+        " disk that comes with the source and keeps its size.",
+    )
+    format: pve_limits.DiskFormat | None = Field(
+        None, description="Format on file-based storage, for a new disk."
+    )
+    cache: pve_limits.Cache | None = Field(None, description="Cache mode.")
+    discard: bool | None = Field(None, description="Return freed space to the storage.")
+    ssd: bool | None = Field(
+        None, description="Present the disk as a solid-state disk (not on virtio)."
+    )
+    iothread: bool | None = Field(
+        None,
+        description="Use an I/O thread (scsi and virtio). On scsi this requires"
+        " `scsiController: virtio-scsi-single`.",
+    )
+    backup: bool | None = Field(None, description="Include it in backups; PVE does by default.")
+    read_only: bool | None = Field(None, description="Not writable (scsi and virtio).")
+    replicate: bool | None = Field(None, description="Include it in storage replication.")
+    aio: pve_limits.Aio | None = Field(None, description="Asynchronous I/O mode.")
+    serial: field_types.SerialNumber | None = Field(None, description="Serial number of the disk.")
+    limits: DiskLimits | None = Field(None, description="Speed limits.")
+    persistent: bool | None = Field(
+        None,
+        description="Keep the disk when the guest is replaced (another `source`, another"
+        " machine type): it is moved to the new guest. Not for the disk with the"
+        " operating system.",
+    )
+
+
+class RootFs(ManifestModel):
+    """The root file system of a container."""
+
+    storage: field_types.StorageRef | None = Field(
+        None, description="Storage for the new file system. Not needed for a clone."
+    )
+    size: field_types.Size | None = Field(None, description="Minimum size. qlop only grows it.")
+    acl: bool | None = Field(None, description="Allow access control lists.")
+    quota: bool | None = Field(None, description="Allow user quotas (privileged only).")
+    read_only: bool | None = Field(None, description="Not writable.")
+    replicate: bool | None = Field(None, description="Include it in storage replication.")
+    mount_options: list[pve_limits.MountOption] | None = Field(
+        None, description="Additional mount options."
+    )
+
+
+class MountPoint(RootFs):
+    """An additional volume of a container, or a directory of its node."""
+
+    slot: field_types.MountSlot | None = Field(
+        None, description="Slot; by default `mp0` for the first of the list and so on."
+    )
+    path: field_types.HostPath = Field(description="Path inside the container: `/srv/data`.")
+    host_path: field_types.HostPath | None = Field(
+        None,
+        description="A directory of the node instead of a volume. `{index}`, `{name}` and"
+        " `{service}` are replaced. PVE allows this to root@pam only, not to"
+        " API tokens.",
+    )
+    backup: bool | None = Field(None, description="Include it in backups; PVE doesn't by default.")
+    shared: bool | None = Field(
+        None, description="The `hostPath` exists on every node, so that the container can migrate."
+    )
+    persistent: bool | None = Field(
+        None,
+        description="Keep the volume when the container is replaced: it is moved to the new one.",
+    )
+
+
+_Addresses4 = Annotated[list[field_types.Address4], field_types.ONE_OR_LIST]
+_Addresses6 = Annotated[list[field_types.Address6], field_types.ONE_OR_LIST]
+_Macs = Annotated[list[field_types.Mac], field_types.ONE_OR_LIST]
+
+
+class Network(ManifestModel):
+    """A network interface. VMs get their addresses from cloud-init."""
+
+    slot: field_types.NicSlot | None = Field(
+        None, description="Slot; by default `net0` for the first of the list and so on."
+    )
+    bridge: field_types.Bridge = Field(description="The bridge or virtual network: `vmbr0`.")
+    model: pve_limits.NicModel | None = Field(
+        None, description="VM: model of the card; `virtio` by default."
+    )
+    name: field_types.Interface | None = Field(
+        None,
+        description="Container: name of the interface; by default `eth0` for the first and so on.",
+    )
+    vlan: int | None = Field(None, ge=1, le=pve_limits.VLAN_MAX, description="VLAN tag.")
+    trunks: list[Annotated[int, Field(ge=1, le=pve_limits.VLAN_MAX)]] | None = Field(
+        None, description="VLANs that pass through tagged."
+    )
+    mac: _Macs | None = Field(
+        None,
+        description="MAC address, or a list with one for each guest; by default PVE chooses it.",
+    )
+    firewall: bool | None = Field(None, description="Apply the guest's firewall rules to it.")
+    rate: float | None = Field(None, gt=0, description="MB/s at most.")
+    mtu: int | None = Field(
+        None,
+        ge=1,
+        le=pve_limits.CONTAINER_MTU_MAX,
+        description="MTU; for a VM `1` is that of the bridge, for a container the minimum is"
+        f" {pve_limits.CONTAINER_MTU_MIN}.",
+    )
+    queues: int | None = Field(
+        None, ge=0, le=pve_limits.QUEUES_MAX, description="VM: packet queues (virtio)."
+    )
+    link_down: bool | None = Field(None, description="Disconnect the interface.")
+    address: _Addresses4 | None = Field(
+        None,
+        description="`dhcp` or an IPv4 address with prefix length, or a list with one per"
+        " guest; `{index}` stands for the guest's number (`10.0.20.1{index}/24`).",
+    )
+    gateway: field_types.Host | None = Field(None, description="IPv4 gateway of a fixed address.")
+    address6: _Addresses6 | None = Field(
+        None,
+        description="`auto`, `dhcp` or an IPv6 address with prefix length, or a list with one per"
+        " guest.",
+    )
+    gateway6: field_types.Host | None = Field(None, description="IPv6 gateway of a fixed address.")
+
+
+class Dns(ManifestModel):
+    """DNS settings. VMs get them from cloud-init."""
+
+    servers: list[field_types.Host] | None = Field(None, description="Name servers, in order.")
+    search: list[field_types.DnsName] | None = Field(None, description="Search domains.")
+
+
+class CloudInit(ManifestModel):
+    """Settings for the first boot of a VM."""
+
+    storage: field_types.StorageRef | None = Field(
+        None,
+        description="Storage for the cloud-init drive. Not needed if the template has one.",
+    )
+    slot: field_types.DiskSlot | None = Field(
+        None, description="Slot of the drive; `ide2` by default."
+    )
+    user: field_types.UserName | None = Field(None, description="User that gets the keys.")
+    password: Password | None = Field(None, description="Password of this user, from a secret.")
+    ssh_keys: list[field_types.SshKey] | None = Field(
+        None, description="Public keys, one line each."
+    )
+    upgrade: bool | None = Field(
+        None, description="Upgrade packages at the first boot; PVE does by default."
+    )
+    type: pve_limits.CloudInitType | None = Field(None, description="The format of the drive.")
+    user_data: field_types.Volume | None = Field(
+        None,
+        description="A snippet that replaces everything PVE would write"
+        " (`local:snippets/user.yaml`). `{index}`, `{name}` and `{service}`"
+        " are replaced.",
+    )
+    vendor_data: field_types.Volume | None = Field(
+        None, description="A snippet with additional data (`local:snippets/vendor.yaml`)."
+    )
+    network_data: field_types.Volume | None = Field(
+        None, description="A snippet that replaces the network configuration."
+    )
+    meta_data: field_types.Volume | None = Field(
+        None, description="A snippet that replaces the instance metadata."
+    )
+
+
+class Features(ManifestModel):
+    """Additional features of a container. Only root@pam can set them, except `nesting`."""
+
+    nesting: bool | None = Field(
+        None, description="Allow nested containers (systemd needs it too)."
+    )
+    keyctl: bool | None = Field(None, description="Allow the keyctl() system call, for Docker.")
+    fuse: bool | None = Field(None, description="FUSE file systems.")
+    mknod: bool | None = Field(None, description="Device nodes.")
+    force_rw_sys: bool | None = Field(None, description="A writable /sys.")
+    mount: list[field_types.FileSystem] | None = Field(
+        None, description="File system types that may be mounted (`nfs`)."
+    )
+
+
+class Container(ManifestModel):
+    """Settings that only containers have."""
+
+    unprivileged: bool | None = Field(
+        None,
+        description="Run unprivileged, with mapped user ids; PVE does by default. Fixed at"
+        " creation.",
+    )
+    features: Features | None = Field(None, description="Additional privileges.")
+    ssh_keys: list[field_types.SshKey] | None = Field(
+        None,
+        description="Public keys for root, written at creation. PVE never shows them again,"
+        " so qlop does not update them.",
+    )
+    arch: pve_limits.Architecture | None = Field(
+        None, description="Architecture of the archive. Fixed at creation."
+    )
+    timezone: field_types.TimeZone | None = Field(None, description="`Asia/Jakarta`, or `host`.")
+    console: bool | None = Field(None, description="Attach a console.")
+    console_mode: pve_limits.ConsoleMode | None = Field(
+        None, description="What the console shows."
+    )
+    tty: int | None = Field(
+        None, ge=0, le=pve_limits.CONTAINER_TTY_MAX, description="Number of terminals."
+    )
+
+
+class Agent(ManifestModel):
+    """The QEMU guest agent. `agent: true` is short for `agent: {enabled: true}`."""
+
+    enabled: bool | None = Field(
+        None, description="The agent is installed in the VM, and PVE uses it; `true` by default."
+    )
+    type: Literal["virtio", "isa"] | None = Field(None, description="Type of the connection.")
+    trim: bool | None = Field(
+        None, description="Trim the file systems after a clone or a migration."
+    )
+    freeze: bool | None = Field(
+        None, description="Freeze the file systems for backups; PVE does by default."
+    )
+
+
+AgentField = Annotated[Agent, field_types.Shorthand("enabled", bool)]
+
+
+class DisplayPart(ManifestModel):
+    """The graphics card."""
+
+    type: pve_limits.Display | None = Field(
+        None, description="Type of the card; `serial0` for cloud images, which log there."
+    )
+    memory: field_types.Size | None = Field(None, description="Video memory, 4MiB to 512MiB.")
+
+
+class Rng(ManifestModel):
+    """A source of randomness."""
+
+    source: pve_limits.RngSource | None = Field(None, description="Source on the node. Required.")
+    max_bytes: int | None = Field(None, ge=0, description="Bytes in each period; `0`: no limit.")
+    period: field_types.Span | None = Field(None, description="The period; PVE's default is 1s.")
+
+
+class Watchdog(ManifestModel):
+    """A watchdog device, which acts when the guest stops responding."""
+
+    model: pve_limits.WatchdogModel | None = Field(None, description="Model of the device.")
+    action: pve_limits.WatchdogAction | None = Field(
+        None, description="Action when the guest stops responding."
+    )

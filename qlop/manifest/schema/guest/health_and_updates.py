@@ -1,0 +1,214 @@
+"""The schema of health checks, rollouts and rollbacks."""
+
+from typing import Annotated, Literal
+
+from pydantic import ConfigDict, Field
+
+from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.secrets import Header
+from qlop.manifest.schema.values import field_types, value_formats
+from qlop.manifest.schema.windows import WindowOrName
+
+_STATUS_PATTERN = r"^[1-5]\d\d-[1-5]\d\d$"
+
+
+def statuses(value: object) -> tuple[int, int]:
+    """Return the lowest and the highest HTTP status of ``200`` or ``200-399``."""
+    if type(value) is int and 100 <= value <= 599:
+        return value, value
+    if isinstance(value, str):
+        low, dash, high = value.partition("-")
+        if dash and low.isdecimal() and high.isdecimal() and 100 <= int(low) <= int(high) <= 599:
+            return int(low), int(high)
+    message = f"{value!r} is not a valid HTTP status"
+    raise value_formats.invalid_value("malformed", message, "write 200 or 200-399")
+
+
+Statuses = Annotated[
+    tuple[int, int],
+    field_types.Formatted(
+        statuses,
+        (
+            ("type", ("integer", "string")),
+            ("pattern", _STATUS_PATTERN),
+            ("examples", (200, "200-399")),
+        ),
+    ),
+]
+Port = Annotated[int, Field(ge=1, le=65535)]
+
+
+class Tcp(ManifestModel):
+    """A TCP port accepts connections."""
+
+    port: Port = Field(description="The port.")
+
+
+class Http(ManifestModel):
+    """A GET request returns an allowed status. Redirections are not followed."""
+
+    port: Port = Field(description="The port.")
+    path: Annotated[str, Field(pattern=r"^/[!-~]*$")] | None = Field(
+        None, description="Path, beginning with `/`; `/` by default."
+    )
+    scheme: Literal["http", "https"] | None = Field(None, description="`http` by default.")
+    status: Statuses | None = Field(
+        None, description="Expected status codes; `200-399` by default."
+    )
+    host: field_types.DnsName | None = Field(
+        None,
+        description="Host name, which a certificate must match; the address by default.",
+    )
+    headers: list[Header] | None = Field(None, description="Headers of the request.")
+    verify: bool | None = Field(
+        None, description="Whether an https certificate must be valid; `true` by default."
+    )
+
+
+UnitName = Annotated[
+    str, field_types.Matching(r"[A-Za-z0-9_@][A-Za-z0-9:_.@\\-]{0,254}", "name of a systemd unit")
+]
+
+
+class Heal(ManifestModel):
+    """What qlop does with a guest if this check has failed.
+
+    The steps are taken in the order of the keys, each only if the one before has not helped.
+    """
+
+    mode: Literal["observe", "act"] | None = Field(
+        None,
+        description="`observe` (the default): qlop only records what it would have done, see"
+        " `qlop heal report`. `act`: qlop does it.",
+    )
+    restart_unit: UnitName | None = Field(
+        None,
+        description="Restart this systemd unit in the guest (`tomcat9.service`), through the guest"
+        " agent or, without one, over SSH.",
+    )
+    restart: Literal[True] | None = Field(
+        None, description="Shut the guest down and start it again."
+    )
+    reset: Literal[True] | None = Field(
+        None,
+        description="VM: reset the guest, if it has written nothing to its disks and sent nothing"
+        " over the network for two minutes.",
+    )
+    not_during: list[WindowOrName] | None = Field(
+        None,
+        description="Times without healing: names from the cluster's `policy.windows`, or windows"
+        " of its own.",
+    )
+
+
+class Check(ManifestModel):
+    """A health check: exactly one of the first four keys."""
+
+    model_config = ConfigDict(json_schema_extra={"minProperties": 1})
+
+    running: Literal[True] | None = Field(
+        None, description="The guest is running. This needs no request."
+    )
+    agent: Literal[True] | None = Field(
+        None,
+        description="VM: the guest agent answers. This is slower than the others, because it"
+        " is a call of PVE.",
+    )
+    tcp: Tcp | None = Field(None, description="The guest accepts a TCP connection.")
+    http: Http | None = Field(None, description="The guest answers an HTTP request.")
+    interval: field_types.Seconds | None = Field(None, description="How often; 10s by default.")
+    timeout: field_types.Seconds | None = Field(
+        None, description="How long an answer may take; 5s by default."
+    )
+    failures: int | None = Field(
+        None,
+        ge=1,
+        le=100,
+        description="Consecutive failures after which the check has failed; 3 by default.",
+    )
+    successes: int | None = Field(
+        None,
+        ge=1,
+        le=100,
+        description="Consecutive successes after which the check has recovered; 1 by default.",
+    )
+    start_period: field_types.Seconds | None = Field(
+        None,
+        description="Time after a start or a change in which failures don't count; 60s by"
+        " default.",
+    )
+    heal: Heal | None = Field(
+        None,
+        description="What qlop does if the check has failed. By default it only reports the guest.",
+    )
+
+
+class Update(ManifestModel):
+    """How changes are rolled out to the guests of a service, in the order of their numbers.
+
+    A step begins when the guests of the previous step are healthy and match their manifests.
+    Changes without impact (tags, notes) are made on all guests at once.
+    """
+
+    order: Literal["stop-first", "start-first"] | None = Field(
+        None,
+        description="How a guest is replaced by a new one. `stop-first` (the default): the"
+        " old guest is stopped before the new one starts. `start-first`: the new"
+        " guest is running and healthy before the old one is stopped; not"
+        " possible if both would share a fixed address or MAC, a `vmid` or a"
+        " persistent disk.",
+    )
+    canary: int | None = Field(
+        None,
+        ge=0,
+        le=1000,
+        description="Number of guests that are changed first, alone; 0 by default.",
+    )
+    pause_after_canary: field_types.Seconds | None = Field(
+        None, description="Pause after these guests; 0s by default."
+    )
+    batch_size: int | None = Field(
+        None,
+        ge=1,
+        le=1000,
+        description="Number of guests changed at the same time after that; 1 by default.",
+    )
+    max_unavailable: int | None = Field(
+        None,
+        ge=0,
+        description="Number of guests of the service that may be down at the same time for a"
+        " change, whatever the cause; 1 by default, `0` for none.",
+    )
+    progress_deadline: field_types.Seconds | None = Field(
+        None,
+        description="Time after the last action in which a step must be complete and healthy;"
+        " afterwards the rollout counts as stalled; 15m by default.",
+    )
+    ready_after: field_types.Seconds | None = Field(
+        None,
+        description="Time after a start in which a guest without `health` checks counts as"
+        " not ready; 60s by default, `0s` to disable.",
+    )
+
+
+class Rollback(ManifestModel):
+    """What happens after a change that interrupted a guest and left it unhealthy."""
+
+    mode: Literal["none", "auto"] | None = Field(
+        None,
+        description="`none` (the default): the change stays. `auto`: qlop takes a snapshot"
+        " before the change and watches the guest afterwards. If the guest is not"
+        " healthy, its old configuration is restored, and the change is not tried"
+        " again until the manifest changes.",
+    )
+    watch: field_types.Seconds | None = Field(
+        None, description="How long the guest is watched; 5m by default."
+    )
+    disks: bool | None = Field(
+        None,
+        description="Roll back the disks as well: **all data written since then is lost**."
+        " `false` by default.",
+    )
+    memory: bool | None = Field(
+        None, description="VM: include the RAM in the snapshot. `false` by default."
+    )

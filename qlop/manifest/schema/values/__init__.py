@@ -1,0 +1,1 @@
+"""The formats and limits of single values."""

@@ -1,0 +1,1 @@
+"""Build the history from the records of the journal. Start with ``fold``."""

@@ -1,0 +1,427 @@
+"""Build the history that the planner needs from the records of the journal.
+
+``fold`` works with any number of records. An action without a result is *in flight*: no other
+change is made to its guest until its result is known.
+"""
+
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import replace
+from datetime import UTC, datetime
+
+from qlop.model.action.action import Verb
+from qlop.model.action.traits import TRAITS
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest_copy import purpose_of
+from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
+from qlop.model.history.access_proof import AccessProbed
+from qlop.model.history.commits import CommitActive, CommitDone, CommitFold
+from qlop.model.history.drains import NO_SERVICE, Home
+from qlop.model.history.folds.copy_fold import CopyFold
+from qlop.model.history.folds.drain_fold import DrainFold
+from qlop.model.history.folds.healing_fold import HealingFold
+from qlop.model.history.folds.object_fold import ObjectFold
+from qlop.model.history.folds.outcomes import Outcomes
+from qlop.model.history.folds.run_fold import RunFold
+from qlop.model.history.folds.trial_fold import Trials
+from qlop.model.history.healing import Recovered, StepDue
+from qlop.model.history.interrupted_creation import InterruptedCreation
+from qlop.model.history.load_tests import LoadTested
+from qlop.model.history.records import (
+    EXPECTS_CLOUD_INIT,
+    EXPECTS_HARDWARE_ID,
+    EXPECTS_OWNER,
+    EXPECTS_PROTECTED,
+    EXPECTS_VOLUME,
+    OBSERVATION_TIME_MAX,
+    OURS,
+    UNMANAGED,
+    Dispatched,
+    Finished,
+    GuestsSeen,
+    History,
+    Inflight,
+    Intended,
+    JournalRecord,
+    ObjectIntended,
+    Outcome,
+    Reservation,
+    Tombstone,
+    TombstoneCleared,
+)
+from qlop.model.history.restore_tests import CopyChecked, RestoreTested
+from qlop.model.history.trial import TrialJudged
+from qlop.model.history.uptime import Heartbeat, Run, with_beat
+from qlop.model.ids import ActionId, GuestName, ReplicaId, Upid, VmId
+from qlop.model.observed.last_known import KnownGuest, VanishedGuest
+
+_ENDS_INTERRUPTION = frozenset({Verb.RESTORE, Verb.DELETE_COPY})
+"""After these actions, nothing is left of an interrupted restore."""
+
+
+def fold(records: Iterable[JournalRecord]) -> History:
+    """Return the history that results from the records, oldest first."""
+    folding = HistoryFold()
+    for record in records:
+        folding.add(record)
+    return folding.history()
+
+
+class HistoryFold:
+    """The history, updated with each new record.
+
+    Records from after ``now`` were written with a wrong clock. They count as written at ``now``.
+    """
+
+    def __init__(self, now: datetime | None = None) -> None:
+        self._now = now
+        self._written_at = now or datetime.min.replace(tzinfo=UTC)
+        self._inflight: dict[GuestName, Inflight] = {}
+        self._reservations: dict[ReplicaId, Reservation] = {}
+        self._predecessors: dict[ReplicaId, Reservation] = {}
+        self._attempts: dict[ActionId, int] = {}
+        self._outcomes = Outcomes()
+        self._objects = ObjectFold()
+        self._copies = CopyFold()
+        self._healing = HealingFold()
+        self._drains = DrainFold()
+        self._commits = CommitFold()
+        self._stale_cloud_init: set[GuestName] = set()
+        self._trials = Trials()
+        self._guest_runs = RunFold()
+        self._tombstones: dict[VmId, Tombstone] = {}
+        self._interrupted: dict[VmId, InterruptedCreation] = {}
+        self._last_known: dict[VmId, KnownGuest] = {}
+        self._vanished: dict[ReplicaId, VanishedGuest] = {}
+        self._ended: dict[GuestName, Inflight] = {}
+        self._replicas: set[ReplicaId] = set()
+        self._has_seen_guests = False
+        self._creations: set[Upid] = set()
+        self._unanswered: Counter[tuple[GuestKind, Verb, VmId]] = Counter()
+        self._gap: tuple[str, ...] = ()
+        self._former_confirmation = ""
+        self._is_gap_confirmed = False
+        self._runs: tuple[Run, ...] = ()
+        self._protected: dict[ReplicaId, frozenset[str]] = {}
+        self._history: History | None = None
+
+    def add(self, record: JournalRecord) -> None:  # noqa: C901, PLR0912 - one case for each record
+        """Update the history with a new record."""
+        self._history = None
+        self._written_at = record.at  # Compared with orders, which have the same clock.
+        if self._now is not None and record.at > self._now and not isinstance(record, Heartbeat):
+            record = replace(record, at=self._now)
+        match record:
+            case Intended():
+                self._intend(record)
+            case ObjectIntended():
+                self._attempts[record.action] = record.attempt
+                self._objects.intend(record)
+            case Dispatched():
+                self._dispatch(record)
+            case Finished():
+                self._finish(record)
+            case CopyChecked() | RestoreTested() | LoadTested():
+                self._copies.note(record)
+            case AccessProbed():
+                self._objects.access_proofs[record.service] = record
+            case TrialJudged():
+                self._trials.judge(record)
+            case StepDue() | Recovered():
+                self._healing.note(record)
+            case Home():
+                self._drains.note(record)
+            case Tombstone():
+                self._tombstones[record.vmid] = record
+            case TombstoneCleared():
+                self._tombstones.pop(record.vmid, None)
+            case GuestsSeen():
+                self._see(record)
+            case CommitActive() | CommitDone():
+                self._commits.note(record)
+            case Heartbeat():
+                self._runs = with_beat(self._runs, record)
+
+    def trust_clock(self) -> None:
+        """Use the times of all later records as they are."""
+        self._now = None
+
+    def history(self) -> History:
+        """Return the current history. It is the same object until the next record."""
+        if self._history is None:
+            self._history = History(
+                inflight=dict(self._inflight),
+                failures=dict(self._outcomes.failures),
+                unsent=dict(self._outcomes.unsent.values()),
+                reservations=dict(self._reservations),
+                repetitions=dict(self._outcomes.repetitions),
+                attempts=dict(self._attempts),
+                tried=dict(self._outcomes.tried),
+                stale_cloud_init=frozenset(self._stale_cloud_init),
+                changes=dict(self._trials.changes),
+                trials=dict(self._trials.trials),
+                healing=dict(self._healing.cases),
+                restarted=frozenset(self._healing.orders),
+                bad=dict(self._trials.bad),
+                lost=frozenset(self._trials.lost),
+                kept_snapshots=self._trials.kept_snapshots(),
+                leftovers=dict(self._trials.leftovers),
+                unprovisioned=dict(self._guest_runs.unprovisioned),
+                provisioned=dict(self._guest_runs.provisioned),
+                tombstones=dict(self._tombstones),
+                interrupted_creations=dict(self._interrupted),
+                last_known=dict(self._last_known),
+                vanished=dict(self._vanished),
+                replicas=frozenset(self._replicas),
+                has_seen_guests=self._has_seen_guests,
+                creations=frozenset(self._creations),
+                unanswered=dict(self._unanswered),
+                gap=self._gap,
+                former_confirmation=self._former_confirmation,
+                is_gap_confirmed=self._is_gap_confirmed,
+                runs=self._runs,
+                ended=dict(self._ended),
+                objects_in_flight=dict(self._objects.in_flight),
+                security_groups=frozenset(self._objects.security_groups),
+                access_proofs=dict(self._objects.access_proofs),
+                protected_backups=dict(self._protected),
+                copies=dict(self._copies.copies),
+                load_tests=dict(self._copies.load_tests),
+                restore_tests=dict(self._copies.results),
+                drains=self._drains.history(),
+                commit=self._commits.last,
+                incomplete_commits=dict(self._commits.incomplete),
+            )
+        return self._history
+
+    def _see(self, record: GuestsSeen) -> None:
+        self._has_seen_guests = True
+        seen = (guest.replica for guest in (*record.guests, *record.vanished))
+        self._replicas |= {replica for replica in seen if replica is not None}
+        if record.gap:
+            self._gap, self._is_gap_confirmed = record.gap, False
+            self._former_confirmation = record.former_confirmation
+        if record.gap_confirmed_by:
+            self._gap, self._is_gap_confirmed = (), True
+        for vmid in record.gone:
+            self._last_known.pop(vmid, None)
+        self._last_known |= {guest.vmid: guest for guest in record.guests}
+        for replica in record.returned:
+            self._vanished.pop(replica, None)
+        for guest in record.vanished:
+            assert guest.replica is not None, "only managed guests are recorded as vanished"
+            self._vanished[guest.replica] = VanishedGuest(guest=guest, since=record.at)
+        deletions = {deletion.vmid: deletion for deletion in record.deletions}
+        self._vanished |= {
+            replica: replace(vanished, deletion=deletions[vanished.guest.vmid])
+            for replica, vanished in self._vanished.items()
+            if vanished.guest.vmid in deletions
+        }
+
+    def _intend(self, record: Intended) -> None:
+        self._healing.begin(record)
+        self._inflight[record.subject] = Inflight(intended=record)
+        self._attempts[record.action] = record.attempt
+        if purpose_of(record.service) is not None:
+            self._copies.intend(record)
+            return
+        if record.service != NO_SERVICE:
+            self._replicas.add(record.replica)
+        if TRAITS[record.verb].is_creation:
+            reserved = self._reservations.get(record.replica)
+            if reserved is not None and reserved.made:
+                self._predecessors[record.replica] = reserved
+            self._reservations[record.replica] = Reservation(
+                vmid=record.vmid,
+                hardware_id=record.hardware_id,
+                node=record.target,
+                by=record.verb,
+                fingerprint=record.fingerprint,
+                name=record.subject,
+            )
+
+    def _dispatch(self, record: Dispatched) -> None:
+        in_flight = self._in_flight(record)
+        if in_flight is None:
+            self._objects.dispatch(record)
+            return
+        if record.upid is not None and TRAITS[in_flight.intended.verb].is_creation:
+            self._creations.add(record.upid)
+        self._inflight[in_flight.intended.subject] = Inflight(
+            intended=in_flight.intended, upid=record.upid, dispatched=True
+        )
+
+    def _finish(self, record: Finished) -> None:
+        in_flight = self._in_flight(record)
+        if in_flight is None:
+            ended = self._objects.finish(record)
+            if ended is not None:
+                self._outcomes.end(ended.intended, record, self._written_at)
+                self._drains.end_on_object(ended, record)
+            return
+        intended = in_flight.intended
+        is_creation = TRAITS[intended.verb].is_creation
+        if record.ending is Outcome.UNKNOWN:
+            if is_creation and in_flight.upid is None and not in_flight.ambiguous:
+                which = (intended.kind, intended.verb, intended.source or intended.vmid)
+                self._unanswered[which] += 1
+            self._inflight[intended.subject] = replace(
+                in_flight, ambiguous=True, doubtful_since=record.at
+            )
+            return
+        del self._inflight[intended.subject]
+        self._remember_end(replace(in_flight, ended_at=record.at), record.at)
+        if purpose_of(intended.service) is not None:
+            self._finish_copy(in_flight, record)
+            return
+        self._healing.end(intended, record)
+        self._drains.end(intended, record)
+        if not self._destroys_predecessor(intended):
+            self._trials.end(in_flight, record)
+        if is_creation:
+            self._end_creation(in_flight, record)
+        self._outcomes.end(intended, record, self._written_at)
+        if record.ending is Outcome.SUCCEEDED:
+            self._succeed(intended)
+
+    def _finish_copy(self, in_flight: Inflight, record: Finished) -> None:
+        """Note the end of an action on a copy. A copy is no guest of a manifest."""
+        intended = in_flight.intended
+        self._copies.finish(in_flight, record)
+        if intended.verb is Verb.RESTORE:
+            self._end_creation(in_flight, record)
+        if record.ending is Outcome.SUCCEEDED and intended.verb in _ENDS_INTERRUPTION:
+            self._interrupted.pop(intended.vmid, None)
+        self._outcomes.end(intended, record, self._written_at)
+
+    def _remember_end(self, ended: Inflight, at: datetime) -> None:
+        """Keep the action for observations that began before its end. Forget older ones."""
+        self._ended = {
+            subject: other
+            for subject, other in self._ended.items()
+            if other.ended_at is not None and abs(at - other.ended_at) <= OBSERVATION_TIME_MAX
+        }
+        self._ended[ended.intended.subject] = ended
+
+    def _destroys_predecessor(self, intended: Intended) -> bool:
+        """Return whether an action destroys a guest that was replaced by another one."""
+        reserved = self._reservations.get(intended.replica)
+        is_other = reserved is not None and reserved.vmid != intended.vmid
+        return is_other and intended.verb is Verb.DESTROY
+
+    def _end_creation(self, in_flight: Inflight, finished: Finished) -> None:
+        """Keep the previous guest if this attempt created nothing.
+
+        If the list of guests is outdated, an existing guest may be missing in it. PVE then
+        refuses the VMID, and the guest is still the one that qlop created.
+        """
+        intended = in_flight.intended
+        predecessor = self._predecessors.pop(intended.replica, None)
+        if predecessor is not None and finished.ending is not Outcome.SUCCEEDED:
+            self._reservations[intended.replica] = predecessor
+        may_have_begun = in_flight.dispatched or in_flight.ambiguous
+        if finished.ending is Outcome.FAILED and may_have_begun:
+            self._interrupted[intended.vmid] = InterruptedCreation(
+                at=finished.at,
+                service=intended.service,
+                index=intended.index,
+                name=intended.subject,
+                vmid=intended.vmid,
+                kind=intended.kind,
+                node=intended.node,
+                verb=intended.verb,
+                is_certain=in_flight.dispatched,
+            )
+
+    def _succeed(self, intended: Intended) -> None:
+        self._update_last_known(intended)
+        self._guest_runs.succeed(intended)
+        reserved = self._reservations.get(intended.replica)
+        own = reserved if reserved is not None and reserved.vmid == intended.vmid else None
+        match intended.verb:
+            case Verb.CREATE | Verb.CLONE | Verb.RESTORE:
+                self._add_created(intended)
+            case Verb.CONFIGURE:
+                if EXPECTS_HARDWARE_ID in intended.expects and reserved is not None:
+                    self._reservations[intended.replica] = replace(reserved, has_hardware_id=True)
+                if EXPECTS_CLOUD_INIT in intended.expects:
+                    self._stale_cloud_init.add(intended.subject)
+                self._change_owner(intended)
+            case Verb.REGENERATE | Verb.START | Verb.REBOOT | Verb.RESTART:
+                self._stale_cloud_init.discard(intended.subject)
+                if intended.verb is Verb.START and own is not None:
+                    self._reservations[intended.replica] = replace(own, ran=True)
+            case Verb.PROTECT_BACKUP:
+                self._protect(intended)
+            case Verb.DESTROY:
+                if own is not None:
+                    del self._reservations[intended.replica]
+                self._tombstones.pop(intended.vmid, None)
+                self._interrupted.pop(intended.vmid, None)
+                self._last_known.pop(intended.vmid, None)
+                self._stale_cloud_init.discard(intended.subject)
+            case _:
+                pass
+
+    def _protect(self, intended: Intended) -> None:
+        before = self._protected.pop(intended.replica, frozenset())
+        volume = frozenset({intended.expects.get(EXPECTS_VOLUME, "")})
+        is_protected = intended.expects.get(EXPECTS_PROTECTED) == "1"
+        if after := (before | volume if is_protected else before - volume):
+            self._protected[intended.replica] = after
+
+    def _update_last_known(self, intended: Intended) -> None:
+        """Note that a guest may have data, because it ran or got a disk of another guest."""
+        if intended.verb in {Verb.START, Verb.RESUME, Verb.REBOOT, Verb.HAND_OVER}:
+            vmid = intended.touches[-1]
+            if vmid in self._last_known:
+                self._last_known[vmid] = replace(self._last_known[vmid], has_run=True)
+
+    def _change_owner(self, intended: Intended) -> None:
+        owner = intended.expects.get(EXPECTS_OWNER)
+        known = self._last_known.get(intended.vmid) or _known(intended, has_run=True)
+        if owner == OURS:
+            self._last_known[intended.vmid] = replace(
+                known, replica=intended.replica, name=intended.subject
+            )
+        if owner == UNMANAGED:
+            self._last_known[intended.vmid] = replace(known, replica=None)
+
+    def _add_created(self, intended: Intended) -> None:
+        """Add a new guest.
+
+        A clone does not have its own hardware id yet. A restored guest has data, so it counts as
+        one that has run.
+        """
+        self._tombstones.pop(intended.vmid, None)
+        self._interrupted.pop(intended.vmid, None)
+        is_restored = intended.verb is Verb.RESTORE
+        self._last_known[intended.vmid] = _known(intended, has_run=is_restored)
+        self._vanished.pop(intended.replica, None)
+        reserved = self._reservations.get(intended.replica)
+        if reserved is None:
+            return
+        has_hardware_id = (
+            intended.verb is not Verb.CLONE and intended.hardware_id != OPEN_HARDWARE_ID
+        )
+        self._reservations[intended.replica] = replace(
+            reserved,
+            made=True,
+            ran=is_restored,
+            has_hardware_id=has_hardware_id or reserved.has_hardware_id,
+        )
+
+    def _in_flight(self, record: Dispatched | Finished) -> Inflight | None:
+        return next((found for found in self._inflight.values() if found.is_of(record)), None)
+
+
+def _known(intended: Intended, *, has_run: bool) -> KnownGuest:
+    return KnownGuest(
+        vmid=intended.vmid,
+        kind=intended.kind,
+        name=intended.subject,
+        node=intended.target,
+        replica=intended.replica,
+        hardware_id=intended.hardware_id,
+        has_run=has_run,
+    )

@@ -1,0 +1,197 @@
+"""Build the history of trials: which risky changes were made, and their results."""
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from qlop.model.action.action import Verb
+from qlop.model.action.traits import TRAITS
+from qlop.model.guest.run import RunKind
+from qlop.model.history.folds import run_fold
+from qlop.model.history.records import (
+    EXPECTS_COMPLETION,
+    EXPECTS_OWNER,
+    EXPECTS_SNAPSHOT,
+    Finished,
+    Inflight,
+    Intended,
+    Outcome,
+)
+from qlop.model.history.trial import (
+    BAD_KEPT,
+    Changed,
+    RunOnTrial,
+    Trial,
+    TrialJudged,
+    TrialResult,
+    TrialRole,
+    is_visible,
+)
+from qlop.model.ids import ReplicaId, ServiceName, VmId
+
+
+class Trials:
+    """The trials of ``History``, updated with each new record."""
+
+    def __init__(self) -> None:
+        self.changes: dict[ReplicaId, Changed] = {}
+        self.trials: dict[ReplicaId, Trial] = {}
+        self.bad: dict[ServiceName, tuple[TrialJudged, ...]] = {}
+        self.lost: set[ReplicaId] = set()
+        self.leftovers: dict[ReplicaId, frozenset[str]] = {}
+        self._kept: dict[tuple[ReplicaId, RunKind], frozenset[str]] = {}
+        self._vmids: dict[ReplicaId, VmId] = {}  # The guests to which the other fields apply.
+
+    def kept_snapshots(self) -> dict[ReplicaId, frozenset[str]]:
+        """Return the snapshots that stay until a run of the failed kind succeeds."""
+        found: dict[ReplicaId, frozenset[str]] = {}
+        for (replica, _), names in self._kept.items():
+            if existing := names & self.leftovers.get(replica, frozenset()):
+                found[replica] = existing | found.get(replica, frozenset())
+        return found
+
+    def judge(self, judged: TrialJudged) -> None:
+        """Add the result of a trial."""
+        replica = judged.replica
+        if judged.result is TrialResult.BAD:
+            trial = self.trials.get(replica) or Trial(fingerprint=judged.fingerprint)
+            self.trials[replica] = replace(trial, bad=judged, undone_at=None)
+            others = [
+                other
+                for other in self.bad.get(judged.service, ())
+                if other.fingerprint != judged.fingerprint
+            ]
+            self.bad[judged.service] = (*others, judged)[-BAD_KEPT:]
+            return
+        ended = self.trials.pop(replica, None)
+        self.lost.discard(replica)
+        if judged.result is TrialResult.LOST:
+            self.lost.add(replica)
+            if ended is not None and ended.run is not None:
+                self._kept[replica, ended.run.kind] = self.leftovers.get(replica, frozenset())
+
+    def end(self, in_flight: Inflight, finished: Finished) -> None:
+        """Update the trial of a guest after the end of an action, successful or not."""
+        intended, succeeded = in_flight.intended, finished.ending is Outcome.SUCCEEDED
+        may_have_effect = in_flight.dispatched and finished.ending is Outcome.FAILED
+        if succeeded:
+            self._succeed(intended, finished.at)
+        replica = intended.replica
+        if run_fold.EXPECTS_RUN in intended.expects and intended.role is not TrialRole.UNDO:
+            if succeeded or may_have_effect or in_flight.ambiguous:
+                self._end_run(intended, finished)
+            return
+        trial = self.trials.get(replica)
+        match intended.role:
+            case TrialRole.WRITE if succeeded:
+                self.trials[replica] = _written(trial, intended)
+            case TrialRole.SNAPSHOT if succeeded:
+                self.trials[replica] = replace(
+                    _trial_of(trial, intended), snapshot=_snapshot(intended)
+                )
+            case TrialRole.APPLY if succeeded or may_have_effect:
+                self.lost.discard(replica)
+                applied = (
+                    _written(trial, intended) if intended.before else _trial_of(trial, intended)
+                )
+                self.trials[replica] = replace(
+                    applied,
+                    fingerprint=intended.fingerprint,
+                    applied_at=finished.at,
+                    failed=not succeeded,
+                )
+            case TrialRole.UNDO if trial is not None and succeeded:
+                rolled_back = trial.rolled_back or intended.verb is Verb.ROLLBACK
+                self.trials[replica] = replace(
+                    trial, undone_at=finished.at, rolled_back=rolled_back
+                )
+            case _:
+                pass
+
+    def _end_run(self, intended: Intended, finished: Finished) -> None:
+        """Note a run that may have changed its guest, or the reboot that completes a run."""
+        replica, trial = intended.replica, self.trials.get(intended.replica)
+        if intended.verb is Verb.REBOOT and trial is not None and trial.run is not None:
+            run = replace(trial.run, is_rebooted=True)
+            self.trials[replica] = replace(trial, run=run, applied_at=finished.at)
+        if intended.verb not in run_fold.CHANGING_RUNS:
+            return
+        # The result of this attempt replaces that of an earlier one.
+        fingerprint = run_fold.fingerprint_of(intended)
+        if others := tuple(
+            judged
+            for judged in self.bad.pop(intended.service, ())
+            if (judged.replica, judged.fingerprint) != (replica, fingerprint)
+        ):
+            self.bad[intended.service] = others
+        if finished.ending is Outcome.SUCCEEDED:
+            self.lost.discard(replica)
+            self._kept.pop((replica, run_fold.kind_of(intended)), None)
+        if intended.role is not TrialRole.APPLY:
+            return
+        timeout = timedelta(seconds=int(intended.expects[run_fold.EXPECTS_TIMEOUT]))
+        self.trials[replica] = Trial(
+            fingerprint=fingerprint,
+            vmid=intended.vmid,
+            applied_at=finished.at,
+            failed=finished.ending is not Outcome.SUCCEEDED,
+            snapshot=_snapshot(intended),
+            run=RunOnTrial(
+                kind=run_fold.kind_of(intended),
+                id=run_fold.run_id(intended),
+                ends_by=min(finished.at, intended.at + timeout),
+            ),
+        )
+
+    def _succeed(self, intended: Intended, at: datetime) -> None:
+        self._forget_predecessor(intended)
+        replica, snapshot = intended.replica, _snapshot(intended)
+        leftovers = self.leftovers.pop(replica, frozenset())
+        if intended.role is TrialRole.SNAPSHOT:
+            leftovers |= {snapshot}
+        if intended.verb is Verb.DELETE_SNAPSHOT:
+            leftovers -= {snapshot}
+        if leftovers:
+            self.leftovers[replica] = leftovers
+        visible = (
+            is_visible(intended.verb, intended.impact) or EXPECTS_COMPLETION in intended.expects
+        )
+        if visible:
+            self.changes[replica] = Changed(fingerprint=intended.fingerprint, at=at)
+        if visible or intended.role is not TrialRole.NONE:
+            self._vmids[replica] = intended.vmid
+
+    def _forget_predecessor(self, intended: Intended) -> None:
+        """Forget the trials of a guest that was destroyed, or replaced by another guest.
+
+        A successor that is created beside the active guest does not count, and neither does a
+        predecessor that is destroyed afterwards.
+        """
+        replica = intended.replica
+        begins = TRAITS[intended.verb].is_creation or EXPECTS_OWNER in intended.expects
+        is_same_guest = self._vmids.get(replica, intended.vmid) == intended.vmid
+        is_new_or_gone = begins or intended.verb is Verb.DESTROY
+        if is_new_or_gone and (is_same_guest or intended.verb is Verb.CONFIGURE):
+            self.changes.pop(replica, None)
+        elif EXPECTS_COMPLETION not in intended.expects:
+            return
+        self.trials.pop(replica, None)
+        self.leftovers.pop(replica, None)
+        self.lost.discard(replica)
+
+
+def _trial_of(trial: Trial | None, intended: Intended) -> Trial:
+    """Return the current trial if it is of this guest, or a new one."""
+    if trial is not None and trial.vmid in {None, intended.vmid}:
+        return replace(trial, vmid=intended.vmid)
+    return Trial(fingerprint=intended.fingerprint, vmid=intended.vmid)
+
+
+def _written(trial: Trial | None, intended: Intended) -> Trial:
+    """Return the trial after a write. The write has all previous values that a rollback needs."""
+    return replace(
+        _trial_of(trial, intended), fingerprint=intended.fingerprint, before=dict(intended.before)
+    )
+
+
+def _snapshot(intended: Intended) -> str:
+    return intended.expects.get(EXPECTS_SNAPSHOT, "")

@@ -1,0 +1,1 @@
+"""Convert the answers of PVE to values of the model."""

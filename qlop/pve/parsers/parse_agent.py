@@ -1,0 +1,84 @@
+"""Read the addresses and files of a guest, and the results of programs in it. Pure."""
+
+from ipaddress import ip_address
+
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest_file import ObservedFile, observed_file
+from qlop.model.observed.reading import Absent, Unknown
+from qlop.ports import CommandResult, Json
+from qlop.pve.parsers.payload import flag, integer, reading_of, row_of, rows_of, text
+
+_LOOPBACK = "lo"
+
+
+@reading_of("network interfaces")
+def parse_addresses(kind: GuestKind, payload: Json) -> tuple[str, ...]:
+    """Return the addresses of a guest, IPv4 first, in the order of its interfaces.
+
+    Loopback and link-local addresses are left out, because other machines can't use them.
+    """
+    texts = _from_agent(payload) if kind is GuestKind.VM else _from_node(payload)
+    usable = [found for found in map(ip_address, texts) if not found.is_link_local]
+    return tuple(map(str, sorted(usable, key=lambda address: address.version)))
+
+
+def _from_agent(payload: Json) -> list[str]:
+    """Return the addresses in ``GET …/agent/network-get-interfaces``."""
+    return [
+        text(address, "ip-address")
+        for row in rows_of(row_of(payload).get("result"))
+        if text(row, "name") != _LOOPBACK
+        for address in rows_of(row.get("ip-addresses", []))
+    ]
+
+
+def _from_node(payload: Json) -> list[str]:
+    """Return the addresses in ``GET /nodes/{node}/lxc/{vmid}/interfaces``.
+
+    ``inet`` is for example ``10.0.0.1/24``. The answer is null while the container is stopped.
+    """
+    return [
+        address.partition("/")[0]
+        for row in rows_of([] if payload is None else payload)
+        if text(row, "name") != _LOOPBACK
+        for address in (text(row, "inet"), text(row, "inet6"))
+        if address
+    ]
+
+
+@reading_of("process id")
+def parse_process_id(payload: Json) -> int:
+    """Return the process id in the answer to ``POST …/agent/exec``."""
+    return integer(row_of(payload), "pid")
+
+
+@reading_of("program's result")
+def parse_program_result(payload: Json) -> CommandResult | None:
+    """Return the result in ``GET …/agent/exec-status``, None while the program runs."""
+    row = row_of(payload)
+    if not flag(row, "exited"):
+        return None
+    is_killed = "exitcode" not in row
+    return CommandResult(
+        status=-1 if is_killed else integer(row, "exitcode"),
+        output=text(row, "out-data"),
+        errors=text(row, "err-data"),
+    )
+
+
+@reading_of("file")
+def parse_file(payload: Json) -> ObservedFile:
+    """Return the file in ``GET …/agent/file-read``. PVE sends one character for each byte."""
+    return observed_file(text(row_of(payload), "content").encode("latin-1", "replace"))
+
+
+@reading_of("file")
+def parse_text(payload: Json) -> str:
+    """Return the UTF-8 text in ``GET …/agent/file-read``."""
+    return text(row_of(payload), "content").encode("latin-1", "replace").decode(errors="replace")
+
+
+def parse_file_error(message: str) -> Absent | Unknown:
+    """Return whether an error of ``file-read`` proves that the file does not exist."""
+    is_missing = "failed to open file" in message and "No such file or directory" in message
+    return Absent() if is_missing else Unknown(message)

@@ -1,0 +1,80 @@
+"""Read lists of backups, previews of their deletion, and the settings of storages and nodes."""
+
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.observed.archive import Archive
+from qlop.model.observed.verification import Verification
+from qlop.ports import Json
+from qlop.pve.parsers.payload import (
+    Row,
+    flag,
+    instant,
+    integer,
+    name_in,
+    objects_of,
+    parse_rows,
+    reading_of,
+    row_of,
+    rows_of,
+    text,
+)
+
+_KINDS = {"qemu": GuestKind.VM, "lxc": GuestKind.CONTAINER}
+
+
+@reading_of("storage content")
+def parse_archives(
+    payload: Json, node: NodeName, storage: StorageId, *, verifies: bool
+) -> tuple[Archive, ...]:
+    """Return the backups on a storage, as ``node`` lists them.
+
+    Files that are not backups of a guest are left out. ``verifies``: the storage verifies backups.
+    """
+    rows, _ = objects_of(payload)
+    found, _ = parse_rows(rows, lambda row: _archive(row, node, storage, verifies=verifies))
+    return tuple(backup for backup in found if backup is not None)
+
+
+def _archive(row: Row, node: NodeName, storage: StorageId, *, verifies: bool) -> Archive | None:
+    kind, begun = _KINDS.get(text(row, "subtype")), instant(row, "ctime")
+    if kind is None or begun is None or not row.get("vmid"):
+        return None
+    verification = Verification.PENDING if verifies else Verification.NOT_OFFERED
+    if row.get("verification") is not None:
+        state = text(row_of(row["verification"]), "state")
+        verification = Verification.GOOD if state == "ok" else Verification.FAILED
+    return Archive(
+        vmid=VmId(integer(row, "vmid")),
+        kind=kind,
+        volume=name_in(row, "volid"),
+        storage=storage,
+        node=node,
+        taken_at=begun,
+        size_bytes=integer(row, "size"),
+        verification=verification,
+        is_protected=flag(row, "protected"),
+        notes=text(row, "notes").partition("\n")[0],
+    )
+
+
+@reading_of("preview of deleted backups")
+def parse_pruned(payload: Json) -> tuple[str, ...]:
+    """Return the volumes that PVE would delete, from ``GET …/prunebackups``."""
+    return tuple(name_in(row, "volid") for row in rows_of(payload) if row.get("mark") == "remove")
+
+
+@reading_of("storages")
+def parse_encrypting(payload: Json) -> frozenset[StorageId]:
+    """Return the storages that encrypt backups, from ``GET /storage``."""
+    rows, _ = objects_of(payload)
+    return frozenset(
+        StorageId(name_in(row, "storage"))
+        for row in rows
+        if row.get("type") == "pbs" and row.get("encryption-key")
+    )
+
+
+@reading_of("time of a node")
+def parse_zone(payload: Json) -> str:
+    """Return the time zone of a node, from ``GET /nodes/{node}/time``."""
+    return name_in(row_of(payload), "timezone")

@@ -1,0 +1,55 @@
+"""Read a backup job. Its options get one form, because PVE has several for the same meaning."""
+
+from qlop.model.observed import backup_job
+from qlop.model.observed.cluster_object import COMMENT, ObservedObject
+from qlop.pve.parsers.payload import FormatError, Row, name_in, text
+
+_RULES = ("last", "hourly", "daily", "weekly", "monthly", "yearly")
+_TEXTS = (
+    backup_job.SCHEDULE,
+    backup_job.STORAGE,
+    backup_job.MODE,
+    backup_job.NOTES,
+    backup_job.COMPRESS,
+    COMMENT,
+)
+
+
+def parse_job(row: Row) -> ObservedObject:
+    """Return the job of an entry in ``GET /cluster/backup``.
+
+    Raises:
+        FormatError: if the entry is invalid.
+    """
+    options = {key: text(row, key) for key in _TEXTS}
+    options[backup_job.VMIDS] = _vmids(text(row, backup_job.VMIDS))
+    options[backup_job.PRUNE] = _retention(row)
+    options[backup_job.ENABLED] = text(row, backup_job.ENABLED, "1")
+    options[backup_job.REPEAT_MISSED] = text(row, backup_job.REPEAT_MISSED, "0")
+    return ObservedObject(
+        subject=backup_job.job_with_id(name_in(row, "id")),
+        options={key: value for key, value in options.items() if value},
+    )
+
+
+def _vmids(listed: str) -> str:
+    """Return the VMIDs sorted by number, as qlop writes them."""
+    words = listed.replace(";", ",").replace(" ", ",").split(",")
+    return ",".join(sorted(filter(str.isdecimal, words), key=int))
+
+
+def _retention(row: Row) -> str:
+    """Return the rules of ``prune-backups`` in the order that qlop writes them."""
+    given = row.get(backup_job.PRUNE)
+    if given is None:
+        return ""
+    if isinstance(given, str):
+        given = {
+            key: value for key, _, value in (part.partition("=") for part in given.split(","))
+        }
+    if not isinstance(given, dict):
+        raise FormatError(f"{backup_job.PRUNE}: expected rules")
+    counts = {name: text(given, f"keep-{name}", "0") for name in _RULES}
+    rules = [f"keep-{name}={count}" for name, count in counts.items() if count != "0"]
+    keeps_all = text(given, "keep-all") == "1" or not rules
+    return backup_job.KEEP_ALL if keeps_all else ",".join(rules)

@@ -1,0 +1,93 @@
+"""Read the bridges of nodes, the volumes on storages, the pools, and the guests of backup jobs."""
+
+from qlop.model.ids import NodeName, PoolId, VmId
+from qlop.model.observed.node_offers import Bridge
+from qlop.model.observed.vmid_uses import StoredVolume
+from qlop.ports import Json
+from qlop.pve.parsers.payload import (
+    Row,
+    flag,
+    instant,
+    integer,
+    objects_of,
+    parse_rows,
+    reading_of,
+    text,
+)
+
+_LINUX_BRIDGE = "bridge"
+_PORTS = "bridge_ports"
+_WAYS_OUT = (_PORTS, "address", "address6", "cidr", "cidr6")
+"""With one of these, a guest on a bridge can reach the network or the node."""
+
+_GUEST_CONTENT = ("images", "rootdir", "backup")
+
+
+@reading_of("network")
+def parse_bridges(payload: Json) -> dict[str, Bridge]:
+    """Return the bridges of a node by name, from ``GET /nodes/{node}/network``."""
+    rows, _ = objects_of(payload)
+    found, _ = parse_rows(rows, _bridge)
+    return {bridge.name: bridge for bridge in found if bridge.name}
+
+
+@reading_of("storage content")
+def parse_files(payload: Json) -> frozenset[str]:
+    """Return the names of the volumes on a storage."""
+    rows, _ = objects_of(payload)
+    return frozenset(str(row["volid"]) for row in rows if row.get("volid"))
+
+
+@reading_of("pools")
+def parse_pools(payload: Json) -> frozenset[PoolId]:
+    """Return the pools that the token may see."""
+    rows, _ = objects_of(payload)
+    return frozenset(PoolId(str(row["poolid"])) for row in rows if row.get("poolid"))
+
+
+def _bridge(row: Row) -> Bridge:
+    """Return a bridge. PVE knows only for Linux bridges whether they filter VLANs."""
+    is_linux = text(row, "type") == _LINUX_BRIDGE
+    return Bridge(
+        name=text(row, "iface"),
+        filters_vlans=flag(row, "bridge_vlan_aware") if is_linux else None,
+        vlans=tuple(_ranges(text(row, "bridge_vids"))),
+        is_closed=None if not is_linux or _PORTS not in row else not any(map(row.get, _WAYS_OUT)),
+    )
+
+
+def _ranges(words: str) -> list[tuple[int, int]]:
+    found = []
+    for word in words.replace(",", " ").replace(";", " ").split():
+        first, _, last = word.partition("-")
+        if first.isdecimal() and (last or first).isdecimal():
+            found.append((int(first), int(last or first)))
+    return found
+
+
+@reading_of("storage content")
+def parse_stored(payload: Json, node: NodeName) -> tuple[StoredVolume, ...]:
+    """Return the volumes of guests on a storage."""
+    rows, _ = objects_of(payload)
+    owned = [
+        row for row in rows if row.get("vmid") is not None and row.get("content") in _GUEST_CONTENT
+    ]
+    return tuple(parse_rows(owned, lambda row: _stored(row, node))[0])
+
+
+def _stored(row: Row, node: NodeName) -> StoredVolume:
+    return StoredVolume(
+        vmid=VmId(integer(row, "vmid")),
+        volume=text(row, "volid"),
+        node=node,
+        is_backup=row["content"] == "backup",
+        taken_at=instant(row, "ctime"),
+    )
+
+
+@reading_of("backup jobs")
+def parse_job_vmids(payload: Json) -> frozenset[VmId]:
+    """Return the VMIDs that backup jobs name. Jobs for all guests or for a pool name none."""
+    rows, _ = objects_of(payload)
+    listed = ",".join(str(row.get("vmid") or "") for row in rows)
+    return frozenset(VmId(int(vmid)) for vmid in listed.split(",") if vmid.strip().isdigit())

@@ -1,0 +1,104 @@
+"""Read how much CPU, memory and space guests, nodes and storages use. Pure."""
+
+from qlop.model.guest.guest import GuestKind
+from qlop.model.observed.usage import FileSystem, Load, UsageSeries
+from qlop.ports import Json
+from qlop.pve.parsers.payload import FormatError, Row, integer, reading_of, row_of, rows_of, text
+
+FILE_SYSTEMS_MAX = 16
+MOUNTPOINT_LENGTH_MAX = 120
+BYTES_MAX = 2**64
+"""Limits for the answer of a guest agent, which the administrator of the guest controls."""
+
+_ALWAYS_FULL = frozenset({"squashfs", "erofs", "cramfs", "iso9660", "udf", "cdfs"})
+"""Types of read-only images, such as snaps and CDs."""
+
+
+def parse_load(row: Row, file_systems: tuple[FileSystem, ...] = ()) -> Load | None:
+    """Return the load in an entry of ``/cluster/resources``, None if it has no valid figures.
+
+    The entries of nodes and containers include the root file system. A VM has ``file_systems``.
+    """
+    cpu = row.get("cpu")
+    try:
+        used, memory = integer(row, "mem"), integer(row, "maxmem")
+        if row.get("type") != GuestKind.VM.value:
+            file_systems = _file_system("/", integer(row, "disk"), integer(row, "maxdisk"))
+    except FormatError:
+        return None
+    if not isinstance(cpu, int | float) or memory <= 0 or row.get("status") == "stopped":
+        return None
+    return Load(
+        cpu=min(1.0, max(0.0, cpu)),
+        memory_used_bytes=used,
+        memory_bytes=memory,
+        file_systems=file_systems,
+    )
+
+
+def parse_guest_load(payload: Json, vmid: int) -> list[Load]:
+    """Return the load of one guest in ``/cluster/resources``, or nothing."""
+    try:
+        found = [parse_load(row) for row in rows_of(payload) if row.get("vmid") == vmid]
+    except FormatError:
+        return []
+    return [load for load in found if load is not None]
+
+
+@reading_of("file systems")
+def parse_file_systems(payload: Json) -> tuple[FileSystem, ...]:
+    """Return the file systems in ``GET …/agent/get-fsinfo``, the largest ones if there are many.
+
+    A device with several mount points is returned once, with the shortest one.
+    """
+    rows = rows_of(row_of(payload).get("result"))
+    devices: dict[str, FileSystem] = {}
+    for row in sorted(rows, key=lambda row: len(text(row, "mountpoint"))):
+        if text(row, "type").lower() in _ALWAYS_FULL:
+            continue
+        path = "".join(filter(str.isprintable, text(row, "mountpoint")[:MOUNTPOINT_LENGTH_MAX]))
+        for found in _file_system(path, integer(row, "used-bytes"), integer(row, "total-bytes")):
+            devices.setdefault(text(row, "name", path), found)
+    by_path = {found.mountpoint: found for found in devices.values()}
+    largest = sorted(by_path, key=lambda path: -by_path[path].total_bytes)[:FILE_SYSTEMS_MAX]
+    return tuple(by_path[path] for path in sorted(largest))
+
+
+def _file_system(mountpoint: str, used: int, total: int) -> tuple[FileSystem, ...]:
+    """Return the file system, or nothing if its figures are missing or impossible."""
+    if not mountpoint or not 0 < used <= total < BYTES_MAX:
+        return ()
+    return (FileSystem(mountpoint=mountpoint, used_bytes=used, total_bytes=total),)
+
+
+@reading_of("guest's status")
+def parse_page_faults(payload: Json) -> int | None:
+    """Return the major page faults in ``GET …/status/current``, None without a balloon driver."""
+    balloon = row_of(row_of(payload).get("ballooninfo", {}))
+    return integer(balloon, "major_page_faults") if "major_page_faults" in balloon else None
+
+
+@reading_of("storage's history")
+def parse_storage_history(payload: Json) -> dict[int, int]:
+    """Return the used bytes at each time in ``GET …/rrddata``. Times without data are missing."""
+    rows = (row for row in rows_of(payload) if row.get("used") is not None)
+    return {integer(row, "time"): integer(row, "used") for row in rows}
+
+
+@reading_of("guest's history")
+def parse_guest_history(payload: Json) -> UsageSeries:
+    """Return the points in ``GET …/rrddata`` of a guest. Any figure of a point may be missing."""
+    rows = sorted(rows_of(payload), key=lambda row: integer(row, "time"))
+
+    def whole(key: str) -> tuple[int | None, ...]:
+        return tuple(None if row.get(key) is None else integer(row, key) for row in rows)
+
+    shares = (row.get("cpu") for row in rows)
+    return UsageSeries(
+        times=tuple(integer(row, "time") for row in rows),
+        cpu=tuple(round(one, 4) if isinstance(one, int | float) else None for one in shares),
+        memory_bytes=whole("mem"),
+        memory_bytes_max=max((integer(row, "maxmem") for row in rows), default=0),
+        read_bytes_per_s=whole("diskread"),
+        written_bytes_per_s=whole("diskwrite"),
+    )

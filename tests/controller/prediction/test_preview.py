@@ -1,0 +1,100 @@
+"""Plans for other manifests use the last observation of the daemon."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from qlop.controller.cycle import CycleResult
+from qlop.controller.prediction import preview
+from qlop.model.guest.guest import Power
+from qlop.model.ids import ClusterName, OrderId
+from qlop.model.orders import Freeze, Orders
+from qlop.ports import ErrorKind, PortError
+from tests import builders as b
+from tests.controller.fake_parts import FixedManifests, Ids, Setup
+
+WANT = b.desired(b.desired_guest("web"))
+WITH_DB = b.desired(b.desired_guest("web"), b.desired_guest("db"))
+SOON = b.NOW + timedelta(hours=1)
+HAVE = b.observed(b.template(), b.guest(b.WEB_VMID, config=b.config(b.mark())))
+
+
+async def run_cycle(setup: Setup) -> CycleResult:
+    return await setup.engine.cycle(read_manifests=True, act=False)
+
+
+async def test_active_manifests_have_the_plan_of_the_daemon() -> None:
+    last = await run_cycle(Setup(WANT, [HAVE]))
+
+    found = await preview.planned(FixedManifests(WANT), last, (), Ids())
+
+    assert (found.plan, found.problem) == (last.plan, "")
+    assert found.seen_at == HAVE.taken_at
+
+
+async def test_other_manifests_have_the_same_plan_as_in_a_cycle() -> None:
+    last = await run_cycle(Setup(WANT, [HAVE]))
+    in_a_cycle = await run_cycle(Setup(WITH_DB, [HAVE]))
+
+    found = await preview.planned(FixedManifests(WITH_DB), last, (), Ids())
+
+    assert found.plan == in_a_cycle.plan
+    assert found.plan is not None
+    assert {planned.action.subject for planned in found.plan.actions} == {"db"}
+    assert found.later
+
+
+async def test_new_guest_is_planned_without_a_list_of_used_vmids() -> None:
+    last = await run_cycle(Setup(WANT, [replace(HAVE, vmid_uses=None)]))
+
+    found = await preview.planned(FixedManifests(WITH_DB), last, (), Ids())
+
+    assert found.plan is not None
+    assert {planned.action.subject for planned in found.plan.actions} == {"db"}
+
+
+async def test_preview_reads_and_changes_nothing() -> None:
+    setup = Setup(WITH_DB, [b.observed(b.template(), b.guest(power=Power.STOPPED))])
+    last = await run_cycle(setup)
+    observations = len(setup.observer.interests)
+
+    await preview.planned(FixedManifests(WANT), last, (), Ids())
+
+    assert (len(setup.observer.interests), setup.executor.started, setup.executor.noted) == (
+        observations,
+        [],
+        [],
+    )
+    assert setup.engine.last is last
+
+
+async def test_order_from_after_the_last_cycle_applies() -> None:
+    freeze = Freeze(id=OrderId("o1"), at=b.NOW, by="ani", reason="", until=SOON)
+    last = await run_cycle(Setup(WANT, [HAVE]))
+
+    found = await preview.planned(
+        FixedManifests(WITH_DB), last, (), Ids(), orders=Orders(freezes=(freeze,))
+    )
+
+    assert found.plan is not None
+    assert found.plan.actions == ()
+
+
+async def test_manifests_with_another_cluster_name_are_refused() -> None:
+    last = await run_cycle(Setup(WANT, [HAVE]))
+    other = replace(WANT, cluster=replace(WANT.cluster, name=ClusterName("clinic")))
+
+    with pytest.raises(PortError) as refused:
+        await preview.planned(FixedManifests(other), last, (), Ids())
+    assert refused.value.kind is ErrorKind.NOT_FOUND
+
+
+async def test_plan_from_an_incomplete_observation_has_a_problem() -> None:
+    partial = replace(HAVE, complete=False, gaps=("pve2 does not answer",))
+    last = await run_cycle(Setup(WANT, [partial]))
+
+    found = await preview.planned(FixedManifests(WANT), last, (), Ids())
+
+    assert found.problem == "pve2 does not answer"
+    assert not found.is_seen_whole

@@ -1,0 +1,63 @@
+"""The addresses of a guest are read from its agent or its node."""
+
+import pytest
+
+from qlop.model.guest.guest import GuestKind
+from qlop.model.observed.reading import Known, Unknown
+from qlop.ports import Json
+from qlop.pve.parsers.parse_agent import parse_addresses
+
+VM, CT = GuestKind.VM, GuestKind.CONTAINER
+
+
+def interface(name: str, *addresses: str) -> Json:
+    listed: list[Json] = [{"ip-address": address, "prefix": 24} for address in addresses]
+    return {"name": name, "ip-addresses": listed}
+
+
+@pytest.mark.parametrize(
+    ("kind", "payload", "addresses"),
+    [
+        pytest.param(
+            VM,
+            {
+                "result": [
+                    interface("lo", "127.0.0.1", "::1"),
+                    interface("eth0", "fe80::1", "2001:db8::1", "10.0.0.1"),
+                    interface("eth1", "10.1.0.1"),
+                ]
+            },
+            ("10.0.0.1", "10.1.0.1", "2001:db8::1"),
+            id="ipv4-first-and-no-link-local",
+        ),
+        pytest.param(VM, {"result": [{"name": "eth0"}]}, (), id="no-address-yet"),
+        pytest.param(CT, None, (), id="stopped-container"),
+        pytest.param(
+            CT,
+            [
+                {"name": "lo", "inet": "127.0.0.1/8"},
+                {"name": "eth0", "inet": "10.0.0.1/24", "inet6": "fe80::1/64"},
+                {"name": "eth1"},
+            ],
+            ("10.0.0.1",),
+            id="container",
+        ),
+    ],
+)
+def test_addresses_of_a_guest_are_read(
+    kind: GuestKind, payload: Json, addresses: tuple[str, ...]
+) -> None:
+    assert parse_addresses(kind, payload) == Known(addresses)
+
+
+@pytest.mark.parametrize(
+    ("kind", "payload"),
+    [
+        (VM, None),
+        (VM, {"result": {"error": {"class": "CommandNotFound"}}}),
+        (VM, {"result": [interface("eth0", "here")]}),
+        (CT, {"name": "eth0"}),
+    ],
+)
+def test_invalid_interfaces_are_unknown(kind: GuestKind, payload: Json) -> None:
+    assert isinstance(parse_addresses(kind, payload), Unknown)
