@@ -14,7 +14,7 @@ from bench import worlds
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import DEFAULT_TOKEN, ClusterSpec
 from pvesim.http.server import SimServer
-from qlop.settings import ApiSettings
+from qlop.settings.connections import ApiSettings
 
 STARTUP_S = 300.0
 """Building 10,000 guests takes a while; nobody measures it."""

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import structlog
 
-from qlop import __version__, wiring
+from qlop import __version__
 from qlop.controller.background import in_background
 from qlop.controller.cycle import CycleResult
 from qlop.controller.git.git_watch import GitWatch
@@ -42,7 +42,7 @@ from qlop.ports import ErrorKind, PortError
 from qlop.render.commit_report import CommitReport
 from qlop.render.preview_markdown import preview_markdown
 from qlop.secrets.rotation import Rotation
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 from qlop.sources import git_tree
 from qlop.sources.forge import Forge, PullRequest
 from qlop.sources.git_mirror import GitMirror
@@ -56,6 +56,7 @@ from qlop.web.listening import Listener, LocalSocket, Port, listening
 from qlop.web.tokens import Tokens
 from qlop.web.uptime_kuma import UptimeKuma
 from qlop.web.view import View
+from qlop.wiring import assembly, cluster_access, components, manifest_sources
 
 if TYPE_CHECKING:
     from qlop.controller.fleet.member import FleetMember
@@ -111,7 +112,7 @@ class Daemon:
             version=__version__,
             endpoints=[endpoint.authority for endpoint in settings.api.endpoints],
         )
-        self._parts: wiring.Components | None = None
+        self._parts: components.Components | None = None
         self._book = SqliteOrderBook(settings.orders_file)
         self._clock = SystemClock()
         self._manifests = ManifestProcess(settings.desired_state, self._clock)
@@ -146,7 +147,7 @@ class Daemon:
             self._trail.write("daemon-started", {"qlop_version": __version__, "acting": self._act})
             lease = FileLease(self._settings.lease_file)
             if self._act and not await self._wait_for(
-                lambda: "" if wiring.acquire(lease, self._settings) else LEASE
+                lambda: "" if cluster_access.acquire(lease, self._settings) else LEASE
             ):
                 return
             try:
@@ -160,7 +161,7 @@ class Daemon:
     async def _run_with_cluster_lease(self) -> None:
         """Run cycles, except while a qlop on another machine holds the lease."""
         async with (
-            wiring.cluster_lease(self._settings, self._metrics) as lease,
+            cluster_access.cluster_lease(self._settings, self._metrics) as lease,
             self._standby.running(lease) if self._act else contextlib.nullcontext(),
             lease.kept() if self._act else contextlib.nullcontext(),
         ):
@@ -174,10 +175,10 @@ class Daemon:
         """
         self._clock.follow()
         self._tidied_at = self._clock.now()
-        self._git = wiring.git_watch(self._settings, self._clock)
+        self._git = manifest_sources.git_watch(self._settings, self._clock)
         source = self._git.mirror.source if self._git is not None else self._settings.desired_state
         self._manifests = ManifestProcess(source, self._clock)
-        with wiring.read_write_components(
+        with assembly.read_write_components(
             self._settings,
             self._metrics,
             lease,
@@ -194,8 +195,10 @@ class Daemon:
             self._manifests.on_result = parts.triggers.request_cycle
             if self._git is not None:
                 self._comments = self._comments_on_pull_requests()
-                wiring.add_git(parts, self._git, self._comments)
-                self._fleet = parts.fleet = wiring.fleet_member(self._settings, self._git)
+                manifest_sources.add_git(parts, self._git, self._comments)
+                self._fleet = parts.fleet = manifest_sources.fleet_member(
+                    self._settings, self._git
+                )
             try:
                 await parts.run(on_cycle=self._on_cycle, on_error=self._on_error)
             finally:
@@ -334,7 +337,7 @@ class Daemon:
             raise PortError(ErrorKind.INVALID, "The daemon reads its manifests from a directory")
         if not revision:
             return await asyncio.to_thread(git_tree.load, self._git.mirror.source)
-        return await wiring.manifests_at(self._asked, revision)
+        return await manifest_sources.manifests_at(self._asked, revision)
 
     def _comments_on_pull_requests(self) -> PullRequestComments | None:
         """Return what comments on pull requests, None if this is not set up."""

@@ -15,7 +15,7 @@ from qlop.pve.software.run_records import read_through_agent
 from qlop.remote.guest_identity import check_guest
 from qlop.remote.guest_shell import SshGuestShell
 from qlop.remote.login import Login
-from qlop.settings import GuestSshSettings
+from qlop.settings.connections import GuestSshSettings
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,7 +14,7 @@ from hashlib import sha256
 from typing import Final
 
 from qlop.notify.message import Message
-from qlop.settings import NotifySettings
+from qlop.settings.reporting import NotifySettings
 
 SEND_S: Final = 90.0
 """The time for the start of the process and all requests. Each request has a shorter limit."""

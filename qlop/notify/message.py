@@ -8,7 +8,7 @@ from qlop.model.local_time import local_text
 from qlop.model.units import counted
 from qlop.notify.outbox import Notice
 from qlop.render.formats.duration import age_text
-from qlop.settings import Topic
+from qlop.settings.reporting import Topic
 
 DETAILED_MAX: Final = 5
 LISTED_MAX: Final = 200

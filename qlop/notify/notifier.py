@@ -14,7 +14,7 @@ from qlop.notify import destination, message, outbox
 from qlop.notify.destination import Destination
 from qlop.notify.message import Message, Sender
 from qlop.notify.tracker import Tracker
-from qlop.settings import NotifySettings
+from qlop.settings.reporting import NotifySettings
 
 RETRY_MAX_S: Final = 300.0
 PROCESSES_MAX: Final = 3

@@ -27,7 +27,7 @@ from qlop.render.action import action_text
 from qlop.render.order import order_text
 from qlop.render.recovery.backups import HARMLESS
 from qlop.render.traffic.gateways import findings_of
-from qlop.settings import Topic
+from qlop.settings.reporting import Topic
 
 SLOW: Final = 10
 """Problems that users don't notice yet are reported after this many times the delay."""

@@ -8,7 +8,7 @@ from qlop.model.status import Status
 from qlop.notify import problems
 from qlop.notify.outbox import Notice
 from qlop.notify.problems import Evidence, Problem
-from qlop.settings import NotifySettings, Topic
+from qlop.settings.reporting import NotifySettings, Topic
 
 TEXT_MAX = 500
 """Texts may come from guests and from PVE. Longer ones are cut."""

@@ -9,7 +9,7 @@ from typing_extensions import override
 from qlop.ports import ErrorKind, PortError, RemoteShell
 from qlop.remote import login
 from qlop.remote.login import Login
-from qlop.settings import NodeSshSettings
+from qlop.settings.connections import NodeSshSettings
 
 ERROR_CHARS_MAX = 600
 """The end of the output has the reason of a failure."""

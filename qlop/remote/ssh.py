@@ -12,7 +12,7 @@ from typing_extensions import override
 from qlop.ports import ErrorKind, PortError, RemoteShell
 from qlop.remote import login
 from qlop.remote.login import Login
-from qlop.settings import SshSettings
+from qlop.settings.connections import SshSettings
 
 OUTPUT_CHARS_MAX = 16 * 1024 * 1024
 """Both files of a cluster of 10,000 guests have about 0.7 million characters."""

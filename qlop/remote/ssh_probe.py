@@ -7,7 +7,7 @@ import asyncssh
 from qlop.model.guest.health import GOOD, Answer, Reply
 from qlop.ports import PortError
 from qlop.remote import login
-from qlop.settings import ProbeSshSettings
+from qlop.settings.connections import ProbeSshSettings
 
 _SHUT = ("refused", "timed out", "no route to host")
 """Errors that come from the way to the target. Others are problems of the SSH server."""

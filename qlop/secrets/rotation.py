@@ -13,7 +13,7 @@ from pydantic import BaseModel, SecretStr
 from qlop.model.finding import Finding, Severity
 from qlop.secrets import local, secret_file
 from qlop.secrets.secret_file import FoundSecret, RotatingSecret
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 
 READ_EVERY_S: Final = 2.0
 

@@ -10,7 +10,7 @@ from qlop.model.secret import PASSWORD_OPTION, SecretKind, SecretRef, file_of, i
 from qlop.ports import ErrorKind, PortError, PveCall
 from qlop.secrets import local, secret_file
 from qlop.secrets.secret_file import FoundSecret, SecretFile
-from qlop.settings import SecretSettings
+from qlop.settings.settings import SecretSettings
 
 
 class SecretStore:

@@ -4,7 +4,7 @@ import os
 import shlex
 from pathlib import Path
 
-from qlop.settings import GitSettings
+from qlop.settings.git import GitSettings
 
 
 def file_text(settings: GitSettings, credentials: Path) -> str:

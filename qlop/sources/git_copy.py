@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import quote, urlsplit
 
-from qlop.settings import GitSettings
+from qlop.settings.git import GitSettings
 from qlop.sources import git_command, git_configuration
 from qlop.sources.git_command import GitError
 

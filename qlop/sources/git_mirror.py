@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-from qlop.settings import GitSettings
+from qlop.settings.git import GitSettings
 from qlop.sources.git_command import GitError
 from qlop.sources.git_copy import FETCHED, GitCopy
 from qlop.sources.git_tree import ACTIVE, NEWEST, GitSource

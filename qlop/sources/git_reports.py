@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 from pydantic import TypeAdapter, ValidationError
 
 from qlop.model.fleet.report import ClusterReport, Reports
-from qlop.settings import FLEET_NAME, FleetSettings, GitSettings
+from qlop.settings.git import FLEET_NAME, FleetSettings, GitSettings
 from qlop.sources.git_command import GitError
 from qlop.sources.git_copy import GitCopy
 

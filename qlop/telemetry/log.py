@@ -13,7 +13,7 @@ from typing import Any, TextIO
 import structlog
 
 from qlop.model.masking import MASK, Masker, is_secret_name
-from qlop.settings import LogFormat, LogLevel
+from qlop.settings.reporting import LogFormat, LogLevel
 from qlop.telemetry import mask_log
 from qlop.telemetry.repeats import FoldingHandler
 

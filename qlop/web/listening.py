@@ -16,7 +16,7 @@ from typing import Final
 import structlog
 from aiohttp import web
 
-from qlop.settings import Address
+from qlop.settings.values import Address
 from qlop.web import local_socket
 from qlop.web.connections import Connections
 

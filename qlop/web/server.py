@@ -35,7 +35,7 @@ from qlop.render.load_tests import report as load_report
 from qlop.render.page import fleet
 from qlop.render.recovery import backups, dumps, healing, restore_report
 from qlop.render.traffic import vpn, waf
-from qlop.settings import Address
+from qlop.settings.values import Address
 from qlop.sources import transfer
 from qlop.web import (
     access,

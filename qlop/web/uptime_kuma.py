@@ -10,7 +10,7 @@ import aiohttp
 import structlog
 
 from qlop.model.finding import Finding, Severity
-from qlop.settings import UptimeKumaSettings
+from qlop.settings.reporting import UptimeKumaSettings
 from qlop.tls import client_context
 from qlop.web import health
 from qlop.web.view import View

@@ -10,7 +10,7 @@ from pvesim.real.machine import Machine
 from pvesim.real.network import closed_network
 from qlop.model.guest.health import Reply
 from qlop.remote import ssh_probe
-from qlop.settings import ProbeSshSettings
+from qlop.settings.connections import ProbeSshSettings
 from tests.e2e.served import run_daemon, wait_until
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell

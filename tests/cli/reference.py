@@ -12,24 +12,18 @@ from deb import command_help
 from qlop.cli.settings.setting_text import variable_of
 from qlop.cli.settings.settings_file import LEAF_PATHS
 from qlop.model.units import format_span
-from qlop.settings import (
-    Address,
+from qlop.settings.connections import (
     ApiSettings,
     DumpSettings,
-    EtcdSettings,
-    FleetSettings,
-    GitSettings,
     GuestSshSettings,
-    LogSettings,
-    NotifySettings,
     ProbeSshSettings,
-    SecretSettings,
-    Settings,
     SshSettings,
-    StandbySettings,
-    UptimeKumaSettings,
-    WebSettings,
 )
+from qlop.settings.git import FleetSettings, GitSettings
+from qlop.settings.high_availability import EtcdSettings, StandbySettings
+from qlop.settings.reporting import LogSettings, NotifySettings, UptimeKumaSettings, WebSettings
+from qlop.settings.settings import SecretSettings, Settings
+from qlop.settings.values import Address
 
 _SECTIONS: Final[tuple[tuple[str, type[BaseModel]], ...]] = (
     ("api", ApiSettings),

@@ -19,8 +19,10 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Act, Converged, Held
 from qlop.model.status import SubjectStatus
 from qlop.observer.observer import Knowledge
-from qlop.settings import Address, ApiSettings, Settings
-from qlop.wiring import Components
+from qlop.settings.connections import ApiSettings
+from qlop.settings.settings import Settings
+from qlop.settings.values import Address
+from qlop.wiring.components import Components
 from tests.render import worlds
 
 SETTINGS = Settings(

@@ -14,7 +14,8 @@ from qlop.controller.git.git_watch import GitWatch
 from qlop.model.desired.commit import Commit
 from qlop.model.fleet.report import ClusterReport
 from qlop.model.status import Status
-from qlop.settings import FleetSettings, GitSettings, Settings
+from qlop.settings.git import FleetSettings, GitSettings
+from qlop.settings.settings import Settings
 from qlop.sources import files, git_tree
 from qlop.sources.git_command import GitError
 from qlop.sources.git_mirror import GitMirror

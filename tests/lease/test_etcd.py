@@ -15,7 +15,7 @@ import pytest
 from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.controller.lease.etcd_store import EtcdStore
 from qlop.ports import PortError
-from qlop.settings import EtcdSettings
+from qlop.settings.high_availability import EtcdSettings
 from qlop.tls import client_context
 from tests.e2e.served import free_port, managed_vm, serve_site, service, spec, wait_until
 

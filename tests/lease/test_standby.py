@@ -21,7 +21,7 @@ from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import OrderId
 from qlop.model.orders import Freeze
 from qlop.ports import PortError
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 from tests.lease.machines import PAIR, Machine, cluster_with_lease, set_lease
 from tests.virtual_time import BEGAN, VirtualClock
 

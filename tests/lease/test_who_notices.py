@@ -6,7 +6,7 @@ import pytest
 
 from qlop.notify.outbox import Outbox
 from qlop.notify.tracker import Tracker
-from qlop.settings import NotifySettings
+from qlop.settings.reporting import NotifySettings
 from tests.monitoring.promtool import EVER, case, check, expect
 from tests.monitoring.small_site import SmallSite, small_site
 

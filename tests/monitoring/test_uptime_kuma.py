@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from pydantic import SecretStr
 
-from qlop.settings import UptimeKumaSettings
+from qlop.settings.reporting import UptimeKumaSettings
 from qlop.web.uptime_kuma import UptimeKuma
 from qlop.web.view import View
 from tests.e2e.served import serve_site, spec

@@ -15,7 +15,7 @@ from qlop.controller.moving_in.machine import Machine
 from qlop.controller.moving_in.server_copy import ServerCopy
 from qlop.controller.moving_in.server_record import ServerRecord
 from qlop.ports import CommandResult, GuestShell
-from qlop.settings import GuestSshSettings
+from qlop.settings.connections import GuestSshSettings
 from tests.moving_in.test_checks import RECORD
 
 

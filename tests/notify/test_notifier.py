@@ -24,7 +24,7 @@ from qlop.notify.destination import Destination
 from qlop.notify.message import Message
 from qlop.notify.notifier import Notifier
 from qlop.notify.problems import Problem
-from qlop.settings import NotifySettings, Topic
+from qlop.settings.reporting import NotifySettings, Topic
 from tests.model.test_outage import RUNNING, STOPPED
 from tests.render.worlds import DB, NOW
 

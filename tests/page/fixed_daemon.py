@@ -12,7 +12,7 @@ from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.observed.usage import Load, Usage
 from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.units import GIB
-from qlop.settings import Address
+from qlop.settings.values import Address
 from qlop.web import server
 from qlop.web.listening import Port, listening
 from qlop.web.tokens import Tokens

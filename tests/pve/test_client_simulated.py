@@ -18,7 +18,7 @@ from qlop.pve import calls
 from qlop.pve.calls import call_for
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse, parse_config, parse_resources
-from qlop.settings import ApiSettings
+from qlop.settings.connections import ApiSettings
 from tests.pve.fixture import known
 from tests.pve.test_calls import configure
 

@@ -195,7 +195,7 @@ TRAPS = (
         name="the token is sent over plain HTTP, and PVE redirects to HTTPS",
         guards=(
             Break(
-                module="qlop.settings",
+                module="qlop.settings.values",
                 rule='if parts.scheme != "https":',
                 instead="if False:",
             ),

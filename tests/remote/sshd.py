@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from qlop.remote.login import Login
-from qlop.settings import SshSettings
+from qlop.settings.connections import SshSettings
 
 SSHD = shutil.which("sshd", path="/usr/sbin:/usr/local/sbin:/usr/bin")
 PATIENCE_S = 60.0

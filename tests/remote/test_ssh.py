@@ -10,7 +10,7 @@ from qlop.ports import ErrorKind, PortError
 from qlop.pve.parsers import vmlist
 from qlop.remote import ssh
 from qlop.remote.ssh import SshShell
-from qlop.settings import SshSettings
+from qlop.settings.connections import SshSettings
 from tests.remote.sshd import VERSION, VMLIST, Node, keygen, listening
 
 pytestmark = [

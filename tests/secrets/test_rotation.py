@@ -10,7 +10,7 @@ from qlop.model.secret import SecretKind, SecretRef
 from qlop.ports import PortError
 from qlop.secrets.rotation import Rotation
 from qlop.secrets.store import SecretStore
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 
 pytestmark = pytest.mark.real
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.settings import GitSettings
+from qlop.settings.git import GitSettings
 from qlop.sources import git_copy, git_tree
 from qlop.sources.git_command import GitError
 from qlop.sources.git_mirror import Fetched, GitMirror

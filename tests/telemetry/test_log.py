@@ -12,7 +12,7 @@ from pydantic import SecretStr
 from typing_extensions import override
 
 from qlop.model.masking import Masker, is_secret_name
-from qlop.settings import LogFormat, LogLevel
+from qlop.settings.reporting import LogFormat, LogLevel
 from qlop.telemetry import log, mask_log
 
 UUID = "11111111-2222-3333-4444-555555555555"

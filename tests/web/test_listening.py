@@ -9,7 +9,7 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from qlop.settings import Address
+from qlop.settings.values import Address
 from qlop.web import connections, server
 from qlop.web.listening import Listener, LocalSocket, Place, Port, listening, reason_of
 from tests.web.views import Obedient

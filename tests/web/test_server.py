@@ -14,7 +14,7 @@ from qlop.model.orders import Order
 from qlop.ports import ErrorKind, PortError
 from qlop.render import status
 from qlop.render.formats import line
-from qlop.settings import Address
+from qlop.settings.values import Address
 from qlop.web import health, server
 from qlop.web.listening import Port, listening
 from qlop.web.tokens import Tokens

@@ -10,7 +10,7 @@ import aiohttp
 import pytest
 from pydantic import SecretStr
 
-from qlop.settings import Address
+from qlop.settings.values import Address
 from qlop.web import server, webhook
 from qlop.web.listening import Port, listening
 from qlop.web.tokens import Tokens

@@ -21,7 +21,7 @@ from qlop.cli.demo.demo_monitoring import Changes, Monitoring
 from qlop.cli.support import simulator, terminal
 from qlop.cli.support.terminal import CommandError
 from qlop.render.formats.line import line
-from qlop.settings import DEFAULT_LISTEN_PORT, Address
+from qlop.settings.values import DEFAULT_LISTEN_PORT, Address
 
 if TYPE_CHECKING:
     from pvesim.serve.connection import Connection

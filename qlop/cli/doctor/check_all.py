@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 
-from qlop import wiring
 from qlop.cli.doctor import (
     cluster,
     connection,
@@ -31,8 +30,9 @@ from qlop.ports import PortError
 from qlop.pve import calls
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 from qlop.sources import tree_process
+from qlop.wiring import manifest_sources
 
 FIRST_VERSION_WITH_AGENT_PRIVILEGES = 9
 
@@ -79,7 +79,7 @@ async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
 async def _read_manifests(settings: Settings) -> ActiveManifests:
     """Return the manifests. An error of their git repository is one of the findings."""
     try:
-        async with wiring.manifests_for_command(settings) as manifests:
+        async with manifest_sources.manifests_for_command(settings) as manifests:
             return await manifests.refresh()
     except PortError as error:
         finding = Finding(severity=Severity.ERROR, code="git", message=str(error))

@@ -13,7 +13,8 @@ from qlop.pve import calls, versions
 from qlop.pve.http import certificate
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse
-from qlop.settings import Address, ApiSettings
+from qlop.settings.connections import ApiSettings
+from qlop.settings.values import Address
 from qlop.telemetry.clock import SystemClock
 
 TIMEOUT = timedelta(seconds=6)

@@ -10,7 +10,7 @@ from qlop.planner.access.evidence import CLUSTER_OFF
 from qlop.ports import PortError, PveApi
 from qlop.pve.traffic import read_firewall
 from qlop.remote import ssh_probe
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 
 TIMEOUT_S = 4.0
 

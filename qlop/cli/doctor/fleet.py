@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from qlop.model.check_result import CheckResult, failure, passed, warning
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 from qlop.sources.git_command import GitError
 from qlop.sources.git_reports import GitReports
 

@@ -13,7 +13,7 @@ from qlop.ports import PortError, PveApi
 from qlop.pve import lease_calls
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.render import pveum
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 
 _STEPS = "Compare the installation with the steps of `qlop setup --standby`."
 

@@ -14,7 +14,8 @@ from qlop.model.units import GIB, MIB, rounded_size
 from qlop.ports import PortError
 from qlop.pve.parsers import vmlist
 from qlop.remote.ssh import SshShell
-from qlop.settings import Settings, SshSettings
+from qlop.settings.connections import SshSettings
+from qlop.settings.settings import Settings
 from qlop.sources import git
 
 SPACE_MIN = 100 * MIB

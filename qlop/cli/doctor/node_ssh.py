@@ -8,7 +8,7 @@ from qlop.model.observed.state import Observed
 from qlop.ports import ErrorKind, PortError
 from qlop.remote.login import CONNECT_TIMEOUT_S
 from qlop.remote.node_shell import NodeShell
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 
 _GUIDE = "See docs/drain.md, 'The SSH key'."
 

@@ -4,7 +4,7 @@ import asyncio
 
 from qlop.model.check_result import CheckResult, failure, passed, skipped
 from qlop.notify import destination
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 
 
 async def check(settings: Settings) -> list[CheckResult]:

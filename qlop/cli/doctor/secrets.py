@@ -7,7 +7,7 @@ from qlop.model.check_result import CheckResult, failure, passed
 from qlop.model.desired.state import Desired
 from qlop.model.units import counted
 from qlop.secrets.store import SecretStore
-from qlop.settings import SecretSettings
+from qlop.settings.settings import SecretSettings
 
 
 def check(settings: SecretSettings, desired: Desired | None) -> Iterator[CheckResult]:

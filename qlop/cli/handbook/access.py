@@ -14,7 +14,7 @@ from qlop.pve import calls
 from qlop.pve.parsers import parse
 from qlop.pve.parsers.parse_accounts import parse_accounts
 from qlop.render.handbook.facts import Privileges
-from qlop.settings import WebSettings
+from qlop.settings.reporting import WebSettings
 from qlop.web.access import Right
 from qlop.web.tokens import Tokens
 

@@ -18,7 +18,7 @@ from qlop.model.plan.questions import Questions
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.render.handbook.facts import Facts, Privileges
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 
 
 def read(settings: Settings) -> Facts:

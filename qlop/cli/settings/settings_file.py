@@ -25,24 +25,18 @@ from qlop.model.desired.manifest_files import SourceFile
 from qlop.model.finding import Finding, Severity
 from qlop.secrets import secret_file
 from qlop.secrets.secret_file import RotatingSecret
-from qlop.settings import (
+from qlop.settings.connections import (
     ApiSettings,
     DumpSettings,
-    EtcdSettings,
-    FleetSettings,
-    GitSettings,
     GuestSshSettings,
-    LogSettings,
     NodeSshSettings,
-    NotifySettings,
     ProbeSshSettings,
-    SecretSettings,
-    Settings,
     SshSettings,
-    StandbySettings,
-    UptimeKumaSettings,
-    WebSettings,
 )
+from qlop.settings.git import FleetSettings, GitSettings
+from qlop.settings.high_availability import EtcdSettings, StandbySettings
+from qlop.settings.reporting import LogSettings, NotifySettings, UptimeKumaSettings, WebSettings
+from qlop.settings.settings import SecretSettings, Settings
 
 BYTES_MAX = 256 * 1024
 """A larger file is not a settings file."""

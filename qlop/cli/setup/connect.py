@@ -19,7 +19,8 @@ from qlop.pve.http import certificate, no_answer
 from qlop.pve.http.certificate import ServerCertificate
 from qlop.render.formats.line import Span, Tone, line
 from qlop.secrets.secret_file import SecretFile, read
-from qlop.settings import Address, ApiSettings, Endpoint
+from qlop.settings.connections import ApiSettings
+from qlop.settings.values import Address, Endpoint
 
 ATTEMPTS = 3
 FORBIDDEN = 403

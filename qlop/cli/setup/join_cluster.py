@@ -20,7 +20,8 @@ from qlop.pve.http import certificate
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse_members
 from qlop.pve.parsers.parse_members import Members
-from qlop.settings import Address, ApiSettings
+from qlop.settings.connections import ApiSettings
+from qlop.settings.values import Address
 
 TIMEOUT_S = 5.0
 """Certificates of a node that takes longer are not read."""

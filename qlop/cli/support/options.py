@@ -19,7 +19,7 @@ from qlop.cli.settings import setting_text
 from qlop.cli.support import terminal
 
 if TYPE_CHECKING:
-    from qlop.settings import Settings
+    from qlop.settings.settings import Settings
 
 CONVERGED = 0
 ERROR = 1
@@ -93,7 +93,7 @@ def settings_of(config: Path | None, overrides: list[str] | None) -> "Settings":
     """
     from qlop.cli.settings import settings_file
     from qlop.render.finding import finding_lines
-    from qlop.settings import LogLevel
+    from qlop.settings.reporting import LogLevel
     from qlop.telemetry import log
 
     loaded = settings_file.load(file=config, environ=os.environ, overrides=overrides_of(overrides))

@@ -5,7 +5,6 @@ from collections.abc import Callable, Sequence
 from datetime import timedelta
 from typing import TypeVar
 
-from qlop import wiring
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
@@ -16,8 +15,9 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Hold, held_in
 from qlop.observer.observer import Knowledge
-from qlop.settings import Settings
-from qlop.wiring import Components
+from qlop.settings.settings import Settings
+from qlop.wiring import for_commands
+from qlop.wiring.components import Components
 
 Extra = TypeVar("Extra")
 
@@ -57,7 +57,7 @@ async def _read(
     *,
     is_proposal: bool = False,
 ) -> tuple[CycleResult, Extra]:
-    async with wiring.read_only(settings, tree) as parts:
+    async with for_commands.read_only(settings, tree) as parts:
         parts.secrets.is_locked = is_proposal
         return await observe(parts), also(parts)
 
@@ -86,7 +86,7 @@ def read_more(
     """
 
     async def read_all() -> CycleResult:
-        async with wiring.read_only(settings) as parts:
+        async with for_commands.read_only(settings) as parts:
             seen = await observe(parts)
             check(seen)
             for ask in more:

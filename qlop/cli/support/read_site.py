@@ -1,12 +1,12 @@
 """Read everything in the cluster that manifests name."""
 
-from qlop import wiring
 from qlop.model.desired.state import Desired
 from qlop.model.ids import ClusterName
 from qlop.model.observed.state import Observed
 from qlop.model.plan.questions import Questions
 from qlop.observer.limits import WantedReads
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
+from qlop.wiring import for_commands
 
 
 async def read_site(settings: Settings, desired: Desired | None) -> Observed:
@@ -23,5 +23,5 @@ async def read_site(settings: Settings, desired: Desired | None) -> Observed:
         questions=Questions(site=True, files=frozenset(filter(None, files))),
     )
     # The manifests are known, so their git server is not needed.
-    async with wiring.read_only(settings.model_copy(update={"git": None})) as parts:
+    async with for_commands.read_only(settings.model_copy(update={"git": None})) as parts:
         return await parts.observer.observe(interest)

@@ -13,7 +13,7 @@ from qlop.ports import PortError, PveApi
 from qlop.pve import calls
 from qlop.pve.parsers.parse_agent import parse_addresses
 from qlop.remote.login import Login
-from qlop.settings import GuestSshSettings
+from qlop.settings.connections import GuestSshSettings
 
 
 def owned_guest(source: PlanInput, name: GuestName) -> ObservedGuest | str:

@@ -47,7 +47,7 @@ from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.plan.plan import PlanInput
 from qlop.model.units import rounded_size
 from qlop.ports import Clock, ErrorKind, Ids, PortError, PveApi
-from qlop.settings import DumpSettings, GuestSshSettings
+from qlop.settings.connections import DumpSettings, GuestSshSettings
 
 LOOK_EVERY: Final = timedelta(seconds=20)
 FIRST_LOOK: Final = timedelta(seconds=1)

@@ -19,7 +19,7 @@ from qlop.model.fleet.report import (
 from qlop.model.outage import outages
 from qlop.model.status import Status
 from qlop.ports import ErrorKind, PortError
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 from qlop.sources.git_command import GitError
 from qlop.sources.git_reports import GitReports
 

@@ -16,7 +16,7 @@ import aiohttp
 from qlop.controller.lease.answer_body import body_of
 from qlop.model.privileges import LEASE_FREE, LEASE_HELD
 from qlop.ports import ErrorKind, Json, LeaseEntry, PortError
-from qlop.settings import EtcdSettings
+from qlop.settings.high_availability import EtcdSettings
 from qlop.tls import client_context
 
 TIMEOUT_S = 3.0

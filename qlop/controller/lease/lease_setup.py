@@ -11,7 +11,7 @@ from qlop.controller.lease.cluster_lease import RETRY_S, TAKEOVER_S, ClusterLeas
 from qlop.controller.lease.fence import Fence
 from qlop.controller.lease.mapping_store import MappingStore
 from qlop.ports import ErrorKind, LeaseStore, PortError, PveApi
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 from qlop.trail.recorded_api import RecordedApi
 from qlop.trail.writer import Trail
 

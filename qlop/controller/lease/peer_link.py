@@ -20,7 +20,7 @@ from pydantic import BaseModel, Field
 from qlop.controller.lease.answer_body import body_of
 from qlop.journal.replica import Batch
 from qlop.paths import STANDBY_ROUTE
-from qlop.settings import StandbySettings
+from qlop.settings.high_availability import StandbySettings
 
 TIMEOUT_S: Final = 3.0
 """If the standby fails, one change waits this long. The later ones do not wait."""

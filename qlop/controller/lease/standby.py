@@ -21,7 +21,7 @@ from qlop.model.ids import OrderId
 from qlop.model.orders import Freeze
 from qlop.model.status import STANDBY_NOT_READY
 from qlop.ports import ErrorKind, PortError
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 from qlop.sources.git_command import GitError
 from qlop.sources.git_mirror import GitMirror
 from qlop.telemetry.clock import SystemIds

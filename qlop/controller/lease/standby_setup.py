@@ -10,7 +10,7 @@ from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.model.desired.commit import Commit
 from qlop.model.finding import Finding
 from qlop.ports import ErrorKind, PortError
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock
 from qlop.trail.writer import Trail
 

@@ -8,7 +8,7 @@ from qlop.ports import PortError
 from qlop.remote.guest_identity import check_guest
 from qlop.remote.guest_shell import SshGuestShell
 from qlop.remote.login import Login
-from qlop.settings import GuestSshSettings
+from qlop.settings.connections import GuestSshSettings
 
 _AT_OWN_ADDRESS = frozenset({Step.COPY_FILES, Step.ADD_SPARE_ADDRESS, Step.CLEAN_SOURCE})
 

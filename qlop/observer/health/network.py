@@ -14,7 +14,7 @@ from typing_extensions import override
 
 from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply, TcpCheck
 from qlop.ports import Prober
-from qlop.settings import SimulatedNetworkSettings
+from qlop.settings.connections import SimulatedNetworkSettings
 
 _STATUS = re.compile(rb"HTTP/1\.\d ([1-9]\d\d)[ \r\n]")
 _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")

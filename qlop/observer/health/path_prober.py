@@ -12,7 +12,7 @@ from qlop.model.plan.access import ProbePath
 from qlop.observer.health.guest_prober import GuestProber
 from qlop.ports import Clock, PathProber, Prober, PveApi
 from qlop.remote import ssh_probe
-from qlop.settings import ProbeSshSettings, SimulatedNetworkSettings
+from qlop.settings.connections import ProbeSshSettings, SimulatedNetworkSettings
 
 TEXT_MAX = 300
 

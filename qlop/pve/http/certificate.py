@@ -11,7 +11,7 @@ from cryptography import x509
 from cryptography.x509.oid import ExtensionOID
 
 from qlop.pve.http import tls
-from qlop.settings import Address
+from qlop.settings.values import Address
 
 TIMEOUT_S = 3.0
 

@@ -37,7 +37,7 @@ from qlop.pve.http.answer import HttpAnswer, NoAnswerError, data_of, date_of, ut
 from qlop.pve.http.endpoints import Endpoints
 from qlop.pve.http.mask_answer import AnswerMasker
 from qlop.pve.parsers import parse_resources
-from qlop.settings import ApiSettings
+from qlop.settings.connections import ApiSettings
 
 with warnings.catch_warnings():  # The import turns off warnings of urllib3.
     from proxmoxer.backends.https import ProxmoxHTTPApiTokenAuth, ProxmoxHttpSession

@@ -16,7 +16,7 @@ from qlop.cli.demo.demo_view import Dashboard, DemoStatus, EventLines
 from qlop.cli.support.daemon_client import DaemonReply
 from qlop.render import event, status
 from qlop.render.formats.json_value import Plain
-from qlop.settings import Address
+from qlop.settings.values import Address
 from tests.render import worlds
 
 

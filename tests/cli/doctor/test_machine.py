@@ -7,7 +7,7 @@ import pytest
 
 from qlop.cli.doctor import machine
 from qlop.model.check_result import Outcome
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 
 pytestmark = [
     pytest.mark.real,

@@ -12,7 +12,7 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.ports import ErrorKind, Json, PortError, PveApi, PveCall
-from qlop.settings import GuestSshSettings
+from qlop.settings.connections import GuestSshSettings
 from tests import builders as b
 
 WEB = GuestName("web")

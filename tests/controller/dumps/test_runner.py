@@ -22,7 +22,7 @@ from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import PlanInput
 from qlop.model.stored_dump import RestoreTest, StoredDump
 from qlop.ports import PortError
-from qlop.settings import DumpSettings, GuestSshSettings
+from qlop.settings.connections import DumpSettings, GuestSshSettings
 from tests import builders as b
 from tests.controller.dumps.test_due import NIGHTLY
 from tests.controller.dumps.test_reachable_guest import INTERFACES, Agent

@@ -7,7 +7,7 @@ import pytest
 
 from qlop.controller.git.git_watch import GitWatch
 from qlop.model.finding import Severity
-from qlop.settings import GitSettings
+from qlop.settings.git import GitSettings
 from qlop.sources import git_tree
 from qlop.sources.git_mirror import GitMirror
 from qlop.telemetry.clock import SystemClock

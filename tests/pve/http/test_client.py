@@ -22,7 +22,7 @@ from qlop.ports import ErrorKind, Json, Method, PortError, PveCall
 from qlop.pve import calls
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.http.endpoints import REST_MAX_S
-from qlop.settings import ApiSettings
+from qlop.settings.connections import ApiSettings
 from tests.pve.http.https_server import (
     Answer,
     Certificate,

@@ -26,7 +26,7 @@ from qlop.model.privileges import Feature, Grant
 from qlop.planner import required_privileges
 from qlop.render import pveum
 from qlop.render.formats.line import line
-from qlop.settings import Fingerprint, TokenId
+from qlop.settings.values import Fingerprint, TokenId
 
 SECRET_NAME = "api-token"  # noqa: S105 - the name of a file
 

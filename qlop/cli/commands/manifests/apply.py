@@ -9,7 +9,6 @@ from typing import Annotated
 
 import typer
 
-from qlop import wiring
 from qlop.cli.support import options, terminal
 from qlop.cli.support.applying import apply_state, plan_file
 from qlop.cli.support.applying.apply_state import ApplyState
@@ -23,8 +22,9 @@ from qlop.model.plan.verdict import held_in
 from qlop.render.finding import findings_lines
 from qlop.render.formats.line import Line, Span, Tone, line
 from qlop.render.status import converged_text, status_document
-from qlop.settings import Settings
-from qlop.wiring import Components
+from qlop.settings.settings import Settings
+from qlop.wiring import for_commands
+from qlop.wiring.components import Components
 
 EXIT_CODES = {
     ApplyState.CONVERGED: options.CONVERGED,
@@ -91,7 +91,7 @@ async def _apply(settings: Settings, saved: SavedPlan | None, progress: Progress
         activity.record()
         progress.event(event)
 
-    async with wiring.read_write(settings, on_event) as parts:
+    async with for_commands.read_write(settings, on_event) as parts:
         return await run_cycles(parts, saved, activity, progress.cycle)
 
 

@@ -18,7 +18,7 @@ from qlop.sources import transfer, tree_process
 
 if TYPE_CHECKING:
     from qlop.model.desired.manifest_files import SourceTree
-    from qlop.settings import Settings
+    from qlop.settings.settings import Settings
 
 Out = Annotated[
     Path | None,
@@ -113,11 +113,11 @@ def manifests_at(settings: "Settings", revision: str) -> "SourceTree":
     """Return the manifests of a branch, tag or commit, from the repository or directory in use."""
     import asyncio
 
-    from qlop import wiring
+    from qlop.wiring import manifest_sources
 
     if settings.git is None:
         return _commit_in(settings.desired_state, revision)
-    return asyncio.run(wiring.fetched_manifests(settings.git, revision))
+    return asyncio.run(manifest_sources.fetched_manifests(settings.git, revision))
 
 
 def _commit_in(clone: Path, revision: str) -> "SourceTree":

@@ -14,7 +14,7 @@ from qlop.planner import live_check
 from qlop.ports import ErrorKind, PortError
 from qlop.render.finding import finding_document, findings_lines
 from qlop.render.formats.line import Span, Tone, line
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 
 Live = Annotated[
     bool,

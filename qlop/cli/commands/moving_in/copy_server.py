@@ -27,7 +27,7 @@ from qlop.model import units
 from qlop.model.ids import ServiceName
 from qlop.ports import PortError
 from qlop.render.formats.line import line
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemIds
 from qlop.trail.writer import Trail
 

@@ -29,7 +29,8 @@ from qlop.model.plan.questions import Questions
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers.upid import vmid_of
 from qlop.secrets import secret_file
-from qlop.settings import ApiSettings, Settings
+from qlop.settings.connections import ApiSettings
+from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.trail.recorded_api import RecordedApi
 from qlop.trail.writer import Trail

@@ -31,7 +31,7 @@ from qlop.observer.health.network import NetworkProber
 from qlop.planner.ownership.ownership import config_of
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.secrets.store import SecretStore
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock
 
 SUSPENDED_FOR = timedelta(days=365)

@@ -13,7 +13,7 @@ from qlop.cli.support import order_options
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.lease.file_lease import FileLease
 from qlop.render.formats.json_value import json_value
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 from qlop.trail.writer import Trail
 
 Record = TypeVar("Record")

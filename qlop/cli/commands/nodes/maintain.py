@@ -8,7 +8,6 @@ from typing import Annotated
 
 import typer
 
-from qlop import wiring
 from qlop.cli.commands.nodes import drain, follow
 from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import OrderOptions
@@ -25,6 +24,7 @@ from qlop.remote.node_shell import NodeShell
 from qlop.render.drain import step_lines
 from qlop.render.formats.line import line
 from qlop.telemetry.clock import SystemClock, SystemIds
+from qlop.wiring import cluster_access
 
 COMMAND_TIMEOUT_S = {"upgrade": 2 * 3600.0, "reboot": 60.0}
 
@@ -132,7 +132,7 @@ def _shells(
     Raises:
         CommandError: if qlop must not patch these nodes, or can't reach one.
     """
-    shell = wiring.node_shell(options.settings_of(given.config, given.overrides))
+    shell = cluster_access.node_shell(options.settings_of(given.config, given.overrides))
     by_hand = "Leave out --patch, and patch each node yourself."
     if shell is None:
         raise CommandError("--patch needs the setting node_ssh", by_hand)

@@ -25,7 +25,7 @@ from qlop.planner.ownership import ownership
 from qlop.planner.ownership.renames import Renames
 from qlop.render.adoption_preview import adoption_document, adoption_lines
 from qlop.render.formats.line import Line, Span, Tone, line
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 
 ORDERED_FOR = timedelta(hours=1)
 """If a guest's node is offline for longer, the order has to be given again."""

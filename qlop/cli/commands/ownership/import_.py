@@ -8,7 +8,6 @@ from typing import Annotated
 
 import typer
 
-from qlop import wiring
 from qlop.cli.support import options, terminal
 from qlop.cli.support.ownership import import_files, import_selection
 from qlop.cli.support.ownership.import_files import Grouping, Import
@@ -32,8 +31,9 @@ from qlop.render.adoption_preview import adoption_document, adoption_lines
 from qlop.render.finding import findings_lines
 from qlop.render.formats.json_value import Document
 from qlop.render.formats.line import Line, Span, Tone, line
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 from qlop.sources import tree_process
+from qlop.wiring import for_commands, manifest_sources
 
 OBSERVATIONS_MAX = 3
 """Later observations contain lost answers, and the results of actions that ended meanwhile."""
@@ -105,7 +105,7 @@ def import_guests(
     )
     settings = options.settings_of(config, overrides)
     if settings.git is not None:
-        tree = asyncio.run(wiring.fetched_manifests(settings.git, settings.git.ref))
+        tree = asyncio.run(manifest_sources.fetched_manifests(settings.git, settings.git.ref))
         tree = _or_empty(tree)
     else:
         tree = existing_manifests(settings.desired_state)
@@ -188,7 +188,7 @@ async def _read_everything(settings: Settings) -> tuple[Observed, History, Order
     may show. If an action ended meanwhile, its guest is read again. After the last observation
     such an action counts as in flight.
     """
-    async with wiring.read_only(settings) as parts:
+    async with for_commands.read_only(settings) as parts:
         observer, clock = parts.observer, parts.clock
         changed: list[VmId] = []
         observations = 0

@@ -25,7 +25,7 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.ownership import ownership
 from qlop.planner.ownership.ownership import mark_of
 from qlop.render.formats.line import Span, Tone, line
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 
 Old = Annotated[str, typer.Argument(help="The old name.")]
 New = Annotated[str, typer.Argument(help="The new name, as in the manifests.")]

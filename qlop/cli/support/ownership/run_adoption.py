@@ -6,7 +6,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
 
-from qlop import wiring
 from qlop.cli.support import terminal
 from qlop.cli.support.progress import count_bar
 from qlop.controller.cycle import CycleResult
@@ -22,8 +21,9 @@ from qlop.model.plan.plan import Plan
 from qlop.observer.observer import Knowledge
 from qlop.planner.adoption import adopt_guest
 from qlop.ports import ErrorKind, PortError
-from qlop.settings import Settings
-from qlop.wiring import Components
+from qlop.settings.settings import Settings
+from qlop.wiring import for_commands
+from qlop.wiring.components import Components
 
 PATIENCE_S = 60.0
 """Stop if no further guest is done for so long. Writing a mark takes a second."""
@@ -79,12 +79,12 @@ async def _carry_out(
     settings: Settings, order: MarkOrder, show_done: Callable[[int], None]
 ) -> MarkResult:
     try:
-        async with wiring.read_write(settings, lambda _: None) as parts:
+        async with for_commands.read_write(settings, lambda _: None) as parts:
             return await write_marks(parts, order, show_done)
     except PortError as error:
         if error.kind is not ErrorKind.CONFLICT:  # A conflict means that a daemon is running.
             raise
-    async with wiring.read_only(settings) as parts:
+    async with for_commands.read_only(settings) as parts:
         return await await_daemon(parts, order, show_done)
 
 

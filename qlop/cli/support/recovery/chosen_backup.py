@@ -18,7 +18,7 @@ from qlop.model.plan.questions import Questions
 from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.render.formats.duration import duration_text
 from qlop.render.formats.line import Span, Tone, line
-from qlop.settings import Settings
+from qlop.settings.settings import Settings
 
 At = Annotated[
     str | None,

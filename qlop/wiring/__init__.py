@@ -1,0 +1,1 @@
+"""Create the components and connect them."""

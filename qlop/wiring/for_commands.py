@@ -1,0 +1,78 @@
+"""Provide the components to a command that works without the daemon."""
+
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+
+from qlop import __version__
+from qlop.controller.lease import lease_setup
+from qlop.controller.lease.file_lease import FileLease
+from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.event import Event
+from qlop.ports import ErrorKind, PortError
+from qlop.settings.settings import Settings
+from qlop.telemetry.clock import SystemClock
+from qlop.telemetry.metrics import Metrics
+from qlop.wiring.assembly import read_only_components, read_write_components
+from qlop.wiring.cluster_access import acquire, cluster_lease
+from qlop.wiring.components import Components
+from qlop.wiring.manifest_sources import manifests_for_command
+
+
+@asynccontextmanager
+async def read_only(
+    settings: Settings, tree: SourceTree | None = None
+) -> AsyncIterator[Components]:
+    """Yield components that read and plan. They change neither the cluster nor a file.
+
+    With ``tree``, they use these manifests instead of those in the settings.
+
+    Raises:
+        PortError: if the journal exists and can't be read.
+    """
+    metrics = Metrics(version=__version__)
+    async with manifests_for_command(settings, tree) as manifests:
+        with read_only_components(
+            settings, metrics, lambda _: None, manifests=manifests, clock=SystemClock()
+        ) as parts:
+            try:
+                yield parts
+            finally:
+                await parts.close()
+
+
+@asynccontextmanager
+async def read_write(
+    settings: Settings, on_event: Callable[[Event], None]
+) -> AsyncIterator[Components]:
+    """Yield components that can change the cluster. They hold the lease until the context ends.
+
+    Raises:
+        PortError: ``CONFLICT`` if another qlop holds the lease. Other kinds if the journal can't
+            be opened.
+    """
+    lease = FileLease(settings.lease_file)
+    if not acquire(lease, settings):
+        raise PortError(
+            ErrorKind.CONFLICT,
+            f"another qlop is running: it holds the lease {settings.lease_file}."
+            " Stop it first, or ask it: `qlop status`",
+        )
+    metrics = Metrics(version=__version__)
+    try:
+        if settings.fleet is not None and settings.fleet.after:
+            message = (
+                "Only the daemon waits for the rings in fleet.after. Start the daemon instead."
+            )
+            raise PortError(ErrorKind.DENIED, message)
+        async with (
+            manifests_for_command(settings) as manifests,
+            cluster_lease(settings, metrics) as shared,
+            lease_setup.for_command(shared),
+        ):
+            with read_write_components(
+                settings, metrics, shared, on_event, manifests=manifests
+            ) as parts:
+                parts.engine.load_tests = None  # They take too long for a command.
+                yield parts
+    finally:
+        lease.release()

@@ -1,0 +1,96 @@
+"""Connect the daemon or a command to the source of the manifests."""
+
+import asyncio
+import contextlib
+import tempfile
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from qlop.controller.git.git_watch import GitWatch
+from qlop.controller.git.pull_requests import PullRequestComments
+from qlop.controller.manifests.reader_process import COMMAND_DEADLINE_S, ManifestProcess
+from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.finding import Finding
+from qlop.ports import ErrorKind, PortError
+from qlop.settings.git import GitSettings
+from qlop.settings.settings import Settings
+from qlop.sources import git_tree
+from qlop.sources.git_command import GitError
+from qlop.sources.git_mirror import GitMirror
+from qlop.sources.git_tree import GitSource
+from qlop.telemetry.clock import SystemClock
+from qlop.wiring.components import Components
+
+if TYPE_CHECKING:
+    from qlop.controller.fleet.member import FleetMember
+
+
+@asynccontextmanager
+async def manifests_for_command(
+    settings: Settings, tree: SourceTree | None = None
+) -> AsyncIterator[ManifestProcess]:
+    """Yield a reader for the manifests that ends soon if they can't be read.
+
+    A command has its own copy of a git repository. It may run as another user than the daemon.
+
+    Raises:
+        PortError: if the repository can't be fetched.
+    """
+    with tempfile.TemporaryDirectory(prefix="qlop-") as directory:
+        source: Path | GitSource | SourceTree = tree or settings.desired_state
+        if settings.git is not None and tree is None:
+            mirror = GitMirror(settings.git, Path(directory))
+            try:
+                await mirror.fetch()
+            except GitError as error:
+                message = f"{settings.git.url} can't be used: {error}"
+                text = f"{message} {error.hint}" if error.hint else message
+                raise PortError(ErrorKind.TRANSIENT, text) from error
+            source = mirror.source
+        with contextlib.closing(ManifestProcess(source, deadline_s=COMMAND_DEADLINE_S)) as found:
+            yield found
+
+
+async def fetched_manifests(settings: GitSettings, revision: str) -> SourceTree:
+    """Return the manifests of a branch, tag or commit, for a command."""
+    with tempfile.TemporaryDirectory(prefix="qlop-") as directory:
+        return await manifests_at(GitMirror(settings, Path(directory)), revision)
+
+
+async def manifests_at(mirror: GitMirror, revision: str) -> SourceTree:
+    """Return the manifests of a branch, tag or commit. ``mirror`` must not be that of the daemon."""
+    try:
+        source = await mirror.ask(revision)
+    except GitError as error:
+        return git_tree.refused(mirror.source, error)
+    return await asyncio.to_thread(git_tree.load, source)
+
+
+def git_watch(settings: Settings, clock: SystemClock) -> GitWatch | None:
+    """Return what fetches the manifests for the daemon, None if they are in a directory."""
+    if settings.git is None:
+        return None
+    return GitWatch(mirror=GitMirror(settings.git, settings.git_directory), clock=clock)
+
+
+def fleet_member(settings: Settings, watch: GitWatch) -> "FleetMember | None":
+    """Return what exchanges reports with other clusters, None without a fleet."""
+    if settings.fleet is None:
+        return None
+    from qlop.controller.fleet.member import FleetMember  # noqa: PLC0415 - few sites use it
+
+    return FleetMember(settings, watch)
+
+
+def add_git(parts: Components, watch: GitWatch, comments: PullRequestComments | None) -> None:
+    """Let ``watch`` request cycles, and show the problems with the repository."""
+
+    def findings() -> tuple[Finding, ...]:
+        return (*watch.findings(), *(comments.findings() if comments is not None else ()))
+
+    parts.git, parts.comments = watch, comments
+    parts.engine.source_findings = findings
+    watch.on_commit = parts.triggers.request_read
+    watch.on_problem = parts.triggers.request_cycle
