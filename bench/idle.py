@@ -17,7 +17,7 @@ from qlop.model.history.records import History
 from qlop.observer.observer import Observer
 from qlop.planner import planner
 from qlop.ports import Json, PveApi, PveCall
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.telemetry.metrics import CycleOutcome, Metrics
@@ -109,10 +109,10 @@ async def _measure(real: ProxmoxerApi, guests: int) -> Idle:
             *(
                 real.call(call)
                 for call in (
-                    calls.resources(),
-                    calls.cluster_status(),
-                    calls.cluster_tasks(),
-                    calls.cluster_log(),
+                    read_calls.resources(),
+                    read_calls.cluster_status(),
+                    read_calls.cluster_tasks(),
+                    read_calls.cluster_log(),
                 )
             )
         )

@@ -23,7 +23,7 @@ from qlop.model.history.records import (
 )
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.ports import Clock, ErrorKind, PortError, PveApi
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_archives import parse_archives
 from qlop.pve.parsers.parse_config import parse_snapshots
 from qlop.pve.parsers.parse_resources import vmid_in
@@ -202,7 +202,9 @@ async def _missing_power(api: PveApi, intended: Intended, now: datetime) -> str:
 
 async def _missing_snapshot(api: PveApi, intended: Intended) -> str:
     name = intended.expects[EXPECTS_SNAPSHOT]
-    answer = await api.call(calls.guest_snapshots(intended.kind, intended.node, intended.vmid))
+    answer = await api.call(
+        read_calls.guest_snapshots(intended.kind, intended.node, intended.vmid)
+    )
     snapshots = live_guest.value_of(parse_snapshots(answer))
     found = next((snapshot for snapshot in snapshots if snapshot.name == name), None)
     if intended.verb is Verb.DELETE_SNAPSHOT:
@@ -216,7 +218,7 @@ async def _missing_backup(api: PveApi, intended: Intended) -> str:
     """Return whether a new backup is missing or empty, or a deleted one is still there."""
     volume, holder = intended.expects[EXPECTS_VOLUME], NodeName(intended.expects[EXPECTS_HOLDER])
     storage = StorageId(volume.partition(":")[0])
-    answer = await api.call(calls.guest_backups(holder, storage, intended.vmid))
+    answer = await api.call(read_calls.guest_backups(holder, storage, intended.vmid))
     found = live_guest.value_of(parse_archives(answer, holder, storage, verifies=False))
     if intended.verb is Verb.DELETE_BACKUP:
         is_there = any(backup.volume == volume for backup in found)
@@ -238,7 +240,7 @@ async def _missing_rollback(api: PveApi, intended: Intended) -> str:
 
 async def _missing_destruction(api: PveApi, intended: Intended) -> str:
     try:
-        rows = rows_of(await api.call(calls.resources()))
+        rows = rows_of(await api.call(read_calls.resources()))
     except FormatError as error:
         return f"the list of guests is invalid: {error}"
     exists = any(vmid_in(row) == intended.vmid for row in rows)

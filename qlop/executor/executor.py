@@ -64,7 +64,7 @@ from qlop.ports import (
     PveCall,
     RemoteShell,
 )
-from qlop.pve import calls
+from qlop.pve.calls import action_calls
 from qlop.pve.parsers.parse import parse_dispatched
 from qlop.pve.software.run_records import RunReader
 from qlop.render.action import ending_text, started_text
@@ -339,7 +339,7 @@ class Executor:
 
     async def _call_api(self, running: _RunningAction, planned: Planned) -> Finished:
         intended = running.intended
-        call = self._secrets.with_values(calls.call_for(planned.action))
+        call = self._secrets.with_values(action_calls.call_for(planned.action))
         running.was_sent = running.is_sending = True
         try:
             upid = await self._send(call)

@@ -24,7 +24,7 @@ from qlop.model.observed.verification import Verification
 from qlop.model.plan.plan import OtherGuest, Planned, PlannedAction, PlannedObject, Precondition
 from qlop.model.subject import SubjectKind
 from qlop.ports import ErrorKind, PortError, PveApi
-from qlop.pve import calls, object_calls
+from qlop.pve.calls import object_calls, read_calls
 from qlop.pve.parsers import parse, parse_objects
 
 PRESSURE_MAX = 50
@@ -161,7 +161,7 @@ async def _other_guest_change(api: PveApi, guest: OtherGuest) -> str:
 
 async def _backup_change(api: PveApi, backup: ObservedBackup, vmid: VmId) -> str:
     """Return how the backup that a destruction needs has changed, empty if it has not."""
-    answer = await api.call(calls.guest_backups(backup.node, backup.storage, vmid))
+    answer = await api.call(read_calls.guest_backups(backup.node, backup.storage, vmid))
     verifies = backup.verification is not Verification.NOT_OFFERED
     found = parse.parse_backups(answer, backup.node, backup.storage, verifies=verifies)
     if backup in live_guest.value_of(found):

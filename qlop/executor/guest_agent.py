@@ -8,7 +8,7 @@ from qlop.executor import live_guest
 from qlop.model.action.action import GuestAction
 from qlop.model.observed.firewall import GuestPlace
 from qlop.ports import Clock, CommandResult, ErrorKind, PortError, PveApi
-from qlop.pve import calls
+from qlop.pve.calls import action_calls, read_calls
 from qlop.pve.parsers.parse_agent import parse_process_id, parse_program_result
 
 SENT = 200
@@ -48,7 +48,7 @@ class GuestAgent:
     ) -> CommandResult:
         """Run ``command``, as described in ``CommandRunner``. ``stdin`` must be ASCII."""
         answer = await self._api.call(
-            calls.agent_exec(self._node, self._vmid, tuple(command), stdin)
+            action_calls.agent_exec(self._node, self._vmid, tuple(command), stdin)
         )
         try:
             pid = live_guest.value_of(parse_process_id(answer))
@@ -57,7 +57,7 @@ class GuestAgent:
             raise PortError(ErrorKind.AMBIGUOUS, str(error), status=SENT) from error
 
     async def _result_of(self, pid: int, timeout_s: float) -> CommandResult:
-        call = calls.agent_exec_status(self._node, self._vmid, pid)
+        call = read_calls.agent_exec_status(self._node, self._vmid, pid)
         waited_s = 0.0
         while waited_s < timeout_s:
             result = live_guest.value_of(parse_program_result(await self._api.call(call)))

@@ -5,7 +5,7 @@ from datetime import timedelta
 from qlop.model.action.action import EditObject
 from qlop.model.history.drains import ENABLE, HA_MODE
 from qlop.ports import Clock, ErrorKind, PortError, PveApi, RemoteShell
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers.payload import FormatError, rows_of
 
 SEND_TIMEOUT_S = 60.0
@@ -34,7 +34,7 @@ async def wait_for_effect(api: PveApi, clock: Clock, action: EditObject) -> None
     """
     for _ in range(PATIENCE // POLL):
         try:
-            rows = rows_of(await api.call(calls.resources()))
+            rows = rows_of(await api.call(read_calls.resources()))
         except (PortError, FormatError):
             rows = []
         modes = [row.get("hastate") == HA_MODE for row in rows if row.get("id") == action.subject]

@@ -7,7 +7,7 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig
 from qlop.ports import ErrorKind, PortError, PveApi
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_config, parse_resources
 from qlop.pve.parsers.parse_resources import GuestStatus
 
@@ -34,7 +34,7 @@ async def config_of(api: PveApi, kind: GuestKind, node: NodeName, vmid: VmId) ->
     Raises:
         PortError: as the port does; ``INVALID`` if the answer can't be read.
     """
-    answer = await api.call(calls.guest_config(kind, node, vmid))
+    answer = await api.call(read_calls.guest_config(kind, node, vmid))
     return value_of(parse_config.parse_config(kind, answer))
 
 
@@ -50,5 +50,5 @@ async def status_of(api: PveApi, kind: GuestKind, node: NodeName, vmid: VmId) ->
     Raises:
         PortError: as the port does; ``INVALID`` if the answer can't be read.
     """
-    answer = await api.call(calls.guest_status(kind, node, vmid))
+    answer = await api.call(read_calls.guest_status(kind, node, vmid))
     return value_of(parse_resources.parse_guest_status(answer))

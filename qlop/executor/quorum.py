@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from qlop.executor import live_guest
 from qlop.model.ids import NodeName
 from qlop.ports import Clock, PveApi
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_resources
 from qlop.pve.parsers.parse_resources import ClusterStatus
 
@@ -40,7 +40,7 @@ class QuorumCheck:
         async with self._lock:
             now = self._clock.now()
             if self._read is None or now - self._read[0] > VALID_FOR:
-                answer = await self._api.call(calls.cluster_status())
+                answer = await self._api.call(read_calls.cluster_status())
                 status = live_guest.value_of(parse_resources.parse_cluster_status(answer))
                 self._read = now, status
             status = self._read[1]

@@ -10,7 +10,7 @@ from qlop.executor import live_guest
 from qlop.model.ids import NodeName, Upid
 from qlop.model.observed.reading import Known
 from qlop.ports import Clock, ErrorKind, Method, PortError, PveApi, PveCall, port_error
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse import UNEXPECTED_STATUS, is_success, parse_exit_status, parse_task_log
 from qlop.pve.parsers.upid import parse_upid
 
@@ -75,7 +75,7 @@ class TaskWatch:
             await self._clock.sleep(timedelta(seconds=pause_s))
             waited_s += pause_s
             try:
-                answer = await self._api.call(calls.task_status(node, upid))
+                answer = await self._api.call(read_calls.task_status(node, upid))
                 exit_status = live_guest.value_of(parse_exit_status(answer))
             except PortError as error:
                 if "no such task" in str(error):
@@ -118,7 +118,7 @@ class TaskWatch:
     async def _log_of(self, node: NodeName, upid: Upid) -> list[str]:
         """Return the lines of the task's log for people, empty if it can't be read."""
         try:
-            answer = await self._api.call(calls.task_log(node, upid, limit=LOG_LINES))
+            answer = await self._api.call(read_calls.task_log(node, upid, limit=LOG_LINES))
         except PortError:
             return []
         reading = parse_task_log(answer)

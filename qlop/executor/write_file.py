@@ -7,7 +7,7 @@ from qlop.executor.guest_agent import SENT, GuestAgent, error_text
 from qlop.model.action.action import WriteFile
 from qlop.model.guest.guest_file import with_mark, with_secrets
 from qlop.ports import ErrorKind, PortError
-from qlop.pve import file_script
+from qlop.pve.calls import file_script
 from qlop.secrets.store import SecretStore
 
 WRITE_S = 420.0

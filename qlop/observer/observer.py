@@ -33,7 +33,8 @@ from qlop.observer.plan_questions.answer import AnswerReader
 from qlop.observer.plan_questions.backups import BackupReader
 from qlop.observer.usage.reader import UsageReader
 from qlop.ports import Clock, GuestLogins, Json, PveApi, RemoteShell
-from qlop.pve import calls, versions
+from qlop.pve import versions
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse, parse_resources, parse_usage
 from qlop.pve.parsers.parse_resources import ClusterStatus
 from qlop.pve.parsers.payload import FormatError, objects_of
@@ -149,7 +150,7 @@ class Observer:
         self, guest: ObservedGuest, period: str
     ) -> Known[UsageSeries] | Unknown:
         """Read the statistics of a guest, for a person. No cycle needs them."""
-        call = calls.guest_history(guest.kind, guest.node, guest.vmid, period)
+        call = read_calls.guest_history(guest.kind, guest.node, guest.vmid, period)
         return await api_reads.ask(self._api, call, parse_usage.parse_guest_history)
 
     @property
@@ -232,10 +233,10 @@ class Observer:
     async def _read_privileges(self) -> None:
         """Check the version of PVE, and the API token. PVE hides guests that it may not see."""
         self._privileges_due = self._clock.now() + self._options.audit_period
-        given = await api_reads.ask(self._api, calls.permissions(), parse.parse_permissions)
+        given = await api_reads.ask(self._api, read_calls.permissions(), parse.parse_permissions)
         if isinstance(given, Known):
             self._missing_privilege = assemble.lacks_privilege(given.value)
-        version = await api_reads.ask(self._api, calls.version(), parse.parse_version)
+        version = await api_reads.ask(self._api, read_calls.version(), parse.parse_version)
         if isinstance(version, Known):
             self.remark = versions.remark_on(version.value)
 

@@ -13,7 +13,7 @@ from qlop.model.action.action import Action, AddObject, EditObject, RemoveObject
 from qlop.model.history.records import Outcome
 from qlop.model.ids import CycleId
 from qlop.model.subject import Subject, SubjectKind
-from qlop.pve import calls
+from qlop.pve.calls import action_calls
 from qlop.render.action import action_text
 from qlop.telemetry.metrics import Metrics
 from tests.builders import NOW
@@ -50,7 +50,7 @@ def test_every_action_has_its_own_verb() -> None:
 
 @pytest.mark.parametrize("action", ACTIONS, ids=lambda action: verb_of(action).value)
 def test_every_action_is_one_api_call(action: Action) -> None:
-    call = calls.call_for(action)
+    call = action_calls.call_for(action)
 
     assert call.is_mutation
     assert "{" not in call.path
@@ -59,7 +59,7 @@ def test_every_action_is_one_api_call(action: Action) -> None:
 def test_actions_use_different_api_calls() -> None:
     """Some actions share their call with another one: PVE also creates a guest to restore it."""
     own = [one for one in ACTIONS if verb_of(one) not in SHARED]
-    seen = {str((one.method, one.route)) for one in map(calls.call_for, own)}
+    seen = {str((one.method, one.route)) for one in map(action_calls.call_for, own)}
 
     assert len(seen) == len(own)
 

@@ -20,7 +20,7 @@ from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.balancer import ObservedBalancer
 from qlop.model.observed.reading import Known
 from qlop.ports import CommandResult
-from qlop.pve import file_script
+from qlop.pve.calls import file_script
 from qlop.pve.traffic import haproxy_socket
 
 WEB = ServiceName("web")

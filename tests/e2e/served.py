@@ -35,7 +35,7 @@ from qlop.model.guest.owner_mark import OwnerMark, derived_uuid, signed_descript
 from qlop.model.history.records import ActionRecord, GuestsSeen, JournalRecord
 from qlop.model.ids import ClusterName, ServiceName, VmId
 from qlop.ports import PortError
-from qlop.pve import lease_calls
+from qlop.pve.calls import lease_calls
 
 ROOT = Path(__file__).parents[2]
 CLUSTER = ClusterName("hospital")

@@ -23,7 +23,7 @@ from qlop.model.history.records import Outcome
 from qlop.model.ids import ClusterName, PoolId, ServiceName, StorageId, Upid, VmId
 from qlop.model.plan.plan import PlannedAction, Precondition
 from qlop.ports import Json, Method, PveCall
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from tests.executor.executor_harness import SUCCEEDED, Harness, result_of
 from tests.executor.fake_cluster import EPOCH, Killed, VirtualClock, now_s
 from tests.executor.planned import CREATING, GUEST_VERBS, NODE, RUNS, action_of, planned
@@ -196,7 +196,7 @@ async def prepared(api: InProcessApi, kind: GuestKind, verb: Verb) -> str:
     if verb in {Verb.DELETE_SNAPSHOT, Verb.ROLLBACK}:
         await api.call(on_guest(kind, Method.POST, "/snapshot", snapname="old"))
     await asyncio.sleep(30)
-    config = await api.call(calls.guest_config(kind, NODE, VMID))
+    config = await api.call(read_calls.guest_config(kind, NODE, VMID))
     assert isinstance(config, dict)
     return str(config["digest"])
 
@@ -207,7 +207,7 @@ async def backed_up(api: InProcessApi) -> str:
     route, at = "/nodes/{node}/vzdump", {"node": "pve1"}
     await api.call(PveCall(method=Method.POST, route=route, at=at, params=backup))
     await asyncio.sleep(120)
-    listed = await api.call(calls.guest_backups(NODE, StorageId("nas"), VMID))
+    listed = await api.call(read_calls.guest_backups(NODE, StorageId("nas"), VMID))
     assert isinstance(listed, list)
     assert isinstance(listed[0], dict)
     return str(listed[0]["volid"])
@@ -396,7 +396,7 @@ async def test_reboot_has_ended_when_the_guest_runs_again() -> None:
 
     await Harness(simulation).carry_out(simulation.planned)
 
-    status = await simulation.api.call(calls.guest_status(VM, NODE, VMID))
+    status = await simulation.api.call(read_calls.guest_status(VM, NODE, VMID))
     assert isinstance(status, dict)
     assert status["status"] == "running"
     assert isinstance(status["uptime"], int)

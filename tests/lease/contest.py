@@ -17,7 +17,7 @@ from statistics import quantiles
 
 from pvesim.accidents.commands import do
 from qlop.ports import PortError, PveCall
-from qlop.pve import lease_calls
+from qlop.pve.calls import lease_calls
 from tests import virtual_time
 from tests.lease.machines import NODES, PAIR, WITH_GUESTS, Machine, cluster_with_lease, set_lease
 from tests.virtual_time import BEGAN, now_s

@@ -15,7 +15,7 @@ from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig, Observed
 from qlop.observer.observer import Observer, WantedReads
 from qlop.ports import RemoteShell
-from qlop.pve.calls import call_for
+from qlop.pve.calls.action_calls import call_for
 from tests.observer.fake_cluster import EPOCH, LAB, NO_EXTRAS, VirtualClock
 from tests.simulated.api import InProcessApi
 

@@ -11,7 +11,7 @@ from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedSnapshot
 from qlop.observer.observer import Observer, ObserverLimits, WantedReads
 from qlop.ports import ErrorKind, Json, PortError
-from qlop.pve.calls import LOG_LINES
+from qlop.pve.calls.read_calls import LOG_LINES
 from tests.observer.fake_cluster import (
     IDLE,
     LAB,

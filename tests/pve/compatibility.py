@@ -26,7 +26,7 @@ from qlop.model.plan.access import group_rule
 from qlop.model.subject import SubjectKind
 from qlop.planner.access_rules.security_group import PASSING_OPTIONS
 from qlop.ports import PveCall, Scalar
-from qlop.pve import calls, object_calls
+from qlop.pve.calls import action_calls, object_calls, read_calls
 from qlop.pve.traffic import firewall_calls
 from qlop.pve.versions import remark_on
 from tests.pve.test_calls import ACTIONS
@@ -44,50 +44,50 @@ UPID = Upid("UPID:pve1:00003869:0003B2E9:6B04FC3A:qmcreate:101:root@pam!test:")
 
 def every_call() -> Iterator[PveCall]:
     """Yield examples of all calls, with every parameter that qlop can send."""
-    yield calls.version()
-    yield calls.permissions()
-    yield calls.guest_permissions("ani@pve", VMID)
-    yield calls.accounts()
+    yield read_calls.version()
+    yield read_calls.permissions()
+    yield read_calls.guest_permissions("ani@pve", VMID)
+    yield read_calls.accounts()
     backups = (one for _, one, *_ in ACTIONS if isinstance(one, BackUpGuest))
-    yield calls.without_pruning(calls.call_for(next(backups)))
-    yield calls.resources()
-    yield calls.cluster_status()
-    yield calls.cluster_tasks()
-    yield calls.cluster_log()
+    yield action_calls.without_pruning(action_calls.call_for(next(backups)))
+    yield read_calls.resources()
+    yield read_calls.cluster_status()
+    yield read_calls.cluster_tasks()
+    yield read_calls.cluster_log()
     for kind in GuestKind:
-        yield calls.guest_config(kind, NODE, VMID)
-        yield calls.guest_pending(kind, NODE, VMID)
-        yield calls.guest_status(kind, NODE, VMID)
-        yield calls.guest_snapshots(kind, NODE, VMID)
-        yield calls.guest_interfaces(kind, NODE, VMID)
-        yield calls.guest_history(kind, NODE, VMID, "day")
-    yield calls.agent_info(NODE, VMID)
-    yield calls.agent_exec(NODE, VMID, ("systemctl", "restart", "nginx.service"))
-    yield calls.agent_exec_status(NODE, VMID, 124)
-    yield calls.agent_file(NODE, VMID, "/etc/app.conf")
-    yield calls.agent_file_systems(NODE, VMID)
-    yield calls.storage_history(NODE, StorageId("local"))
-    yield calls.task_status(NODE, UPID)
-    yield calls.task_log(NODE, UPID, limit=500)
-    yield calls.node_tasks(NODE, VMID)
-    yield calls.guest_backups(NODE, StorageId("nas"), VMID)
-    yield calls.storage_volumes(NODE, StorageId("nas"))
-    yield calls.backup_jobs()
-    yield calls.storage_backups(NODE, StorageId("nas"))
+        yield read_calls.guest_config(kind, NODE, VMID)
+        yield read_calls.guest_pending(kind, NODE, VMID)
+        yield read_calls.guest_status(kind, NODE, VMID)
+        yield read_calls.guest_snapshots(kind, NODE, VMID)
+        yield read_calls.guest_interfaces(kind, NODE, VMID)
+        yield read_calls.guest_history(kind, NODE, VMID, "day")
+    yield read_calls.agent_info(NODE, VMID)
+    yield action_calls.agent_exec(NODE, VMID, ("systemctl", "restart", "nginx.service"))
+    yield read_calls.agent_exec_status(NODE, VMID, 124)
+    yield read_calls.agent_file(NODE, VMID, "/etc/app.conf")
+    yield read_calls.agent_file_systems(NODE, VMID)
+    yield read_calls.storage_history(NODE, StorageId("local"))
+    yield read_calls.task_status(NODE, UPID)
+    yield read_calls.task_log(NODE, UPID, limit=500)
+    yield read_calls.node_tasks(NODE, VMID)
+    yield read_calls.guest_backups(NODE, StorageId("nas"), VMID)
+    yield read_calls.storage_volumes(NODE, StorageId("nas"))
+    yield read_calls.backup_jobs()
+    yield read_calls.storage_backups(NODE, StorageId("nas"))
     asked = PruneRequest(
         storage=StorageId("nas"), vmid=VMID, kind=GuestKind.VM, keep="keep-last=1"
     )
-    yield calls.prune_preview(NODE, asked)
-    yield calls.storages()
-    yield calls.node_time(NODE)
-    yield calls.node_certificates(NODE)
-    yield calls.backup_config(NODE, "nas:backup/vzdump-qemu-110-2026_03_02-01_00_00.vma.zst")
-    yield calls.user_tasks(NODE, "qlop@pve!daemon")
+    yield read_calls.prune_preview(NODE, asked)
+    yield read_calls.storages()
+    yield read_calls.node_time(NODE)
+    yield read_calls.node_certificates(NODE)
+    yield read_calls.backup_config(NODE, "nas:backup/vzdump-qemu-110-2026_03_02-01_00_00.vma.zst")
+    yield read_calls.user_tasks(NODE, "qlop@pve!daemon")
     yield from _firewall_calls()
-    yield calls.node_bridges(NODE)
+    yield read_calls.node_bridges(NODE)
     yield object_calls.listing(SubjectKind.POOL)
     for _, action, *_ in ACTIONS:
-        yield calls.call_for(action)
+        yield action_calls.call_for(action)
 
 
 def _firewall_calls() -> Iterator[PveCall]:

@@ -49,9 +49,9 @@ from qlop.model.guest.run import RunKind
 from qlop.model.ids import GuestName, NodeName, PoolId, StorageId, VmId
 from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import Scalar
-from qlop.pve import file_script
-from qlop.pve.calls import call_for
-from qlop.pve.run_scripts import upload_command
+from qlop.pve.calls import file_script
+from qlop.pve.calls.action_calls import call_for
+from qlop.pve.calls.run_scripts import upload_command
 from qlop.pve.traffic import haproxy_socket
 
 GIB = 1024**3

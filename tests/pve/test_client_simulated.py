@@ -14,8 +14,8 @@ from pvesim.http.server import SimServer
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
 from qlop.ports import ErrorKind, Json, PortError, PveCall
-from qlop.pve import calls
-from qlop.pve.calls import call_for
+from qlop.pve.calls import read_calls
+from qlop.pve.calls.action_calls import call_for
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse, parse_config, parse_resources
 from qlop.settings.connections import ApiSettings
@@ -61,17 +61,19 @@ def ask(api: ProxmoxerApi, call: PveCall) -> Json:
 
 
 def test_lists_of_the_cluster_are_read(api: ProxmoxerApi) -> None:
-    rows = ask(api, calls.resources())
+    rows = ask(api, read_calls.resources())
 
     assert isinstance(rows, list)
     nodes, problems = parse_resources.parse_nodes([row for row in rows if isinstance(row, dict)])
     assert nodes
     assert problems == []
-    assert known(parse_resources.parse_cluster_status(ask(api, calls.cluster_status()))).quorate
-    assert known(parse.parse_tasks(ask(api, calls.cluster_tasks()))) == ()
-    assert isinstance(ask(api, calls.cluster_log()), list)
-    assert known(parse.parse_version(ask(api, calls.version()))) >= (8, 2, 0)
-    given = known(parse.parse_permissions(ask(api, calls.permissions())))
+    assert known(
+        parse_resources.parse_cluster_status(ask(api, read_calls.cluster_status()))
+    ).quorate
+    assert known(parse.parse_tasks(ask(api, read_calls.cluster_tasks()))) == ()
+    assert isinstance(ask(api, read_calls.cluster_log()), list)
+    assert known(parse.parse_version(ask(api, read_calls.version()))) >= (8, 2, 0)
+    given = known(parse.parse_permissions(ask(api, read_calls.permissions())))
     assert "VM.Audit" in given["/vms"]
 
 
@@ -82,7 +84,7 @@ def test_special_characters_are_stored_unchanged(api: ProxmoxerApi) -> None:
 
     config = known(
         parse_config.parse_config(
-            GuestKind.VM, ask(api, calls.guest_config(GuestKind.VM, NODE, TEMPLATE))
+            GuestKind.VM, ask(api, read_calls.guest_config(GuestKind.VM, NODE, TEMPLATE))
         )
     )
     assert config.options["description"] == NOTES
@@ -90,7 +92,7 @@ def test_special_characters_are_stored_unchanged(api: ProxmoxerApi) -> None:
 
 def test_missing_guest_is_not_found(api: ProxmoxerApi) -> None:
     with pytest.raises(PortError) as caught:
-        ask(api, calls.guest_config(GuestKind.VM, NODE, VmId(777)))
+        ask(api, read_calls.guest_config(GuestKind.VM, NODE, VmId(777)))
 
     assert caught.value.kind is ErrorKind.NOT_FOUND
     assert (
@@ -103,7 +105,7 @@ def test_wrong_token_is_denied(server: SimServer) -> None:
     token = cluster_spec.DEFAULT_TOKEN.partition("=")[0]
     client = connect(server, f"{token}=00000000-0000-0000-0000-000000000000")
     with pytest.raises(PortError) as caught:
-        ask(client, calls.version())
+        ask(client, read_calls.version())
     client.close()
 
     assert caught.value.kind is ErrorKind.DENIED
@@ -113,7 +115,7 @@ def test_answer_contains_the_time_of_its_node(server: SimServer, api: ProxmoxerA
     dates: list[tuple[str, float]] = []
     api.on_date = lambda endpoint, at: dates.append((endpoint, at.timestamp()))
 
-    ask(api, calls.version())
+    ask(api, read_calls.version())
 
     ((endpoint, at),) = dates
     assert endpoint in server.urls[0]

@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 
 from qlop.ports import PveCall
-from qlop.pve import calls, lease_calls, versions
+from qlop.pve import versions
+from qlop.pve.calls import action_calls, lease_calls, read_calls
 from tests.pve import compatibility
 from tests.pve.compatibility import REFERENCE, VERSIONS
 
@@ -72,7 +73,7 @@ def test_invalid_parameters_of_a_call_are_found() -> None:
         }
     }
     call = PveCall(
-        method=calls.version().method, route="/version", params={"lines": 9, "colour": "red"}
+        method=read_calls.version().method, route="/version", params={"lines": 9, "colour": "red"}
     )
 
     assert compatibility.errors_in(call, schema) == [
@@ -86,10 +87,11 @@ def test_every_call_is_checked() -> None:
     routes = {call.route for call in compatibility.every_call()}
     reads = {
         name
-        for name, function in inspect.getmembers(calls, inspect.isfunction)
+        for module in (action_calls, read_calls)
+        for name, function in inspect.getmembers(module, inspect.isfunction)
         if not name.startswith("_")
-        and function.__module__ == calls.__name__
-        and name != calls.call_for.__name__
+        and function.__module__ == module.__name__
+        and name != action_calls.call_for.__name__
     }
     source = inspect.getsource(compatibility.every_call)
 

@@ -12,7 +12,7 @@ from qlop.executor.software.guest_runs import GuestRunner
 from qlop.journal import run_output
 from qlop.model.guest.run import INTERRUPTED, RunKind, RunState
 from qlop.model.history.folds.run_fold import place_of
-from qlop.pve.run_scripts import HOME, RECORDS
+from qlop.pve.calls.run_scripts import HOME, RECORDS
 from qlop.pve.software.run_records import RunReader, parse_records
 from qlop.secrets.store import SecretStore
 from tests import builders as b

@@ -16,7 +16,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.run import GuestRun, RunKind, RunState
 from qlop.model.history.folds.run_fold import run_id
 from qlop.model.ids import GuestName
-from qlop.pve import run_scripts
+from qlop.pve.calls import run_scripts
 from qlop.pve.software.run_records import parse_records
 from tests import builders as b
 from tests.e2e.served import wait_until

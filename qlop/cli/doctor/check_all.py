@@ -27,7 +27,7 @@ from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import Observed
 from qlop.observer.cluster import api_reads
 from qlop.ports import PortError
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse
 from qlop.settings.settings import Settings
@@ -143,7 +143,7 @@ def _endpoint_results(connected: Connection, observed: Observed) -> list[CheckRe
 async def _privilege_results(
     api: ProxmoxerApi, settings: Settings, connected: Connection, manifests: ActiveManifests
 ) -> list[CheckResult]:
-    listed = await api_reads.ask(api, calls.permissions(), parse.parse_permissions)
+    listed = await api_reads.ask(api, read_calls.permissions(), parse.parse_permissions)
     if isinstance(listed, Unknown):
         return [skipped(f"The privileges of the token could not be read: {listed.reason}")]
     assert connected.version is not None, "an endpoint has answered"

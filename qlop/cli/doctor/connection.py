@@ -9,7 +9,8 @@ from qlop.controller.cluster_clock import ClusterClock
 from qlop.model.check_result import CheckResult, failure, passed, warning
 from qlop.model.observed.reading import Unknown
 from qlop.ports import ErrorKind, PortError
-from qlop.pve import calls, versions
+from qlop.pve import versions
+from qlop.pve.calls import read_calls
 from qlop.pve.http import certificate
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse
@@ -82,7 +83,7 @@ async def ask(settings: ApiSettings, endpoint: Address, clock: ClusterClock) -> 
     api.on_date = clock.note
     try:
         async with asyncio.timeout(TIMEOUT.total_seconds()):
-            found = parse.parse_version(await api.call(calls.version()))
+            found = parse.parse_version(await api.call(read_calls.version()))
     except PortError as error:
         return Answer(endpoint=endpoint, error=error)
     except TimeoutError:

@@ -13,7 +13,7 @@ from qlop.model.units import counted
 from qlop.observer.health.checked_guest import checked_guests
 from qlop.planner.ownership import ownership
 from qlop.ports import PortError, PveApi
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 
 AT_ONCE = 6
 """Two for each worker of pvedaemon."""
@@ -69,7 +69,7 @@ async def _ask_all(api: PveApi, guests: list[ObservedGuest]) -> dict[int, str]:
     async def ask(guest: ObservedGuest) -> None:
         async with limit:
             try:
-                await api.call(calls.agent_info(guest.node, guest.vmid))
+                await api.call(read_calls.agent_info(guest.node, guest.vmid))
             except PortError as error:
                 errors[guest.vmid] = str(error)
             else:

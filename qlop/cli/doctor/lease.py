@@ -10,7 +10,7 @@ from qlop.model import privileges
 from qlop.model.check_result import CheckResult, failure, passed, warning
 from qlop.model.privileges import Feature
 from qlop.ports import PortError, PveApi
-from qlop.pve import lease_calls
+from qlop.pve.calls import lease_calls
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.render import pveum
 from qlop.settings.settings import Settings

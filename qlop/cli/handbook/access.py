@@ -10,7 +10,7 @@ from qlop.model.observed.account import Account
 from qlop.model.observed.reading import Known, Unknown
 from qlop.observer.cluster import api_reads
 from qlop.ports import PveApi
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse
 from qlop.pve.parsers.parse_accounts import parse_accounts
 from qlop.render.handbook.facts import Privileges
@@ -27,13 +27,13 @@ _NEEDS_AUDIT = ("/access", "/access/groups")
 
 async def privileges(api: PveApi, vmids: Sequence[VmId]) -> Known[Privileges] | Unknown:
     """Return the privileges of all accounts on these guests. A partial list is never returned."""
-    own = await api_reads.ask(api, calls.permissions(), parse.parse_permissions)
+    own = await api_reads.ask(api, read_calls.permissions(), parse.parse_permissions)
     if isinstance(own, Unknown):
         return own
     for path in _NEEDS_AUDIT:
         if "Sys.Audit" not in own.value.get(path, ()):
             return Unknown(f"the API token of qlop needs Sys.Audit on {path}")
-    accounts = await api_reads.ask(api, calls.accounts(), parse_accounts)
+    accounts = await api_reads.ask(api, read_calls.accounts(), parse_accounts)
     if isinstance(accounts, Unknown):
         return accounts
     found = {}
@@ -53,7 +53,7 @@ async def _of_account(
     """Ask for each guest, because PVE's list of all paths does not show the role ``NoAccess``."""
     found = {}
     for vmid in vmids:
-        call = calls.guest_permissions(account.name, vmid)
+        call = read_calls.guest_permissions(account.name, vmid)
         answer = await api_reads.ask(api, call, parse.parse_permissions)
         if isinstance(answer, Unknown):
             return answer

@@ -15,7 +15,7 @@ from qlop.model.ids import NodeName
 from qlop.model.observed.reading import Known, Unknown
 from qlop.observer.cluster import api_reads
 from qlop.ports import PortError
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.http import certificate
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse_members
@@ -57,7 +57,7 @@ async def read(api_settings: ApiSettings, servers: Sequence[Address]) -> Cluster
     """
     with contextlib.closing(ProxmoxerApi(api_settings)) as api:
         try:
-            members = parse_members.parse_members(await api.call(calls.cluster_status()))
+            members = parse_members.parse_members(await api.call(read_calls.cluster_status()))
         except PortError as error:
             if error.status == UNAUTHORIZED:
                 raise TokenRefusedError(f"{REFUSED}.") from None
@@ -76,7 +76,7 @@ async def read(api_settings: ApiSettings, servers: Sequence[Address]) -> Cluster
 async def _certificates(
     api: ProxmoxerApi, node: NodeName
 ) -> Known[parse_members.NodeCertificates] | Unknown:
-    call = calls.node_certificates(node)
+    call = read_calls.node_certificates(node)
     return await api_reads.ask(api, call, parse_members.parse_certificates, TIMEOUT_S)
 
 

@@ -10,7 +10,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.planner.ownership import ownership
 from qlop.ports import PortError, PveApi
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_agent import parse_addresses
 from qlop.remote.login import Login
 from qlop.settings.connections import GuestSshSettings
@@ -66,7 +66,7 @@ async def reach(
 async def _own_address(api: PveApi, guest: ObservedGuest) -> str:
     """Return the address that a guest itself reports, empty if it reports none."""
     try:
-        said = await api.call(calls.guest_interfaces(guest.kind, guest.node, guest.vmid))
+        said = await api.call(read_calls.guest_interfaces(guest.kind, guest.node, guest.vmid))
     except PortError:
         return ""
     found = parse_addresses(guest.kind, said)

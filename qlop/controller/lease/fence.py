@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from qlop.ports import ErrorKind, Json, PortError, PveApi, PveCall
-from qlop.pve import calls, lease_calls
+from qlop.pve.calls import lease_calls, read_calls
 
 FENCED_MAX = 100_000_000
 """Expiry times up to this one, in 1973, were set by qlop. All others were set by a person."""
@@ -59,6 +59,6 @@ class Fence:
             return await self.api.call(call)
         except PortError as error:
             with suppress(PortError):  # The client then leaves an endpoint without quorum.
-                await self.api.call(calls.cluster_status())
+                await self.api.call(read_calls.cluster_status())
             message = f"the other daemon's API token can't be expired: {error}"
             raise PortError(error.kind, message) from error

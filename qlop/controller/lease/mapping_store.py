@@ -4,7 +4,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from qlop.ports import ErrorKind, LeaseEntry, PortError, PveApi
-from qlop.pve import calls, lease_calls
+from qlop.pve.calls import lease_calls, read_calls
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,4 +35,4 @@ class MappingStore:
     async def choose_server(self) -> None:
         """Ask for the quorum. With this answer the client leaves an endpoint that has none."""
         with suppress(PortError):
-            await self.api.call(calls.cluster_status())
+            await self.api.call(read_calls.cluster_status())

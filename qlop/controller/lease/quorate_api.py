@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 
 from qlop.executor import live_guest
 from qlop.ports import ErrorKind, Json, PortError, PveApi, PveCall
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_resources
 
 ENDPOINTS_MIN = 3
@@ -45,7 +45,7 @@ class QuorateApi:
     async def _objection(self, endpoint: PveApi, call: PveCall) -> str:
         try:
             async with asyncio.timeout(ANSWER_S):
-                answer = await endpoint.call(calls.cluster_status())
+                answer = await endpoint.call(read_calls.cluster_status())
             status = live_guest.value_of(parse_resources.parse_cluster_status(answer))
         except (PortError, TimeoutError) as error:
             self._endpoints.remove(endpoint)

@@ -15,7 +15,7 @@ from qlop.model.history.restore_tests import TestResult
 from qlop.model.observed.usage import Load
 from qlop.model.plan.load_tests import Measurement
 from qlop.ports import Clock, CommandResult, PortError, PveApi
-from qlop.pve import calls
+from qlop.pve.calls import action_calls, read_calls
 from qlop.pve.parsers.parse_agent import parse_process_id, parse_program_result
 from qlop.pve.parsers.parse_usage import parse_guest_load
 
@@ -41,7 +41,7 @@ class K6:
         runner = measurement.runner
         loads: list[Load] = []
         try:
-            start = calls.agent_exec(
+            start = action_calls.agent_exec(
                 *runner, k6_script.start(measurement), k6_script.files(measurement)
             )
             pid = value_of(parse_process_id(await self.recorded.call(start)))
@@ -50,7 +50,9 @@ class K6:
             ended = f"guest {runner[1]} can't run k6: {error}"
         if isinstance(ended, str):
             with contextlib.suppress(PortError):  # Then k6 ends by itself.
-                await self.recorded.call(calls.agent_exec(*runner, k6_script.stop(measurement)))
+                await self.recorded.call(
+                    action_calls.agent_exec(*runner, k6_script.stop(measurement))
+                )
             return replace(measurement.record, result=TestResult.NOT_VERIFIED, message=ended)
         record = k6_script.judged(measurement, ended)
         if record.figures is None or not loads:
@@ -76,7 +78,9 @@ class K6:
             if reason := why_stop():
                 return f"qlop stopped it. {reason}"
             try:
-                call = calls.agent_exec(*measurement.runner, k6_script.keep_running(measurement))
+                call = action_calls.agent_exec(
+                    *measurement.runner, k6_script.keep_running(measurement)
+                )
                 signal = value_of(parse_process_id(await self.api.call(call)))
                 await self.clock.sleep(POLL)
                 await self._result(measurement, signal)  # The agent keeps it until it is read.
@@ -85,7 +89,7 @@ class K6:
                 if elapsed >= usage_at:
                     usage_at = elapsed + USAGE_EVERY_S
                     loads += parse_guest_load(
-                        await self.api.call(calls.resources()), measurement.record.vmid
+                        await self.api.call(read_calls.resources()), measurement.record.vmid
                     )
                 failures = 0
             except PortError:
@@ -96,5 +100,5 @@ class K6:
         return f"k6 did not end within {limit_s:.0f} s"
 
     async def _result(self, measurement: Measurement, pid: int) -> CommandResult | None:
-        answer = await self.api.call(calls.agent_exec_status(*measurement.runner, pid))
+        answer = await self.api.call(read_calls.agent_exec_status(*measurement.runner, pid))
         return value_of(parse_program_result(answer))

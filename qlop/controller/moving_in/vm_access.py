@@ -22,7 +22,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, NodeName, StorageId, VmId
 from qlop.model.observed.state import GuestConfig, ObservedTask
 from qlop.ports import Clock, ErrorKind, PortError, PveApi, PveCall
-from qlop.pve import calls
+from qlop.pve.calls import action_calls, read_calls
 from qlop.pve.parsers import parse
 from qlop.pve.parsers.parse_archives import parse_archives
 
@@ -68,7 +68,7 @@ class Vm:
 
     async def tasks(self, *verbs: str) -> list[ObservedTask]:
         """Return the tasks of these types, newest first."""
-        listed = await self.api.call(calls.node_tasks(self.node, self.vmid, limit=TASKS_MAX))
+        listed = await self.api.call(read_calls.node_tasks(self.node, self.vmid, limit=TASKS_MAX))
         return [task for task in value_of(parse.parse_tasks(listed)) if task.verb in verbs]
 
     async def await_tasks(self) -> None:
@@ -87,14 +87,14 @@ class Vm:
         action = ConfigureGuest(
             **self._head, digest=(await self.config()).digest, set={"onboot": value}
         )
-        await self._ensure("change of onboot", calls.call_for(action), is_set)
+        await self._ensure("change of onboot", action_calls.call_for(action), is_set)
 
     async def shut_down(self) -> None:
         """Shut the VM down, so that it also stays down after a reboot of its node."""
         await self.set_onboot("0")
         action = ShutdownGuest(**self._head, grace_s=SHUTDOWN_S, force_stop=False)
         await self._ensure(
-            "shutdown", calls.call_for(action), lambda: self.has_power(Power.STOPPED)
+            "shutdown", action_calls.call_for(action), lambda: self.has_power(Power.STOPPED)
         )
 
     async def start(self) -> None:
@@ -102,32 +102,32 @@ class Vm:
         await self.config()
         await self._ensure(
             "start",
-            calls.call_for(StartGuest(**self._head)),
+            action_calls.call_for(StartGuest(**self._head)),
             lambda: self.has_power(Power.RUNNING),
         )
 
     async def back_up(self, storage: StorageId, notes: str) -> None:
         """Make the backup with these notes. No other backup is pruned."""
         await self.config()
-        call = calls.call_for(
+        call = action_calls.call_for(
             BackUpGuest(**self._head, storage=storage, mode=BackupMode.STOP, notes=notes, due="")
         )
         await self._ensure(
             "backup",
-            calls.without_pruning(call),
+            action_calls.without_pruning(call),
             lambda: self.backup(storage, notes),
         )
 
     async def backup(self, storage: StorageId, notes: str) -> str:
         """Return the volume of the backup with these notes, empty if there is none."""
-        listed = await self.api.call(calls.guest_backups(self.node, storage, self.vmid))
+        listed = await self.api.call(read_calls.guest_backups(self.node, storage, self.vmid))
         found = value_of(parse_archives(listed, self.node, storage, verifies=False))
         return next((one.volume for one in found if one.notes == notes), "")
 
     async def restore(self, volume: str, storage: StorageId) -> None:
         """Create the VM from a backup. PVE refuses this if the VMID is in use."""
         action = RestoreGuest(**self._head, volume=volume, params={}, storage=storage)
-        await self._ensure("restore", calls.call_for(action), self._is_restored)
+        await self._ensure("restore", action_calls.call_for(action), self._is_restored)
 
     async def _is_restored(self) -> bool:
         if not any(

@@ -17,7 +17,7 @@ from qlop.model.observed.state import Observed
 from qlop.observer.limits import WantedReads
 from qlop.observer.observer import Observer
 from qlop.ports import Clock, PortError, PveApi
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse, parse_site
 
 AT_ONCE = 8
@@ -57,7 +57,7 @@ class VmCopies:
             value_of(
                 parse_site.parse_files(
                     await api.call(
-                        calls.guest_backups(node, record.backup_storage, record.old_vmid)
+                        read_calls.guest_backups(node, record.backup_storage, record.old_vmid)
                     )
                 )
             )

@@ -15,7 +15,7 @@ from qlop.model.observed.reading import Absent, Known, Reading, Unknown
 from qlop.model.status import Status, SubjectStatus
 from qlop.observer.cluster import api_reads
 from qlop.ports import Clock, PveApi
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_agent
 from qlop.render.traffic.gateways import findings_of
 
@@ -85,7 +85,9 @@ class GatewayWatch:
             return Absent()
         if guest.power is not Power.RUNNING:
             return Unknown("the guest does not run") if guest.is_in_service else Absent()
-        call = calls.agent_file(guest.node, guest.vmid, f"/var/lib/qlop-guest/{kind.value}.json")
+        call = read_calls.agent_file(
+            guest.node, guest.vmid, f"/var/lib/qlop-guest/{kind.value}.json"
+        )
         found = await api_reads.ask(self._api, call, parse_report)
         return parse_agent.parse_file_error(found.reason) if isinstance(found, Unknown) else found
 

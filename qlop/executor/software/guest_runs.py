@@ -19,7 +19,7 @@ from qlop.model.history.folds.run_fold import EXPECTS_TIMEOUT, kind_of, place_of
 from qlop.model.history.records import Intended
 from qlop.model.units import counted
 from qlop.ports import Clock, CommandResult, ErrorKind, PortError
-from qlop.pve import run_scripts
+from qlop.pve.calls import run_scripts
 from qlop.pve.software.run_records import RunReader, as_root, printable
 from qlop.secrets.store import SecretStore
 

@@ -13,7 +13,7 @@ from qlop.model.guest.run import GuestRun, RunKind, RunState
 from qlop.model.history.folds.run_fold import run_id
 from qlop.model.history.records import Intended
 from qlop.model.masking import spellings
-from qlop.pve import run_scripts
+from qlop.pve.calls import run_scripts
 from qlop.pve.software import run_records
 
 LINE_CHARS_MIN = 4

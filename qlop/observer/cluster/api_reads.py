@@ -11,7 +11,7 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig
 from qlop.ports import Json, PortError, PveApi, PveCall, RemoteShell
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_config, vmlist
 
 T = TypeVar("T")
@@ -43,10 +43,10 @@ class Listings:
 async def listings(api: PveApi, shell: RemoteShell | None) -> Listings:
     """Read the lists of the cluster. This takes four calls for any number of guests."""
     resources, status, tasks, log, versions = await asyncio.gather(
-        read(api, calls.resources()),
-        read(api, calls.cluster_status()),
-        read(api, calls.cluster_tasks()),
-        read(api, calls.cluster_log()),
+        read(api, read_calls.resources()),
+        read(api, read_calls.cluster_status()),
+        read(api, read_calls.cluster_tasks()),
+        read(api, read_calls.cluster_log()),
         _versions(shell),
     )
     return Listings(resources=resources, status=status, tasks=tasks, log=log, vmlist=versions)
@@ -101,11 +101,14 @@ async def config(
     For a running VM one call returns both. For a container this call leaves out raw ``lxc.*``
     settings (``config_with_pending_array``, PVE/GuestHelpers.pm), so two calls are needed.
     """
-    pending_call = calls.guest_pending(kind, node, vmid)
+    pending_call = read_calls.guest_pending(kind, node, vmid)
     if kind is GuestKind.VM and power is not Power.STOPPED:
         parse_both = partial(parse_config.parse_config_and_pending, kind)
         return _unchanged(before, await ask(api, pending_call, parse_both))
-    call, parse = calls.guest_config(kind, node, vmid), partial(parse_config.parse_config, kind)
+    call, parse = (
+        read_calls.guest_config(kind, node, vmid),
+        partial(parse_config.parse_config, kind),
+    )
     found = await ask(api, call, parse)
     if isinstance(found, Unknown) or power is Power.STOPPED:
         return found

@@ -8,7 +8,7 @@ from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedTask
 from qlop.observer.cluster.api_reads import Listings
 from qlop.ports import Json
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse, vmlist
 from qlop.pve.parsers.payload import FormatError, Row, objects_of
 
@@ -152,7 +152,7 @@ class ChangeLog:
         try:
             if isinstance(reading, Known):
                 rows, others = objects_of(reading.value)
-                changed = self.log.take(rows, calls.LOG_LINES)
+                changed = self.log.take(rows, read_calls.LOG_LINES)
                 self.log.skipped += others
                 return changed
             gaps.append(f"the cluster's log could not be read: {reading.reason}")

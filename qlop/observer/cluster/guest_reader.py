@@ -24,7 +24,7 @@ from qlop.observer.cluster.guest_cache import (
 from qlop.observer.cluster.read_workers import ReadJob, ReadWorkers
 from qlop.observer.limits import ObserverLimits, WantedReads
 from qlop.ports import PveApi
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_config, parse_resources
 
 T = TypeVar("T")
@@ -244,7 +244,7 @@ class GuestReader:
         seen.snapshots_due = False
         reading: Reading[object] = NOT_READ
         try:
-            call = calls.guest_snapshots(row.kind, row.node, row.vmid)
+            call = read_calls.guest_snapshots(row.kind, row.node, row.vmid)
             seen.snapshots = reading = await api_reads.ask(
                 self._api, call, parse_config.parse_snapshots
             )
@@ -263,7 +263,7 @@ class GuestReader:
         if stale is not None:
             stale.is_asking = True
         try:
-            call = calls.guest_status(row.kind, row.node, row.vmid)
+            call = read_calls.guest_status(row.kind, row.node, row.vmid)
             reading = await api_reads.ask(self._api, call, parse_resources.parse_guest_status)
         finally:
             if stale is not None:

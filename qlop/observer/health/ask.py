@@ -22,7 +22,7 @@ from qlop.model.observed.reading import Known, Unknown
 from qlop.model.secret import SecretRef
 from qlop.observer.health.checked_guest import CheckedGuest
 from qlop.ports import ErrorKind, Json, PortError, Prober, PveApi, PveCall
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_agent import parse_addresses
 from qlop.secrets.store import SecretStore
 
@@ -111,7 +111,7 @@ class CheckRunner:
     async def _ask_agent(self, checked: CheckedGuest) -> Answer:
         if checked.kind is GuestKind.CONTAINER:
             return GOOD  # Containers have no agent. The manifest check refuses this.
-        reply = await self._call(calls.agent_info(checked.node, checked.vmid))
+        reply = await self._call(read_calls.agent_info(checked.node, checked.vmid))
         return reply if isinstance(reply, Answer) else GOOD
 
     async def _call(self, call: PveCall) -> Known[Json] | Answer:
@@ -126,7 +126,7 @@ class CheckRunner:
                 return Answer(reply=Reply.UNASKED, text="PVE does not answer")
 
     async def _find_address(self, checked: CheckedGuest) -> str | Answer:
-        call = calls.guest_interfaces(checked.kind, checked.node, checked.vmid)
+        call = read_calls.guest_interfaces(checked.kind, checked.node, checked.vmid)
         reply = await self._call(call)
         if isinstance(reply, Answer):
             return replace(reply, text=f"the address of the guest is unknown: {reply.text}")

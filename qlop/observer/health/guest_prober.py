@@ -13,7 +13,7 @@ from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Unknown
 from qlop.ports import Clock, CommandResult, PortError, Prober, PveApi
-from qlop.pve import calls
+from qlop.pve.calls import action_calls, read_calls
 from qlop.pve.parsers.parse_agent import parse_process_id, parse_program_result
 
 POLL = timedelta(seconds=0.5)
@@ -72,7 +72,7 @@ class GuestProber(Prober):
         Raises:
             PortError: if the agent does not answer.
         """
-        call = calls.agent_exec(*self._runner, command)
+        call = action_calls.agent_exec(*self._runner, command)
         if headers := header_lines(check):
             call = replace(call, params={"input-data": headers})
         started = parse_process_id(await self._api.call(call))
@@ -82,7 +82,7 @@ class GuestProber(Prober):
         while waited <= 2 * check.timeout + timedelta(seconds=5):
             await self._clock.sleep(POLL)
             waited += POLL
-            call = calls.agent_exec_status(*self._runner, started.value)
+            call = read_calls.agent_exec_status(*self._runner, started.value)
             ended = parse_program_result(await self._api.call(call))
             if isinstance(ended, Unknown):
                 return CommandResult(status=-1, errors=ended.reason)

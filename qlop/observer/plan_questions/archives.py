@@ -18,7 +18,7 @@ from qlop.observer.assemble import Overview
 from qlop.observer.cluster import api_reads
 from qlop.observer.plan_questions.backups import VERIFYING
 from qlop.ports import PveApi
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_archives
 
 TIMEOUT_S = 30.0
@@ -125,12 +125,14 @@ class ArchiveReader:
         stores = list(overview.stores(BACKUP))
         nodes = sorted(overview.online)
         encrypting, lists, zones = await asyncio.gather(
-            api_reads.ask(self._api, calls.storages(), parse_archives.parse_encrypting, TIMEOUT_S),
+            api_reads.ask(
+                self._api, read_calls.storages(), parse_archives.parse_encrypting, TIMEOUT_S
+            ),
             asyncio.gather(*(self._archives(store) for store in stores)),
             asyncio.gather(
                 *(
                     api_reads.ask(
-                        self._api, calls.node_time(node), parse_archives.parse_zone, TIMEOUT_S
+                        self._api, read_calls.node_time(node), parse_archives.parse_zone, TIMEOUT_S
                     )
                     for node in nodes
                 )
@@ -153,7 +155,7 @@ class ArchiveReader:
             storage=store.storage,
             verifies=store.plugin in VERIFYING,
         )
-        call = calls.storage_backups(store.node, store.storage)
+        call = read_calls.storage_backups(store.node, store.storage)
         return await api_reads.ask(self._api, call, parse_answer, TIMEOUT_S)
 
     async def _pruned(self, asked: PruneRequest, overview: Overview) -> Pruned:
@@ -163,7 +165,7 @@ class ArchiveReader:
             *(
                 api_reads.ask(
                     self._api,
-                    calls.prune_preview(store.node, asked),
+                    read_calls.prune_preview(store.node, asked),
                     parse_archives.parse_pruned,
                     PREVIEW_TIMEOUT_S,
                 )

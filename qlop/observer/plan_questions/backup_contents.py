@@ -10,7 +10,7 @@ from qlop.model.observed.state import BackupContent
 from qlop.observer.assemble import Overview
 from qlop.observer.cluster import api_reads
 from qlop.ports import PveApi
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_backup_content
 
 TIMEOUT_S = 30.0
@@ -50,7 +50,7 @@ class BackupContentReader:
         for store in overview.stores(frozenset({"backup"})):
             if store.storage != storage:
                 continue
-            call = calls.backup_config(store.node, volume)
+            call = read_calls.backup_config(store.node, volume)
             parse = partial(parse_backup_content.parse_backup_config, kind)
             reading = await api_reads.ask(self._api, call, parse, TIMEOUT_S)
             if isinstance(reading, Known):

@@ -14,7 +14,7 @@ from qlop.observer.assemble import Overview
 from qlop.observer.cluster import api_reads
 from qlop.observer.limits import ObserverLimits
 from qlop.ports import PveApi
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse
 
 VERIFYING = frozenset({"pbs"})
@@ -76,7 +76,7 @@ class BackupReader:
         found: list[ObservedBackup] = []
         gaps: list[str] = []
         for store in stores:
-            call = calls.guest_backups(store.node, store.storage, vmid)
+            call = read_calls.guest_backups(store.node, store.storage, vmid)
             parse_answer = partial(
                 parse.parse_backups,
                 node=store.node,

@@ -9,7 +9,7 @@ from qlop.model.ids import VmId
 from qlop.model.observed.balancer import BalancerQuestion, ObservedBalancer
 from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.ports import PortError, PveApi
-from qlop.pve import calls
+from qlop.pve.calls import action_calls, read_calls
 from qlop.pve.parsers.parse_agent import parse_process_id, parse_program_result
 from qlop.pve.traffic import haproxy_socket
 
@@ -64,12 +64,14 @@ class BalancerReader:
 
     async def _run(self, question: BalancerQuestion) -> Reading[ObservedBalancer]:
         node, vmid = question.node, question.vmid
-        call = calls.agent_exec(node, vmid, haproxy_socket.read_command(question.certificates))
+        call = action_calls.agent_exec(
+            node, vmid, haproxy_socket.read_command(question.certificates)
+        )
         pid = parse_process_id(await self._api.call(replace(call, only_reads=True)))
         if not isinstance(pid, Known):
             return pid
         while True:
-            answer = await self._api.call(calls.agent_exec_status(node, vmid, pid.value))
+            answer = await self._api.call(read_calls.agent_exec_status(node, vmid, pid.value))
             result = parse_program_result(answer)
             if not isinstance(result, Known):
                 return result

@@ -14,7 +14,7 @@ from qlop.model.observed.reading import Known, Unknown
 from qlop.model.subject import SubjectKind
 from qlop.observer.cluster import api_reads
 from qlop.ports import PveApi
-from qlop.pve import calls, object_calls
+from qlop.pve.calls import object_calls, read_calls
 from qlop.pve.parsers import parse, parse_objects
 
 TIMEOUT_S = 5.0
@@ -44,7 +44,7 @@ class ObjectReader:
         due = sorted(set(wanted) - kept.keys(), key=lambda kind: kind.value)
         if due:
             given = await api_reads.ask(
-                self._api, calls.permissions(), parse.parse_permissions, TIMEOUT_S
+                self._api, read_calls.permissions(), parse.parse_permissions, TIMEOUT_S
             )
             for kind in due:
                 kept[kind] = ObservedObjects(

@@ -14,7 +14,7 @@ from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.observer.cluster import api_reads
 from qlop.observer.plan_questions.guest_tasks import tasks_in
 from qlop.ports import PveApi
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_backup_content
 
 TIMEOUT_S = 30.0
@@ -37,7 +37,7 @@ class PastReader:
         """Read the tasks of a user from the task lists of all nodes."""
         if self.tasks is not None:
             return
-        found = await tasks_in(self._api, [calls.user_tasks(node, user) for node in nodes])
+        found = await tasks_in(self._api, [read_calls.user_tasks(node, user) for node in nodes])
         self.tasks = found.value if isinstance(found, Known) else ()
 
     async def read_archived(self, uses: VmidUses | None, guests: frozenset[VmId]) -> None:
@@ -54,7 +54,7 @@ class PastReader:
 
         async def read(backup: StoredVolume) -> ArchivedGuest | None:
             async with limit:
-                call = calls.backup_config(backup.node, backup.volume)
+                call = read_calls.backup_config(backup.node, backup.volume)
                 answer = await api_reads.read(self._api, call, TIMEOUT_S)
             if not isinstance(answer, Known):
                 return None

@@ -13,7 +13,7 @@ from qlop.model.guest.guest_file import FileLocation, ObservedFile
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Reading, Unknown
 from qlop.ports import PortError, PveApi
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_agent
 
 PERIOD = timedelta(minutes=5)
@@ -57,7 +57,7 @@ class GuestFileReader:
 
     async def _read(self, file: FileLocation) -> Reading[ObservedFile]:
         try:
-            answer = await self._api.call(calls.agent_file(file.node, file.vmid, file.path))
+            answer = await self._api.call(read_calls.agent_file(file.node, file.vmid, file.path))
         except PortError as error:
             return parse_agent.parse_file_error(str(error))
         return parse_agent.parse_file(answer)

@@ -11,7 +11,7 @@ from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import ObservedTask
 from qlop.observer.cluster import api_reads
 from qlop.ports import PveApi, PveCall
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse
 
 TIMEOUT_S = 30.0
@@ -34,7 +34,7 @@ class GuestTaskReader:
         kept = {vmid: reading for vmid, reading in self.readings.items() if vmid in wanted}
         all_nodes = sorted(nodes)  # The guest may have been on any of them.
         for vmid in sorted(wanted - kept.keys()):
-            lists = [calls.node_tasks(node, vmid) for node in all_nodes]
+            lists = [read_calls.node_tasks(node, vmid) for node in all_nodes]
             kept[vmid] = await tasks_in(self._api, lists)
         self.readings = kept
 

@@ -16,7 +16,7 @@ from qlop.model.subject import SubjectKind
 from qlop.observer.assemble import Overview
 from qlop.observer.cluster import api_reads
 from qlop.ports import Json, PveApi, PveCall
-from qlop.pve import calls, object_calls
+from qlop.pve.calls import object_calls, read_calls
 from qlop.pve.parsers import parse, parse_objects, parse_site
 
 T = TypeVar("T")
@@ -67,15 +67,19 @@ class SiteReader:
             if store.storage in storages and store.active and store.node in nodes
         ]
         rights, pools, bridges, files = await asyncio.gather(
-            self._ask(calls.permissions(), parse.parse_permissions),
+            self._ask(read_calls.permissions(), parse.parse_permissions),
             self._ask(object_calls.listing(SubjectKind.POOL), parse_site.parse_pools),
             asyncio.gather(
-                *(self._ask(calls.node_bridges(node), parse_site.parse_bridges) for node in nodes)
+                *(
+                    self._ask(read_calls.node_bridges(node), parse_site.parse_bridges)
+                    for node in nodes
+                )
             ),
             asyncio.gather(
                 *(
                     self._ask(
-                        calls.storage_volumes(store.node, store.storage), parse_site.parse_files
+                        read_calls.storage_volumes(store.node, store.storage),
+                        parse_site.parse_files,
                     )
                     for store in stores
                 )

@@ -15,7 +15,7 @@ from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.observer.assemble import Overview
 from qlop.observer.cluster import api_reads
 from qlop.ports import PveApi
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_site
 
 TIMEOUT_S = 30.0
@@ -58,7 +58,7 @@ class VmidUseReader:
     async def _read(self, overview: Overview) -> VmidUses:
         stores, unread = [*overview.stores(_RELEVANT)], [*_unavailable(overview)]
         in_jobs = await api_reads.ask(
-            self._api, calls.backup_jobs(), parse_site.parse_job_vmids, TIMEOUT_S
+            self._api, read_calls.backup_jobs(), parse_site.parse_job_vmids, TIMEOUT_S
         )
         answers = await asyncio.gather(*(self._volumes(store) for store in stores))
         volumes: dict[VmId, StoredVolume] = {}
@@ -79,7 +79,7 @@ class VmidUseReader:
         )
 
     async def _volumes(self, store: ObservedStorage) -> Known[tuple[StoredVolume, ...]] | Unknown:
-        call = calls.storage_volumes(store.node, store.storage)
+        call = read_calls.storage_volumes(store.node, store.storage)
         answer = await api_reads.read(self._api, call, TIMEOUT_S)
         if isinstance(answer, Unknown):
             return Unknown(f"storage {store.storage} on {store.node} does not answer")

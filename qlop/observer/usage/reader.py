@@ -16,7 +16,7 @@ from qlop.observer.cluster import api_reads
 from qlop.observer.usage import listed
 from qlop.observer.usage.listed import GuestLoads, StorageKey
 from qlop.ports import Clock, Json, PveApi, PveCall
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_usage
 from qlop.pve.parsers.payload import Row
 
@@ -119,7 +119,7 @@ class UsageReader:
         reads = self._reads[vmid] = _Reads(at=now, failures=before.failures if before else 0)
         load = observed.usage.guests.get(vmid)
         if load is not None and load.memory_share >= PAGING_FROM:
-            call = calls.guest_status(guest.kind, guest.node, vmid)
+            call = read_calls.guest_status(guest.kind, guest.node, vmid)
             faults = await self._ask(call, parse_usage.parse_page_faults)
             reads.page_faults = faults.value if isinstance(faults, Known) else None
         has_agent = isinstance(guest.config, Known) and guest.config.value.has_agent
@@ -127,7 +127,7 @@ class UsageReader:
         self._details[vmid] = replace(details, page_faults_per_s=_fault_rate(before, reads))
 
     async def _ask_agent(self, guest: ObservedGuest, reads: _Reads) -> VmDetails:
-        call = calls.agent_file_systems(guest.node, guest.vmid)
+        call = read_calls.agent_file_systems(guest.node, guest.vmid)
         found = await self._ask(call, parse_usage.parse_file_systems)
         if isinstance(found, Known):
             reads.failures = 0
@@ -144,7 +144,7 @@ class UsageReader:
             if now < self._growth_due.get(key, now):
                 continue
             self._growth_due[key] = now + STORAGE_EVERY
-            call = calls.storage_history(store.node, store.storage)
+            call = read_calls.storage_history(store.node, store.storage)
             found = await self._ask(call, parse_usage.parse_storage_history)
             self._growth[key] = daily_growth(found.value) if isinstance(found, Known) else None
 

@@ -31,7 +31,7 @@ from urllib3.exceptions import HTTPError
 
 from qlop.model.observed.reading import Known
 from qlop.ports import ErrorKind, Json, Method, PortError, PveApi, PveCall, Scalar
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.http import no_answer, tls
 from qlop.pve.http.answer import HttpAnswer, NoAnswerError, data_of, date_of, utf8_reason
 from qlop.pve.http.endpoints import Endpoints
@@ -53,7 +53,7 @@ MUTATION_MARGIN_S = 5.0
 BODY_BYTES_MAX = 16 * 1024 * 1024
 """The list of 10,000 guests has about 4 MiB. Each worker may hold one such answer."""
 _CHUNK_BYTES = 1024 * 1024
-_STATUS_ROUTE = calls.cluster_status().route
+_STATUS_ROUTE = read_calls.cluster_status().route
 
 CallHook = Callable[[str, Method, int, float], None]
 """Receives route, method, HTTP status (0: no answer) and seconds of each request."""

@@ -8,9 +8,9 @@ from qlop.model.guest.run import INTERRUPTED, GuestRun, GuestRuns, RunKind, RunP
 from qlop.model.masking import Masker
 from qlop.model.observed.reading import Absent, Known
 from qlop.ports import ErrorKind, GuestLogins, PortError, PveApi
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
+from qlop.pve.calls.run_scripts import RECORDS
 from qlop.pve.parsers import parse_agent
-from qlop.pve.run_scripts import RECORDS
 
 READ_S = 20.0
 RECORDS_CHARS_MAX = 8192
@@ -75,7 +75,7 @@ async def read_through_agent(api: PveApi, place: RunPlace, path: str) -> str:
         PortError: if this is unknown.
     """
     try:
-        answer = await api.call(calls.agent_file(place.node, place.vmid, path))
+        answer = await api.call(read_calls.agent_file(place.node, place.vmid, path))
     except PortError as error:
         if isinstance(parse_agent.parse_file_error(str(error)), Absent):
             return ""

@@ -31,7 +31,7 @@ from qlop.observer.observer import Observer, WantedReads
 from qlop.planner import planner
 from qlop.planner.adoption import adopt_guest
 from qlop.planner.audit.audit import audit
-from qlop.pve import calls
+from qlop.pve.calls import action_calls
 from tests import virtual_time
 from tests.contract import schema_table
 from tests.contract.recordings import SCHEMAS
@@ -108,7 +108,7 @@ class ExistingCluster:
         api = InProcessApi(self.lab.cluster, clock)
         for planned in plan.actions:
             if not planned.after:
-                await api.call(calls.call_for(planned.action))
+                await api.call(action_calls.call_for(planned.action))
         self.lab.now = clock.now().timestamp()
 
     def config_of(self, vmid: int) -> Raw:

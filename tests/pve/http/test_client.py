@@ -19,7 +19,7 @@ import pytest
 from pydantic import SecretStr
 
 from qlop.ports import ErrorKind, Json, Method, PortError, PveCall
-from qlop.pve import calls
+from qlop.pve.calls import read_calls
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.http.endpoints import REST_MAX_S
 from qlop.settings.connections import ApiSettings
@@ -347,7 +347,7 @@ def test_node_without_quorum_is_asked_last(certificate: Certificate) -> None:
         both = settings(cut_off.authority, majority.authority, ca_file=certificate.ca_file)
         with client(both) as api:
             for _ in range(3):
-                asyncio.run(api.call(calls.cluster_status()))
+                asyncio.run(api.call(read_calls.cluster_status()))
 
     assert (len(cut_off.requests), len(majority.requests)) == (1, 2)
 

@@ -1,8 +1,4 @@
-"""Return the call of the PVE API for each action and each read.
-
-Pure: a call depends only on its action. Paths, parameter names and types are valid for PVE 8.2 to
-9.2 (``docs/compatibility.md``).
-"""
+"""Return the call of the PVE API that carries out an action."""
 
 import re
 from collections.abc import Mapping
@@ -51,14 +47,10 @@ from qlop.model.action.action import (
 )
 from qlop.model.guest.device import pve_size
 from qlop.model.guest.guest import GuestKind
-from qlop.model.ids import NodeName, StorageId, Upid, VmId
-from qlop.model.observed.archive import PruneRequest
+from qlop.model.ids import NodeName, VmId
 from qlop.ports import Method, PveCall, Scalar
-from qlop.pve import file_script, object_calls, run_scripts
+from qlop.pve.calls import file_script, object_calls, run_scripts
 from qlop.pve.traffic import haproxy_socket
-
-LOG_LINES = 200
-"""The number of lines in one read of the cluster's log. PVE keeps a few thousand."""
 
 _ALLOCATION = re.compile(r"(?:file=)?[^/:\s]+:(?:\d+(?:\.\d+)?|cloudinit)(?:,|$)")
 """``STORAGE:GIB`` allocates a new volume (``$NEW_DISK_RE``, PVE/QemuServer/Drive.pm)."""
@@ -307,105 +299,6 @@ def _migration(action: MigrateGuest) -> Mapping[str, Scalar]:
     return params
 
 
-def _read(route: str, at: Mapping[str, str | int] | None = None, **params: Scalar) -> PveCall:
-    return PveCall(method=Method.GET, route=route, at=at or {}, params=params)
-
-
-def version() -> PveCall:
-    """Read the version of the node that answers."""
-    return _read("/version")
-
-
-def permissions() -> PveCall:
-    """Read the privileges of the token, by path."""
-    return _read("/access/permissions")
-
-
-def guest_permissions(account: str, vmid: VmId) -> PveCall:
-    """Read the privileges of a user or token on a guest."""
-    return _read("/access/permissions", userid=account, path=f"/vms/{vmid}")
-
-
-def accounts() -> PveCall:
-    """Read the users with their API tokens."""
-    return _read("/access/users", full=1)
-
-
-def resources() -> PveCall:
-    """Read the list of all guests, nodes and storages."""
-    return _read("/cluster/resources")
-
-
-def cluster_status() -> PveCall:
-    """Read whether the cluster has a quorum, and which nodes are online."""
-    return _read("/cluster/status")
-
-
-def cluster_tasks() -> PveCall:
-    """Read the recent tasks of all nodes."""
-    return _read("/cluster/tasks")
-
-
-def cluster_log(lines: int = LOG_LINES) -> PveCall:
-    """Read the newest lines of the cluster's log."""
-    return _read("/cluster/log", max=lines)
-
-
-def guest_config(kind: GuestKind, node: NodeName, vmid: VmId) -> PveCall:
-    """Read a guest's configuration as it will be after the pending changes."""
-    return _guest_read(kind, node, vmid, "config")
-
-
-def guest_pending(kind: GuestKind, node: NodeName, vmid: VmId) -> PveCall:
-    """Read the current and the pending value of each option of a guest."""
-    return _guest_read(kind, node, vmid, "pending")
-
-
-def guest_status(kind: GuestKind, node: NodeName, vmid: VmId) -> PveCall:
-    """Read a guest's status from its node. It is newer than the one in the list of guests."""
-    return _guest_read(kind, node, vmid, "status/current")
-
-
-def guest_snapshots(kind: GuestKind, node: NodeName, vmid: VmId) -> PveCall:
-    """Read a guest's snapshots."""
-    return _guest_read(kind, node, vmid, "snapshot")
-
-
-def _guest_read(kind: GuestKind, node: NodeName, vmid: VmId, path: str) -> PveCall:
-    return _read(f"/nodes/{{node}}/{kind.value}/{{vmid}}/{path}", {"node": node, "vmid": vmid})
-
-
-def agent_info(node: NodeName, vmid: VmId) -> PveCall:
-    """Read the version and commands of a VM's guest agent, to see whether it answers.
-
-    It answers this even while a backup has frozen the file systems. ``ping`` would be a POST.
-    """
-    return _guest_read(GuestKind.VM, node, vmid, "agent/info")
-
-
-def agent_file_systems(node: NodeName, vmid: VmId) -> PveCall:
-    """Read the sizes of the file systems in a VM from its guest agent."""
-    return _guest_read(GuestKind.VM, node, vmid, "agent/get-fsinfo")
-
-
-def guest_history(kind: GuestKind, node: NodeName, vmid: VmId, period: str) -> PveCall:
-    """Read the usage of a guest during the last hour, day, week, month or year."""
-    at: dict[str, str | int] = {"node": node, "vmid": vmid}
-    return _read(f"/nodes/{{node}}/{kind.value}/{{vmid}}/rrddata", at, timeframe=period)
-
-
-def storage_history(node: NodeName, storage: StorageId) -> PveCall:
-    """Read the used space of a storage during the last week."""
-    at = {"node": node, "storage": storage}
-    return _read("/nodes/{node}/storage/{storage}/rrddata", at, timeframe="week")
-
-
-def agent_file(node: NodeName, vmid: VmId, path: str) -> PveCall:
-    """Read a file in a VM through its guest agent."""
-    route = "/nodes/{node}/qemu/{vmid}/agent/file-read"
-    return _read(route, {"node": node, "vmid": vmid}, file=path)
-
-
 def agent_exec(node: NodeName, vmid: VmId, command: tuple[str, ...], stdin: str = "") -> PveCall:
     """Start a program in a VM through its guest agent. The answer has its process id."""
     return PveCall(
@@ -415,102 +308,3 @@ def agent_exec(node: NodeName, vmid: VmId, command: tuple[str, ...], stdin: str 
         params={"input-data": stdin} if stdin else {},
         arrays={"command": command},
     )
-
-
-def agent_exec_status(node: NodeName, vmid: VmId, pid: int) -> PveCall:
-    """Read whether a program in a VM has ended. PVE returns its result only once."""
-    return _read(
-        "/nodes/{node}/qemu/{vmid}/agent/exec-status", {"node": node, "vmid": vmid}, pid=pid
-    )
-
-
-def guest_interfaces(kind: GuestKind, node: NodeName, vmid: VmId) -> PveCall:
-    """Read the network interfaces of a running guest. For a VM, its agent answers."""
-    path = "agent/network-get-interfaces" if kind is GuestKind.VM else "interfaces"
-    return _guest_read(kind, node, vmid, path)
-
-
-def task_status(node: NodeName, upid: Upid) -> PveCall:
-    """Read whether a task runs, and its exit status."""
-    return _read("/nodes/{node}/tasks/{upid}/status", {"node": node, "upid": upid})
-
-
-def task_log(node: NodeName, upid: Upid, *, limit: int) -> PveCall:
-    """Read the first ``limit`` lines of a task's log."""
-    return _read("/nodes/{node}/tasks/{upid}/log", {"node": node, "upid": upid}, limit=limit)
-
-
-def node_tasks(node: NodeName, vmid: VmId, *, limit: int = 50) -> PveCall:
-    """Read the newest tasks of a guest on one node, including running ones."""
-    return _read("/nodes/{node}/tasks", {"node": node}, vmid=vmid, limit=limit, source="all")
-
-
-def guest_backups(node: NodeName, storage: StorageId, vmid: VmId) -> PveCall:
-    """Read the backups of a guest on a storage."""
-    return _read(
-        "/nodes/{node}/storage/{storage}/content",
-        {"node": node, "storage": storage},
-        content="backup",
-        vmid=vmid,
-    )
-
-
-def storage_backups(node: NodeName, storage: StorageId) -> PveCall:
-    """Read the backups of all guests on a storage."""
-    place = {"node": node, "storage": storage}
-    return _read("/nodes/{node}/storage/{storage}/content", place, content="backup")
-
-
-def prune_preview(node: NodeName, asked: PruneRequest) -> PveCall:
-    """Read which backups of a guest would be deleted. This changes nothing."""
-    return _read(
-        "/nodes/{node}/storage/{storage}/prunebackups",
-        {"node": node, "storage": asked.storage},
-        vmid=asked.vmid,
-        type=asked.kind.value,
-        **{"prune-backups": asked.keep},
-    )
-
-
-def storages() -> PveCall:
-    """Read the settings of all storages that the token may see."""
-    return _read("/storage")
-
-
-def node_time(node: NodeName) -> PveCall:
-    """Read the time and the time zone of a node."""
-    return _read("/nodes/{node}/time", {"node": node})
-
-
-def node_certificates(node: NodeName) -> PveCall:
-    """Read the CA of the cluster, and the certificates of a node."""
-    return _read("/nodes/{node}/certificates/info", {"node": node})
-
-
-def storage_volumes(node: NodeName, storage: StorageId) -> PveCall:
-    """Read all volumes on a storage."""
-    return _read("/nodes/{node}/storage/{storage}/content", {"node": node, "storage": storage})
-
-
-def backup_jobs() -> PveCall:
-    """Read the backup jobs."""
-    return _read("/cluster/backup")
-
-
-def backup_config(node: NodeName, volume: str) -> PveCall:
-    """Read the guest configuration in a backup."""
-    return _read("/nodes/{node}/vzdump/extractconfig", {"node": node}, volume=volume)
-
-
-def user_tasks(node: NodeName, user: str, *, limit: int = 1000) -> PveCall:
-    """Read the newest tasks of a user and of the user's tokens on one node.
-
-    The filter must not contain the token (``node_tasks`` in PVE/API2/Tasks.pm).
-    """
-    name = user.partition("!")[0]
-    return _read("/nodes/{node}/tasks", {"node": node}, userfilter=name, limit=limit, source="all")
-
-
-def node_bridges(node: NodeName) -> PveCall:
-    """Read the bridges and virtual networks of a node that the token may use."""
-    return _read("/nodes/{node}/network", {"node": node}, type="any_bridge")
