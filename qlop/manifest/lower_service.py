@@ -19,8 +19,10 @@ from qlop.manifest.lower.exporters import with_exporters
 from qlop.manifest.lower.software import provision
 from qlop.manifest.lower.traffic.access import declared_access
 from qlop.manifest.schema import windows
-from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE, ClusterSpec, PolicyPart, ServiceSpec
+from qlop.manifest.schema.cluster.policy import PolicyPart
+from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE, ClusterSpec
 from qlop.manifest.schema.guest.lifecycle import Changes, Placement, Shutdown
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.traffic.balancer import Publish
 from qlop.manifest.yaml.positions import Path
 from qlop.model.desired import state

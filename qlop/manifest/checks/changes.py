@@ -5,7 +5,8 @@ from collections.abc import Iterator, Mapping
 from qlop.manifest.checks.windows import check_windows, names_of
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema import suggestions
-from qlop.manifest.schema.documents import ClusterSpec, ServiceSpec
+from qlop.manifest.schema.documents import ClusterSpec
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.model.desired.change_policy import NON_OPTION_FIELDS
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind

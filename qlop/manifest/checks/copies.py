@@ -5,7 +5,7 @@ from dataclasses import fields
 from datetime import timedelta
 
 from qlop.manifest.inherit.resolve import ValueOrigins
-from qlop.manifest.schema.documents import ServiceSpec
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.model.desired.retention import Retention
 from qlop.model.desired.schedule import longest_pause, parse_schedule, pve_calendar_event
 from qlop.model.desired.scheduled_snapshot import DAYS_MAX, SNAPSHOTS_MAX

@@ -11,8 +11,8 @@ from itertools import islice
 
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.lower import devices, options
-from qlop.manifest.schema.documents import ServiceSpec
 from qlop.manifest.schema.guest.hardware import Network
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.schema.values.placeholder import fill
 from qlop.manifest.yaml.positions import Path

@@ -4,8 +4,9 @@ from collections.abc import Iterator
 
 from qlop.manifest.checks.windows import check_windows
 from qlop.manifest.inherit.resolve import ValueOrigins
-from qlop.manifest.schema.documents import ClusterSpec, ServiceSpec
+from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.guest.health_and_updates import Check, Heal
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding
 

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.lower import devices
-from qlop.manifest.schema.documents import ServiceSpec
 from qlop.manifest.schema.guest.hardware import Network
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding

@@ -7,7 +7,8 @@ from qlop.manifest.checks.windows import check_window
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.lower.software.provision import files_of
 from qlop.manifest.schema import suggestions
-from qlop.manifest.schema.documents import ClusterSpec, ServiceSpec
+from qlop.manifest.schema.documents import ClusterSpec
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.software.provision import OsUpdates, Provision
 from qlop.manifest.yaml.positions import Path
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile

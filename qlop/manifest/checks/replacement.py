@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.lower import devices
-from qlop.manifest.schema.documents import ServiceSpec
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding
 

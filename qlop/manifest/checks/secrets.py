@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping
 from qlop import age
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.lower import secrets
-from qlop.manifest.schema.documents import ServiceSpec
 from qlop.manifest.schema.secrets import Header, SecretUse
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding
 from qlop.model.masking import is_secret_name

@@ -16,7 +16,8 @@ from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.lower import options
 from qlop.manifest.schema import suggestions
 from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE as DEFAULT_RANGE
-from qlop.manifest.schema.documents import ClusterSpec, ServiceSpec
+from qlop.manifest.schema.documents import ClusterSpec
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from qlop.manifest.export import devices
 from qlop.manifest.export.option_reader import OptionReader
 from qlop.manifest.lower import option_map
-from qlop.manifest.schema.documents import ServiceSpec
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.observed.state import GuestConfig, ObservedGuest

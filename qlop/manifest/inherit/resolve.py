@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from qlop.manifest.inherit import merge, vm_or_container
 from qlop.manifest.inherit.merge import Base, Layer
 from qlop.manifest.schema import suggestions
-from qlop.manifest.schema.documents import ServiceSpec
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.validate import Entry, error
 from qlop.manifest.yaml.document import Document
 from qlop.manifest.yaml.positions import Path, Yaml, path_text

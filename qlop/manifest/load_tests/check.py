@@ -5,8 +5,9 @@ from datetime import timedelta
 
 from qlop.manifest.checks.guest_files import CONTENT_BYTES_MAX
 from qlop.manifest.inherit.resolve import ValueOrigins
-from qlop.manifest.schema.documents import ClusterSpec, ServiceSpec
+from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.load_tests.load_test import LoadTest
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.model.desired.contact_address import gateway
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.finding import Finding

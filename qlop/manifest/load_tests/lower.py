@@ -3,7 +3,7 @@
 from datetime import timedelta
 from hashlib import sha256
 
-from qlop.manifest.schema.documents import ServiceSpec
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.model.desired.load_tests.load_test import DesiredLoadTest
 from qlop.model.ids import GuestName
 

@@ -6,15 +6,14 @@ from datetime import timedelta
 from qlop.manifest.lower import cluster_objects, restore_tests
 from qlop.manifest.lower.traffic import networks
 from qlop.manifest.schema import windows
-from qlop.manifest.schema.documents import (
-    DEFAULT_VMID_RANGE,
+from qlop.manifest.schema.cluster.policy import (
     BackoffPart,
-    ClusterSpec,
     FusePart,
     LostServices,
     PolicyPart,
     PrunePart,
 )
+from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE, ClusterSpec
 from qlop.manifest.schema.restore_tests import RestoreProofPart
 from qlop.manifest.schema.validate import Entry, error
 from qlop.manifest.yaml.positions import Path

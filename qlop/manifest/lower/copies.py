@@ -1,8 +1,9 @@
 """Convert the backups and the scheduled snapshots of a service."""
 
 from qlop.manifest.schema import windows
-from qlop.manifest.schema.documents import ClusterSpec, ServiceSpec
+from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.guest.lifecycle import Snapshots
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.model.desired import state
 from qlop.model.desired.backup import BackupMode, BackupPolicy
 from qlop.model.desired.retention import Retention

@@ -5,8 +5,8 @@ from typing import Any
 
 from qlop.manifest.lower import option_map
 from qlop.manifest.schema.base import ManifestModel
-from qlop.manifest.schema.documents import ServiceSpec
 from qlop.manifest.schema.guest.hardware import Disk, MountPoint, Network
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values.placeholder import fill
 from qlop.model.desired.state import DesiredDisk, DesiredNic
 from qlop.model.guest.device import CLOUD_INIT_VOLUME

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from qlop.manifest.schema.documents import ServiceSpec
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import placeholder
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.exporter import Exporter

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 
 from qlop.manifest.lower import secrets
-from qlop.manifest.schema.documents import ServiceSpec
 from qlop.manifest.schema.guest.guest_files import GuestFile
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.model.guest.guest_file import DesiredFile
 
 

@@ -6,8 +6,8 @@ from typing import Any
 
 from qlop.manifest.lower import secrets
 from qlop.manifest.schema import windows
-from qlop.manifest.schema.documents import ServiceSpec
 from qlop.manifest.schema.guest import health_and_updates
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.model.desired.healing import HealingMode, HealingRule, HealingStep, StepKind
 from qlop.model.desired.maintenance_window import Window
 from qlop.model.desired.rollout import ReplacementOrder, Rollback, RollbackMode, Update

@@ -6,7 +6,7 @@ Settings that are not in the manifest are not converted, so that they stay uncha
 from collections.abc import Mapping
 
 from qlop.manifest.lower import devices, option_map
-from qlop.manifest.schema.documents import ServiceSpec
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values.placeholder import fill
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.option import canonical

@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Mapping
 from hashlib import sha256
 
-from qlop.manifest.schema.documents import ServiceSpec
 from qlop.manifest.schema.secrets import FileSecret, Header, Password, SecretUse
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model import secret
 from qlop.model.secret import SecretKind, SecretRef

@@ -7,8 +7,9 @@ from pydantic.alias_generators import to_camel
 
 from qlop.manifest.schema import jsonschema, suggestions
 from qlop.manifest.schema.base import ManifestModel
-from qlop.manifest.schema.documents import KINDS, GuestSpec, Metadata
+from qlop.manifest.schema.documents import KINDS, Metadata
 from qlop.manifest.schema.jsonschema import Json, JsonObject
+from qlop.manifest.schema.service import GuestSpec
 
 _INTRODUCTION = """\
 # Manifest reference

@@ -7,7 +7,7 @@ from hashlib import sha256
 
 from qlop.manifest.lower import secrets
 from qlop.manifest.schema import windows
-from qlop.manifest.schema.documents import ServiceSpec
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.software.provision import Provision
 from qlop.model.desired.maintenance_window import Window
 from qlop.model.desired.manifest_files import SourceFile

@@ -1,6 +1,6 @@
 """Convert ``allowFrom`` of one service. The addresses are added when all services are known."""
 
-from qlop.manifest.schema.documents import ServiceSpec
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.traffic.access import AccessPart
 from qlop.model.desired.traffic.access import Access, AccessMode, Allowed
 

@@ -1,0 +1,210 @@
+"""The schema of a service, and of the keys that it can inherit."""
+
+from typing import Literal
+
+from pydantic import Field
+
+from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.guest import (
+    backups,
+    guest_files,
+    hardware,
+    health_and_updates,
+    lifecycle,
+)
+from qlop.manifest.schema.guest.exporters import Exporter
+from qlop.manifest.schema.load_tests.load_test import LoadTest
+from qlop.manifest.schema.software.provision import OsUpdates, Provision
+from qlop.manifest.schema.traffic.access import AccessPart, AllowFrom
+from qlop.manifest.schema.traffic.balancer import Publish
+from qlop.manifest.schema.values import field_types, pve_limits
+from qlop.manifest.schema.windows import WindowOrName
+
+MAX_REPLICAS = 1000
+
+GuestType = Literal["vm", "container"]
+
+
+class GuestSpec(ManifestModel):
+    """All settings of a guest. Settings without a value are not changed in PVE."""
+
+    type: GuestType | None = Field(None, description="A virtual machine or an LXC container.")
+    source: hardware.Source | None = Field(None, description="Where a new guest comes from.")
+    vmid_range: field_types.VmIdRange | None = Field(
+        None, description="VMIDs for new guests; by default the cluster's `vmidRange`."
+    )
+    power: Literal["running", "stopped"] | None = Field(
+        None, description="Whether the guest should run; `running` by default."
+    )
+    when_missing: Literal["hold", "recreate"] | None = Field(
+        None,
+        description="What to do if a guest has run and no longer exists, because somebody"
+        " deleted it. `hold` (the default): create nothing, and show how to"
+        " restore it. `recreate`: create an empty one; only for services whose"
+        " guests have no data.",
+    )
+    cpu: hardware.Cpu | None = Field(None, description="The processor.")
+    memory: field_types.Memory | None = Field(
+        None, description="Memory. Required, because it is needed to choose a node."
+    )
+    balloon: field_types.SizeOrZero | None = Field(
+        None,
+        description="VM: the memory that the VM keeps when the node runs short; `0B` disables"
+        " the balloon device.",
+    )
+    swap: field_types.SizeOrZero | None = Field(None, description="Container: swap space.")
+    machine: field_types.Machine | None = Field(None, description="VM: machine type (`q35`).")
+    bios: pve_limits.Bios | None = Field(None, description="VM: firmware.")
+    efi_disk: hardware.EfiDisk | None = Field(None, description="VM: disk for the UEFI variables.")
+    tpm: hardware.Tpm | None = Field(None, description="VM: a trusted platform module.")
+    os_type: pve_limits.GuestOs | None = Field(
+        None,
+        description="Operating system: `l26` (Linux) or `win11` for a VM; for a container its"
+        " distribution, which PVE detects.",
+    )
+    scsi_controller: pve_limits.ScsiController | None = Field(
+        None,
+        description="VM: controller of the scsi disks; `virtio-scsi-single` is the best choice.",
+    )
+    disks: list[hardware.Disk] | None = Field(
+        None, description="VM: disks. Other disks of the VM stay unchanged."
+    )
+    rootfs: hardware.RootFs | None = Field(None, description="Container: root file system.")
+    mount_points: list[hardware.MountPoint] | None = Field(
+        None,
+        description="Container: additional volumes. Other volumes of the container stay"
+        " unchanged.",
+    )
+    networks: list[hardware.Network] | None = Field(
+        None,
+        description="All network interfaces: others are removed. Without this key they stay"
+        " unchanged.",
+    )
+    allow_from: AllowFrom | None = Field(
+        None, description="Who may reach the guests. See [access](access.md)."
+    )
+    access: AccessPart | None = Field(None, description="The mode and the probes of `allowFrom`.")
+    dns: hardware.Dns | None = Field(None, description="Name resolution.")
+    cloud_init: hardware.CloudInit | None = Field(None, description="VM: cloud-init settings.")
+    container: hardware.Container | None = Field(
+        None, description="Settings that only containers have."
+    )
+    agent: hardware.AgentField | None = Field(None, description="VM: the QEMU guest agent.")
+    boot_order: list[field_types.BootDevice] | None = Field(
+        None, min_length=1, description="VM: boot devices, in this order (`[scsi0, net0]`)."
+    )
+    display: hardware.DisplayPart | None = Field(None, description="VM: the graphics card.")
+    serial_ports: list[field_types.SerialPort] | None = Field(
+        None,
+        max_length=pve_limits.SERIAL_PORTS,
+        description="VM: serial ports: `socket`, or a device of the node.",
+    )
+    rng: hardware.Rng | None = Field(None, description="VM: a source of randomness.")
+    watchdog: hardware.Watchdog | None = Field(None, description="VM: a watchdog device.")
+    hotplug: list[pve_limits.Hotplug] | None = Field(
+        None, description="VM: what PVE may change while the VM runs; `[]` is nothing."
+    )
+    tablet: bool | None = Field(
+        None, description="VM: a tablet device, for an exact mouse pointer in the console."
+    )
+    kvm: bool | None = Field(None, description="VM: hardware virtualization; on by default.")
+    hook_script: field_types.Volume | None = Field(
+        None,
+        description="A snippet that PVE runs when the guest starts and stops. PVE allows this"
+        " setting to root@pam only, not to API tokens; an existing value may be"
+        " written here.",
+    )
+    on_boot: bool | None = Field(None, description="Start the guest when its node boots.")
+    startup: lifecycle.Startup | None = Field(None, description="Boot order and delays.")
+    tags: list[field_types.Tag] | None = Field(
+        None,
+        description="Tags in PVE. The tag `qlop` is always added, except for a guest with"
+        " `source: {existing: true}` and no tags.",
+    )
+    description: field_types.Description | None = Field(
+        None,
+        description="Notes in PVE. `{index}`, `{name}` and `{service}` are replaced.",
+    )
+    pool: field_types.PoolRef | None = Field(None, description="Resource pool, which must exist.")
+    protection: bool | None = Field(
+        None, description="Protection flag of PVE: the guest and its disks can't be removed."
+    )
+    placement: lifecycle.Placement | None = Field(
+        None, description="On which nodes the guests run."
+    )
+    snapshots: lifecycle.Snapshots | None = Field(None, description="Snapshots of the guest.")
+    load_test: LoadTest | None = Field(
+        None, description="A test that changes must pass. See [load tests](load-tests.md)."
+    )
+    backup: backups.Backup | None = Field(
+        None, description="Regular backups of the guests. See [backups](backups.md)."
+    )
+    files: list[guest_files.GuestFile] | None = Field(
+        None, description="Configuration files in the VMs. See [files](files.md)."
+    )
+    provision: Provision | None = Field(
+        None, description="Playbooks or a script for the guests. See [software](software.md)."
+    )
+    os_updates: OsUpdates | None = Field(None, description="Regular updates of packages.")
+    shutdown: lifecycle.Shutdown | None = Field(None, description="How the guest is shut down.")
+    changes: lifecycle.Changes | None = Field(
+        None, description="Which changes are allowed, and when."
+    )
+    windows: list[WindowOrName] | None = Field(
+        None,
+        description="Maintenance windows for changes that wait for one: names from the"
+        " cluster's `policy.windows`, or windows of its own. By default all of"
+        " the cluster's.",
+    )
+    update: health_and_updates.Update | None = Field(
+        None, description="How changes are rolled out to the guests of the service."
+    )
+    health: list[health_and_updates.Check] | None = Field(
+        None,
+        max_length=10,
+        description="Health checks. Without checks a running guest counts as healthy, after"
+        " `update.readyAfter`. See [health](health.md).",
+    )
+    exporters: list[Exporter] | None = Field(
+        None,
+        max_length=10,
+        description="Programs in the guest that Prometheus scrapes. See [monitoring](monitoring.md).",
+    )
+    rollback: health_and_updates.Rollback | None = Field(
+        None, description="What happens if a change leaves a guest unhealthy."
+    )
+    depends_on: list[field_types.Name] | None = Field(
+        None,
+        description="Services that this one depends on: they start before it and stop after"
+        " it. Changes wait until they are healthy and match their manifests.",
+    )
+
+
+class ServiceSpec(GuestSpec):
+    """The guests of the service and their number."""
+
+    profiles: list[field_types.Name] | None = Field(
+        None,
+        description="Profiles to inherit from. A later one overrides an earlier one, the"
+        " service overrides all. Mappings are merged, lists are replaced.",
+    )
+    replicas: int | None = Field(
+        None,
+        ge=1,
+        le=MAX_REPLICAS,
+        description="Number of guests: `name-1`, `name-2` and so on. Without this key there"
+        " is one, called `name`.",
+    )
+    vmid: int | None = Field(
+        None,
+        ge=pve_limits.VMID_MIN,
+        le=pve_limits.VMID_MAX,
+        description="VMID; with `replicas` that of the first guest, the others follow. By"
+        " default the lowest free one of the range.",
+    )
+    publish: Publish | None = Field(None, description="Offer the service through a load balancer.")
+    guest_name: field_types.GuestName | None = Field(
+        None,
+        description="Name in PVE, if it differs from the service (`Web01.example.org`)."
+        " `{index}`, `{name}` and `{service}` are replaced.",
+    )
