@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
+from qlop.model.active_orders import fold as fold_orders
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.rollout import Update
 from qlop.model.desired.site_policy import Policy
@@ -59,7 +60,6 @@ from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.verification import Verification
 from qlop.model.observed.vmid_uses import VmidUses
 from qlop.model.orders import Order, Undelete
-from qlop.model.orders import fold as fold_orders
 from qlop.model.plan.plan import PlanInput
 from qlop.model.units import GIB
 

@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 
 from hypothesis import strategies as st
 
+from qlop.model.active_orders import fold as fold_orders
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.maintenance_window import CalendarWindow
 from qlop.model.desired.schedule import parse_schedule
@@ -44,7 +45,6 @@ from qlop.model.observed.state import (
 )
 from qlop.model.observed.verification import Verification
 from qlop.model.orders import Order
-from qlop.model.orders import fold as fold_orders
 from qlop.model.plan.plan import PlanInput
 from qlop.model.units import GIB, MIB
 from tests import builders as b

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
 
+from qlop.model.active_orders import Orders, orders_of
 from qlop.model.history.uptime import Run, permission_end, protection_end
 from qlop.model.orders import (
     Acknowledge,
@@ -11,13 +12,11 @@ from qlop.model.orders import (
     BreakGlass,
     Freeze,
     Order,
-    Orders,
     Rebalance,
     Restart,
     RunLoadTest,
     Suspend,
     Undelete,
-    orders_of,
 )
 
 

@@ -7,7 +7,7 @@ stay active and nothing is changed.
 from collections.abc import Callable
 from datetime import timedelta
 
-from qlop.model.orders import Orders
+from qlop.model.active_orders import Orders
 from qlop.ports import Clock, PortError
 
 POLL = timedelta(seconds=1)

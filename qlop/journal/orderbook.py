@@ -15,7 +15,8 @@ from pathlib import Path
 from qlop.journal import order_json
 from qlop.journal.replica import Replica
 from qlop.journal.sqlite_file import BUSY_TIMEOUT_S, SqliteFile, open_read_only
-from qlop.model.orders import Order, Orders, fold
+from qlop.model.active_orders import Orders, fold
+from qlop.model.orders import Order
 
 _FILE = SqliteFile(
     name="an order book",

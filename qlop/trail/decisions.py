@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Collection
 
-from qlop.model import orders
+from qlop.model import active_orders, orders
 from qlop.model.action.action import nodes_of
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.commit import Commit
@@ -59,7 +59,7 @@ class DecisionTrail:
         service = source.desired.services.get(name) if name is not None else None
         given: list[Plain] = [
             {"id": one.id, "by": one.by, "text": what_text(one), "reason": one.reason}
-            for one in orders.in_force(source.orders, source.now)
+            for one in active_orders.in_force(source.orders, source.now)
             if applies(one, planned)
         ]
         return {

@@ -12,9 +12,10 @@ from pydantic import SecretStr
 
 from qlop.journal import order_json
 from qlop.journal.json_values import RecordError
+from qlop.model.active_orders import fold, in_force
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.ids import ServiceName
-from qlop.model.orders import Order, fold, in_force, with_proven_user
+from qlop.model.orders import Order, with_proven_user
 from qlop.ports import PortError
 from qlop.render import (
     commit_report,

@@ -10,6 +10,7 @@ from qlop.journal import order_json
 from qlop.journal.json_values import RecordError
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.journal.sqlite import SqliteJournal
+from qlop.model.active_orders import Orders, fold, in_force
 from qlop.model.ids import ActionId, OrderId, ServiceName, VmId
 from qlop.model.orders import (
     EVERYTHING,
@@ -19,7 +20,6 @@ from qlop.model.orders import (
     BreakGlass,
     Freeze,
     Order,
-    Orders,
     Recreate,
     Release,
     Revoke,
@@ -27,8 +27,6 @@ from qlop.model.orders import (
     ScopeKind,
     Suspend,
     Undelete,
-    fold,
-    in_force,
 )
 from qlop.ports import ErrorKind, PortError
 

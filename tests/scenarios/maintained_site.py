@@ -7,9 +7,10 @@ from dataclasses import dataclass, replace
 from qlop.controller.cycle import CycleResult, wanted_reads
 from qlop.controller.maintain import DaemonView, DeviationError, Maintenance
 from qlop.model.action.action_id import approval_key
+from qlop.model.active_orders import orders_of
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
-from qlop.model.orders import Order, orders_of
+from qlop.model.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.observer.observer import Observer
 from qlop.planner import planner

@@ -18,9 +18,10 @@ from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.journal import order_json
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model import units
+from qlop.model.active_orders import Orders, fold, in_force
 from qlop.model.ids import OrderId
 from qlop.model.order_head import Head
-from qlop.model.orders import Order, Orders, fold, in_force, with_proven_user
+from qlop.model.orders import Order, with_proven_user
 from qlop.ports import ErrorKind, PortError
 from qlop.render.formats.json_value import Plain
 from qlop.render.formats.line import Span, Tone, line

@@ -13,13 +13,13 @@ from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
 from qlop.controller.prediction.lookahead import Lookahead, look_ahead
 from qlop.controller.status.failure_check import FailureCheck
+from qlop.model.active_orders import Orders
 from qlop.model.finding import Severity
 from qlop.model.history.downtime import usual_downtimes
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed
 from qlop.model.observed.vmid_uses import VmidUses
-from qlop.model.orders import Orders
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.preview import Preview
 from qlop.observer.observer import WantedReads

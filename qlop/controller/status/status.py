@@ -5,6 +5,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.model.action.action import Verb
+from qlop.model.active_orders import in_force
 from qlop.model.desired.maintenance_window import Opening
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.finding import Finding
@@ -31,7 +32,6 @@ from qlop.model.orders import (
     Restore,
     RunLoadTest,
     UndoRestore,
-    in_force,
 )
 from qlop.model.plan.drain import DrainState, NodeDrain
 from qlop.model.plan.plan import Plan, PlanInput

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 
 from qlop.model.action.action import GuestAction, ObjectAction
 from qlop.model.action.traits import disruption_of
+from qlop.model.active_orders import Orders
 from qlop.model.desired.manifest_reads import SINGLE_READ, ManifestReads
 from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import Desired
@@ -29,7 +30,6 @@ from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.observed.state import Observed, ObservedBackup
 from qlop.model.observed.unmanaged import Unmanaged
-from qlop.model.orders import Orders
 from qlop.model.plan import questions
 from qlop.model.plan.access import AccessChange, AccessStatus
 from qlop.model.plan.drain import NodeDrain

@@ -3,13 +3,13 @@
 from collections.abc import Collection, Iterator
 
 from qlop.model.action.action import RemoveObject
+from qlop.model.active_orders import in_force
 from qlop.model.desired.traffic.access import OWN_NETWORK
 from qlop.model.finding import Finding
 from qlop.model.ids import ClusterName
 from qlop.model.observed.cluster_object import is_ours
 from qlop.model.observed.firewall import Version
 from qlop.model.observed.reading import Known
-from qlop.model.orders import in_force
 from qlop.model.plan.access import AccessChange, GroupContent
 from qlop.model.plan.plan import PlanInput, PlannedObject
 from qlop.planner.audit.finding import refused

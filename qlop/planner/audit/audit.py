@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from qlop.model.action.action import ConfigureGuest, Creation, DestroyGuest, ShutdownGuest
 from qlop.model.action.traits import traits_of
+from qlop.model.active_orders import in_force
 from qlop.model.desired.site_policy import BackupNeed, Prune
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
@@ -22,7 +23,6 @@ from qlop.model.ids import GuestName, ObjectId, SubjectId, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig
 from qlop.model.observed.verification import Verification
-from qlop.model.orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, Precondition
 from qlop.model.plan.verdict import Act, Held, Hold, SubjectVerdict
 from qlop.planner.audit.addresses import check_addresses

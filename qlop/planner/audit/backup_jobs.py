@@ -3,13 +3,13 @@
 from collections.abc import Collection, Iterator
 
 from qlop.model.action.action import RemoveObject
+from qlop.model.active_orders import in_force
 from qlop.model.finding import Finding
 from qlop.model.ids import ClusterName, StorageId, VmId
 from qlop.model.observed import backup_job
 from qlop.model.observed.archive import is_made_by_qlop
 from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.observed.reading import Known
-from qlop.model.orders import in_force
 from qlop.model.plan.plan import PlanInput, PlannedObject
 from qlop.planner.audit.finding import refused
 from qlop.planner.audit.managed_guests import known_config

@@ -4,13 +4,13 @@ from collections.abc import Iterator
 
 from qlop.model.action.action import SetServers
 from qlop.model.action.traits import takes_down
+from qlop.model.active_orders import in_force
 from qlop.model.desired.contact_address import static_address
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Known
-from qlop.model.orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.planner.audit.finding import refused
 

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 
 from qlop.model.action.action import Creation
+from qlop.model.active_orders import in_force
 from qlop.model.desired.state import WhenMissing
 from qlop.model.finding import Finding
 from qlop.model.ids import ReplicaId
-from qlop.model.orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.planner.audit.finding import broken, refused
 from qlop.planner.audit.managed_guests import known_config

@@ -3,11 +3,12 @@
 from collections.abc import Iterator
 
 from qlop.model.action.action import DeleteBackup, DeleteSnapshot
+from qlop.model.active_orders import in_force
 from qlop.model.finding import Finding
 from qlop.model.ids import StorageId
 from qlop.model.observed.archive import Archive, is_made_by_qlop
 from qlop.model.observed.reading import Known
-from qlop.model.orders import RenameCluster, in_force
+from qlop.model.orders import RenameCluster
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.planner.audit.finding import refused
 

@@ -13,12 +13,12 @@ from qlop.model.action.action import (
     Verb,
     destination,
 )
+from qlop.model.active_orders import in_force
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.history.drains import ENABLE, HA_MODE
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.orders import in_force
 from qlop.model.plan.plan import (
     Plan,
     PlanInput,

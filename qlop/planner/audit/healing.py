@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit
+from qlop.model.active_orders import in_force
 from qlop.model.desired.healing import HealingMode
 from qlop.model.finding import Finding
 from qlop.model.guest.health import Condition
 from qlop.model.history.records import EXPECTS_CHECK, EXPECTS_HEALING
-from qlop.model.orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.planner.audit.finding import refused
 

@@ -3,12 +3,13 @@
 from collections.abc import Iterator
 
 from qlop.model.action.action import AddObject, RemoveObject
+from qlop.model.active_orders import in_force
 from qlop.model.desired.site_policy import Prune
 from qlop.model.finding import Finding
 from qlop.model.ids import ClusterName
 from qlop.model.observed.cluster_object import COMMENT, ObservedObject, is_ours
 from qlop.model.observed.reading import Known
-from qlop.model.orders import RenameCluster, in_force
+from qlop.model.orders import RenameCluster
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
 from qlop.model.subject import Subject, SubjectKind
 from qlop.planner.audit.access import check_access

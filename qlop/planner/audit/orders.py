@@ -17,6 +17,7 @@ from qlop.model.action.action import (
     nodes_of,
 )
 from qlop.model.action.action_id import approval_key, subject_and_verb
+from qlop.model.active_orders import Orders, in_force
 from qlop.model.desired.change_policy import (
     PLACEMENT,
     POWER,
@@ -32,7 +33,6 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.run import RunKind
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import VmId
-from qlop.model.orders import Orders, in_force
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
 from qlop.planner.audit import restores
 from qlop.planner.audit.finding import broken, refused

@@ -1,9 +1,10 @@
 """Check restores from backups against the orders and the journal."""
 
 from qlop.model.action.action import MarkForReplacement, RestoreGuest
+from qlop.model.active_orders import in_force
 from qlop.model.desired.source_name import guest_name
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.orders import Restore, UndoRestore, in_force
+from qlop.model.orders import Restore, UndoRestore
 from qlop.model.plan.plan import PlanInput, PlannedAction
 from qlop.planner.audit.managed_guests import known_config, managed_guests
 

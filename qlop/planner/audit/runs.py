@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 
 from qlop.model.action.action import CheckSoftware, ProvisionGuest, RunAction, UpdatePackages
+from qlop.model.active_orders import in_force
 from qlop.model.finding import Finding
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.run import GuestRun, RunKind, RunState
 from qlop.model.observed.reading import Known
-from qlop.model.orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.planner.audit.finding import refused
 from qlop.planner.audit.orders import is_approved

@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 
 from qlop.model.action.action import MigrationMode
+from qlop.model.active_orders import in_force
 from qlop.model.ids import NodeName
-from qlop.model.orders import in_force
 from qlop.model.plan.drain import MaintenanceStep
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Hold

@@ -8,8 +8,9 @@ from datetime import datetime
 
 from qlop.model.action.action import Action
 from qlop.model.action.action_id import action_id, approval_key
+from qlop.model.active_orders import Orders
 from qlop.model.history.records import History
-from qlop.model.orders import Approve, Orders
+from qlop.model.orders import Approve
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.planner.builder.maintenance_windows import instant_text

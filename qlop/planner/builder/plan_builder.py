@@ -12,6 +12,7 @@ from functools import cached_property
 from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.action.traits import TRAITS
+from qlop.model.active_orders import in_force
 from qlop.model.desired.maintenance_window import Window
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.history.records import GuestsSeen, Intended, Notice
@@ -30,7 +31,7 @@ from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
-from qlop.model.orders import NO_END, RenameCluster, ScopeKind, in_force
+from qlop.model.orders import NO_END, RenameCluster, ScopeKind
 from qlop.model.plan.access import AccessStatus
 from qlop.model.plan.plan import (
     Plan,

@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime
 
+from qlop.model.active_orders import in_force
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import ClusterName, VmId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import ObservedTask
-from qlop.model.orders import in_force
 from qlop.model.plan.plan import PlanInput
 from qlop.planner.ownership.renames import Renames
 

@@ -4,10 +4,11 @@ import hashlib
 from collections.abc import Iterable, Mapping
 
 from qlop.model.action.action import nodes_of
+from qlop.model.active_orders import Orders
 from qlop.model.desired.site_policy import Disruption, Fuse, Prune
 from qlop.model.history.records import Tombstone
 from qlop.model.ids import ActionId, GuestName, ServiceName
-from qlop.model.orders import Orders, ScopeKind
+from qlop.model.orders import ScopeKind
 from qlop.model.plan.plan import PlannedAction, TrippedFuse
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
+from qlop.model.active_orders import Orders
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.damaged_mark import DamagedMark, parse_damaged_mark
 from qlop.model.guest.guest import GuestKind
@@ -26,7 +27,6 @@ from qlop.model.ids import ClusterName, ReplicaId, VmId
 from qlop.model.observed.last_known import AddressClaim, KnownGuest
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.orders import Orders
 from qlop.model.plan.plan import PlanInput
 from qlop.planner.ownership import addresses, ownership
 from qlop.planner.ownership.ownership import Ownership

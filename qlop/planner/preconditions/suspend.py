@@ -3,10 +3,11 @@
 from collections.abc import Iterable
 
 from qlop.model.action.action import nodes_of
+from qlop.model.active_orders import Orders
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Freeze, Orders, Suspend
+from qlop.model.orders import Freeze, Suspend
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.maintenance_windows import instant_text

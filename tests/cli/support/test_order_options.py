@@ -19,6 +19,7 @@ from qlop.cli.support.order_options import EndOptions, OrderOptions
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.action.action_id import approval_key
+from qlop.model.active_orders import Orders
 from qlop.model.desired.maintenance_window import Opening
 from qlop.model.ids import ServiceName
 from qlop.model.orders import (
@@ -28,7 +29,6 @@ from qlop.model.orders import (
     BreakGlass,
     Freeze,
     Order,
-    Orders,
     Revoke,
     Scope,
     ScopeKind,

@@ -7,9 +7,10 @@ import pytest
 
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction import preview
+from qlop.model.active_orders import Orders
 from qlop.model.guest.guest import Power
 from qlop.model.ids import ClusterName, OrderId
-from qlop.model.orders import Freeze, Orders
+from qlop.model.orders import Freeze
 from qlop.ports import ErrorKind, PortError
 from tests import builders as b
 from tests.controller.fake_parts import FixedManifests, Ids, Setup

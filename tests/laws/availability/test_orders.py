@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from qlop.model.action.action import MigrateGuest, RebootGuest, ShutdownGuest
 from qlop.model.action.action_id import approval_key
+from qlop.model.active_orders import in_force
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.maintenance_window import Blackout
 from qlop.model.desired.rollout import Update
@@ -29,7 +30,6 @@ from qlop.model.orders import (
     ScopeKind,
     Suspend,
     approval_id,
-    in_force,
 )
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.plan.verdict import Held, Hold

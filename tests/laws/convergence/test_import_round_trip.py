@@ -15,6 +15,8 @@ from pvesim.lab import Lab
 from pvesim.schema import formats
 from qlop.manifest.export.write_manifests import Exported, export
 from qlop.manifest.load import load
+from qlop.model.active_orders import Orders
+from qlop.model.active_orders import fold as fold_orders
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.desired.state import Desired, DesiredDisk, DesiredGuest, DesiredNic
 from qlop.model.guest.guest import GuestKind
@@ -23,8 +25,7 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.ids import ClusterName, OrderId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.orders import Adopt, Orders
-from qlop.model.orders import fold as fold_orders
+from qlop.model.orders import Adopt
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Converged
 from qlop.observer.observer import Observer, WantedReads

@@ -10,12 +10,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from qlop.controller.status.failure_check import FailureCheck
+from qlop.model.active_orders import fold
 from qlop.model.desired.state import Placement
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, OrderId, VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Freeze, Order, Rebalance, fold
+from qlop.model.orders import Freeze, Order, Rebalance
 from qlop.model.plan.plan import PlanInput
 from qlop.planner.balance.maintenance_step import step_of
 from qlop.planner.balance.node_failures import after_moves, node_failures

@@ -8,6 +8,7 @@ import pytest
 
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
 from qlop.model.action.action_id import approval_key
+from qlop.model.active_orders import Orders
 from qlop.model.desired.backup import BackupPolicy
 from qlop.model.desired.retention import Retention
 from qlop.model.desired.schedule import parse_schedule
@@ -19,7 +20,7 @@ from qlop.model.observed.cluster_object import ObservedObject, ObservedObjects
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Approve, Orders
+from qlop.model.orders import Approve
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.subject import Subject, SubjectKind

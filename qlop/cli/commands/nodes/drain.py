@@ -12,10 +12,11 @@ from qlop.cli.commands.nodes.follow import follow
 from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
+from qlop.model.active_orders import orders_of
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.order_head import REVOKED_FOR
-from qlop.model.orders import NO_END, CancelReturn, Drain, Order, Revoke, orders_of
+from qlop.model.orders import NO_END, CancelReturn, Drain, Order, Revoke
 from qlop.model.plan.drain import BY_MANIFEST, DrainState, MoveState, NodeDrain
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.render.drain import drain_lines, guest_lines

@@ -13,9 +13,10 @@ from qlop.cli.support.ownership import run_adoption
 from qlop.cli.support.ownership.run_adoption import MarkOrder
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
+from qlop.model.active_orders import in_force
 from qlop.model.history.records import OURS, UNMANAGED
 from qlop.model.ids import GuestName, ServiceName, VmId
-from qlop.model.orders import Adopt, Order, Release, in_force
+from qlop.model.orders import Adopt, Order, Release
 from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import held_in

@@ -16,6 +16,7 @@ from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import ObserverPort
 from qlop.manifest.export import write_manifests
 from qlop.manifest.load import load
+from qlop.model.active_orders import Orders
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.finding import Finding, Severity
 from qlop.model.history.folds.fold import fold
@@ -24,7 +25,6 @@ from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, NodeName, PoolId, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
-from qlop.model.orders import Orders
 from qlop.model.units import counted
 from qlop.observer.observer import WantedReads
 from qlop.render.adoption_preview import adoption_document, adoption_lines

@@ -10,11 +10,11 @@ from qlop.cli.support.ownership.import_selection import Choice
 from qlop.manifest.export import write_manifests
 from qlop.manifest.export.write_manifests import Manifest, Skipped
 from qlop.manifest.load import load
+from qlop.model.active_orders import Orders
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, GuestName
 from qlop.model.observed.state import Observed
-from qlop.model.orders import Orders
 from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.model.plan.plan import PlanInput
 from qlop.planner.adoption import adopt_guest

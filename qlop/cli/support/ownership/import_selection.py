@@ -6,12 +6,12 @@ from dataclasses import dataclass
 from qlop.manifest.export import write_manifests
 from qlop.manifest.export.write_manifests import Skipped
 from qlop.manifest.load import Loaded
+from qlop.model.active_orders import Orders
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName, NodeName, PoolId, VmId
 from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
-from qlop.model.orders import Orders
 from qlop.model.plan.plan import PlanInput
 from qlop.planner.builder.plan_builder import CONSOLES, PlanBuilder
 from qlop.planner.ownership.ownership import Ownership

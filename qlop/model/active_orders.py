@@ -1,0 +1,191 @@
+"""Find the orders of people that are active.
+
+``fold`` builds ``Orders`` from the records; ``in_force`` removes orders that have ended.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from itertools import chain
+
+from qlop.model.guest.guest_copy import Purpose
+from qlop.model.ids import ActionId, OrderId, ServiceName, VmId
+from qlop.model.orders import (
+    Acknowledge,
+    Adopt,
+    Approve,
+    BreakGlass,
+    CancelReturn,
+    Claim,
+    ConfirmMissing,
+    DeleteCopy,
+    Drain,
+    Freeze,
+    MakeCopy,
+    NotOurs,
+    Order,
+    Rebalance,
+    Recreate,
+    Release,
+    Rename,
+    RenameCluster,
+    Restart,
+    Restore,
+    Revoke,
+    RunLoadTest,
+    Suspend,
+    Undelete,
+    UndoRestore,
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Orders:
+    """All orders that were not revoked. If two contradict each other, only the later one is here.
+
+    Some may have ended. ``in_force`` removes those, and the planner calls it itself.
+    """
+
+    approvals: Mapping[ActionId, Approve] = field(default_factory=dict)
+    suspensions: tuple[Suspend, ...] = ()
+    freezes: tuple[Freeze, ...] = ()
+    emergencies: tuple[BreakGlass, ...] = ()
+    acknowledged: tuple[Acknowledge, ...] = ()
+    undeleted: Mapping[tuple[ServiceName, int], Undelete] = field(default_factory=dict)
+    adoptions: Mapping[VmId, Adopt] = field(default_factory=dict)
+    releases: Mapping[VmId, Release] = field(default_factory=dict)
+    recreations: Mapping[tuple[ServiceName, int], Recreate] = field(default_factory=dict)
+    restores: Mapping[tuple[ServiceName, int], Restore | UndoRestore] = field(default_factory=dict)
+    test_copies: Mapping[tuple[ServiceName, int], MakeCopy | DeleteCopy] = field(
+        default_factory=dict
+    )
+    restore_tests: Mapping[tuple[ServiceName, int], MakeCopy] = field(default_factory=dict)
+    load_tests: Mapping[ServiceName, RunLoadTest] = field(default_factory=dict)
+    restarts: Mapping[tuple[ServiceName, int], Restart] = field(default_factory=dict)
+    claims: Mapping[VmId, Claim] = field(default_factory=dict)
+    """A guest is in only one of ``adoptions``, ``releases`` and ``claims``: the latest counts."""
+    not_ours: Mapping[VmId, NotOurs] = field(default_factory=dict)
+    renames: tuple[Rename | RenameCluster, ...] = ()
+    """Oldest first. If two are about the same guest, the later one counts."""
+    confirmed: ConfirmMissing | None = None
+    rebalances: tuple[Rebalance, ...] = ()
+    drains: tuple[Drain, ...] = ()
+    cancelled_returns: tuple[CancelReturn, ...] = ()
+
+    def __iter__(self) -> Iterator[Order]:
+        """Yield all orders, grouped by kind. Within a kind, the oldest comes first."""
+        kinds: tuple[Iterable[Order], ...] = (
+            self.freezes,
+            self.emergencies,
+            self.suspensions,
+            self.acknowledged,
+            self.approvals.values(),
+            self.undeleted.values(),
+            self.adoptions.values(),
+            self.releases.values(),
+            self.recreations.values(),
+            self.restores.values(),
+            self.test_copies.values(),
+            self.restore_tests.values(),
+            self.load_tests.values(),
+            self.restarts.values(),
+            self.claims.values(),
+            self.not_ours.values(),
+            self.renames,
+            self.drains,
+            self.rebalances,
+            self.cancelled_returns,
+        )
+        yield from chain.from_iterable(kinds)
+        if self.confirmed is not None:
+            yield self.confirmed
+
+
+def fold(records: Iterable[Order]) -> Orders:
+    """Return the orders that result from the records, oldest first."""
+    active: dict[OrderId, Order] = {}
+    for order in records:
+        if isinstance(order, Revoke):
+            active.pop(order.order, None)
+        else:
+            active[order.id] = order
+    return orders_of(active.values())
+
+
+def in_force(orders: Orders, now: datetime) -> Orders:
+    """Return the orders that have not ended at ``now``. If none has, this is ``orders`` itself."""
+    if all(now < order.until for order in orders):
+        return orders
+    return orders_of(order for order in orders if now < order.until)
+
+
+def orders_of(orders: Iterable[Order]) -> Orders:
+    """Return ``orders``, oldest first, grouped by kind. Later orders replace earlier ones."""
+    given = list(orders)
+    owners, not_ours = _last_about_owner(given)
+    return Orders(
+        approvals={order.action: order for order in given if isinstance(order, Approve)},
+        suspensions=tuple(order for order in given if isinstance(order, Suspend)),
+        freezes=tuple(order for order in given if isinstance(order, Freeze)),
+        emergencies=tuple(order for order in given if isinstance(order, BreakGlass)),
+        acknowledged=tuple(order for order in given if isinstance(order, Acknowledge)),
+        undeleted={
+            (order.service, order.index): order for order in given if isinstance(order, Undelete)
+        },
+        recreations={
+            (order.service, order.index): order for order in given if isinstance(order, Recreate)
+        },
+        restores={
+            (order.service, order.index): order
+            for order in given
+            if isinstance(order, Restore | UndoRestore)
+        },
+        test_copies={
+            (order.service, order.index): order
+            for order in given
+            if isinstance(order, DeleteCopy)
+            or (isinstance(order, MakeCopy) and order.purpose is Purpose.TEST_COPY)
+        },
+        restore_tests={
+            (order.service, order.index): order
+            for order in given
+            if isinstance(order, MakeCopy) and order.purpose is Purpose.RESTORE_TEST
+        },
+        load_tests={order.service: order for order in given if isinstance(order, RunLoadTest)},
+        restarts={
+            (order.service, order.index): order for order in given if isinstance(order, Restart)
+        },
+        confirmed=next(
+            (order for order in reversed(given) if isinstance(order, ConfirmMissing)), None
+        ),
+        adoptions={vmid: order for vmid, order in owners.items() if isinstance(order, Adopt)},
+        releases={vmid: order for vmid, order in owners.items() if isinstance(order, Release)},
+        claims={vmid: order for vmid, order in owners.items() if isinstance(order, Claim)},
+        not_ours=not_ours,
+        rebalances=tuple(order for order in given if isinstance(order, Rebalance)),
+        drains=tuple(order for order in given if isinstance(order, Drain)),
+        cancelled_returns=tuple(order for order in given if isinstance(order, CancelReturn)),
+        renames=tuple(order for order in given if isinstance(order, Rename | RenameCluster)),
+    )
+
+
+def _last_about_owner(
+    orders: Iterable[Order],
+) -> tuple[dict[VmId, Adopt | Release | Claim], dict[VmId, NotOurs]]:
+    """Return the last order about the owner of each guest, and the guests that are not ours."""
+    owners: dict[VmId, Adopt | Release | Claim] = {}
+    not_ours: dict[VmId, NotOurs] = {}
+    for order in orders:
+        match order:
+            case Release():
+                owners[order.vmid] = order
+            case Adopt() | Claim():
+                owners[order.vmid] = order
+                not_ours.pop(order.vmid, None)
+            case NotOurs():
+                not_ours[order.vmid] = order
+                if not isinstance(owners.get(order.vmid), Release):
+                    owners.pop(order.vmid, None)
+            case _:
+                pass
+    return owners, not_ours
