@@ -8,10 +8,11 @@ from datetime import UTC, datetime, timedelta
 
 from typing_extensions import override
 
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import OwnerMark, mark_text
-from qlop.model.ids import ClusterName, ServiceName, VmId
-from qlop.model.observed.state import Observed
+from qlop.model.ids import ClusterName, NodeName, ServiceName, VmId
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import GuestConfig, Observed
 from qlop.observer.observer import Observer, ObserverLimits, WantedReads
 from qlop.ports import ErrorKind, Json, PortError, PveApi, PveCall, RemoteShell
 
@@ -246,3 +247,18 @@ async def observed_once(
 def path(vmid: int, what: str, kind: GuestKind = GuestKind.VM) -> str:
     node = "pve1" if vmid % 2 == 0 else "pve2"
     return f"/nodes/{node}/{kind.value}/{vmid}/{what}"
+
+
+DOWN = PortError(ErrorKind.TRANSIENT, "no answer")
+
+PVE1, PVE2 = NodeName("pve1"), NodeName("pve2")
+
+
+def config_of(observed: Observed, vmid: int) -> GuestConfig:
+    reading = observed.guests[VmId(vmid)].config
+    assert isinstance(reading, Known), reading
+    return reading.value
+
+
+def powers(observed: Observed) -> dict[int, Power]:
+    return {vmid: guest.power for vmid, guest in observed.guests.items()}

@@ -28,7 +28,7 @@ from tests.laws.support.busy_worlds import Place, RunningWorld, busy_worlds
 from tests.laws.support.busy_worlds import takes_down as downs
 from tests.laws.support.reach import MORE_EXAMPLES, CaseCounter, requires_cases
 from tests.laws.support.world import config_of, limit_of, run
-from tests.strategies import World, healthy_worlds, worlds
+from tests.strategies.worlds import World, healthy_worlds, worlds
 
 
 def takes_down(planned: PlannedAction) -> bool:

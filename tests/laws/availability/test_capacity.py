@@ -14,7 +14,8 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.units import GIB
 from qlop.planner import planner
 from tests.laws.ownership.test_owned_only import is_ours
-from tests.strategies import THICK, World, worlds
+from tests.strategies.desired import THICK
+from tests.strategies.worlds import World, worlds
 
 
 def promised(guest: ObservedGuest, world: World) -> int:

@@ -18,7 +18,7 @@ from tests import builders as b
 from tests.laws.support.busy_worlds import busy_worlds
 from tests.laws.support.world import after, limit_of
 from tests.planner.drain.clusters import DRAIN, audited, cluster, ours, targets, theirs
-from tests.strategies import World, worlds
+from tests.strategies.worlds import World, worlds
 
 
 @st.composite

@@ -16,7 +16,7 @@ from qlop.planner import planner
 from tests.laws.ownership.test_owned_only import is_ours
 from tests.laws.support.reach import MORE_EXAMPLES, CaseCounter, requires_cases
 from tests.laws.support.world import limit_of, run
-from tests.strategies import World, worlds
+from tests.strategies.worlds import World, worlds
 
 COUNTER = CaseCounter()
 

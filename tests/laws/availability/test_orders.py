@@ -40,7 +40,9 @@ from tests.laws.ownership.test_owned_only import is_ours
 from tests.laws.support.busy_worlds import busy_worlds
 from tests.laws.support.reach import MORE_EXAMPLES, CaseCounter, requires_cases
 from tests.laws.support.world import config_of, limit_of, run
-from tests.strategies import NIGHT, SERVICES, WHOLE_DAY, World, converged_guest, worlds
+from tests.strategies.converged import converged_guest
+from tests.strategies.desired import NIGHT, SERVICES, WHOLE_DAY
+from tests.strategies.worlds import World, worlds
 
 ENDS = st.sampled_from([b.NOW - timedelta(seconds=1), b.NOW, b.NOW + timedelta(hours=1)])
 SCOPES = st.one_of(

@@ -4,7 +4,7 @@ from hypothesis import given
 
 from qlop.model.plan.verdict import Act, Converged, Held, Hold
 from tests.laws.support.world import Stage, limit_of, run
-from tests.strategies import World, healthy_worlds, worlds
+from tests.strategies.worlds import World, healthy_worlds, worlds
 
 ACTIONABLE = frozenset(Hold) - {Hold.TASK_RUNNING, Hold.IN_FLIGHT, Hold.AMBIGUOUS, Hold.AUDIT}
 

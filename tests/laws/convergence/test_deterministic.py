@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from qlop.planner import planner
-from tests.strategies import World, worlds
+from tests.strategies.worlds import World, worlds
 
 K = TypeVar("K")
 V = TypeVar("V")

@@ -13,7 +13,7 @@ from qlop.model.plan.verdict import Act, Converged, Held
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from tests.laws.ownership.test_owned_only import is_ours
-from tests.strategies import World, worlds
+from tests.strategies.worlds import World, worlds
 
 
 @given(worlds())

@@ -16,7 +16,7 @@ from qlop.planner import planner
 from qlop.render.action import action_text
 from qlop.render.plan import action_document
 from tests.laws.support.world import after, limit_of
-from tests.strategies import World, healthy_worlds
+from tests.strategies.worlds import World, healthy_worlds
 
 
 @given(healthy_worlds())

@@ -15,7 +15,8 @@ from qlop.planner import planner
 from qlop.planner.unchanged import is_unchanged
 from tests import builders as b
 from tests.laws.support.world import config_of
-from tests.strategies import World, converged_worlds, stores, worlds
+from tests.strategies.converged import stores
+from tests.strategies.worlds import World, converged_worlds, worlds
 
 
 @given(converged_worlds())

@@ -15,7 +15,7 @@ from qlop.planner import planner
 from tests import builders as b
 from tests.laws.ownership.test_owned_only import is_ours
 from tests.laws.support.world import config_of, limit_of, run
-from tests.strategies import World, worlds
+from tests.strategies.worlds import World, worlds
 
 
 @given(worlds())

@@ -22,7 +22,7 @@ from qlop.planner.ownership.ownership import mark_of
 from tests import builders as b
 from tests.laws.ownership.test_owned_only import is_ours
 from tests.laws.support.world import limit_of, run
-from tests.strategies import World, healthy_worlds
+from tests.strategies.worlds import World, healthy_worlds
 
 Replica = tuple[ServiceName, int]
 TOKEN = "qlop@pve!daemon"

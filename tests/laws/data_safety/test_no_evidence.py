@@ -12,7 +12,7 @@ from qlop.model.observed.reading import Absent, Known, Reading, Unknown
 from qlop.planner import planner
 from tests import builders as b
 from tests.planner import look
-from tests.strategies import World, worlds
+from tests.strategies.worlds import World, worlds
 
 NO_QUORUM: list[Reading[bool]] = [Known(value=False), Unknown("no answer"), Absent()]
 

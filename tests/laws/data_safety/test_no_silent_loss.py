@@ -18,7 +18,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.planner import planner
 from tests.laws.support.world import config_of
-from tests.strategies import World, worlds
+from tests.strategies.worlds import World, worlds
 
 _DISK = re.compile(r"(scsi|virtio|sata|ide|efidisk|tpmstate|mp)\d+|rootfs|unused\d+")
 

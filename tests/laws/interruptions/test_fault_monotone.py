@@ -14,7 +14,7 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner import planner
-from tests.strategies import World, worlds
+from tests.strategies.worlds import World, worlds
 
 UNSEEN = Unknown("no answer")
 

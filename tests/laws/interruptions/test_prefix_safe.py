@@ -6,7 +6,7 @@ from qlop.model.action.action import ConfigureGuest, verb_of
 from qlop.model.ids import ActionId
 from qlop.model.observed.reading import Known
 from tests.laws.support.world import limit_of, run
-from tests.strategies import World, worlds
+from tests.strategies.worlds import World, worlds
 
 
 @given(worlds())

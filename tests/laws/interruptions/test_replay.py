@@ -9,7 +9,7 @@ from qlop.model.action.action import CloneGuest, CreateGuest
 from qlop.model.history.folds.fold import fold
 from qlop.planner import planner
 from tests.laws.support.world import limit_of, run
-from tests.strategies import World, healthy_worlds
+from tests.strategies.worlds import World, healthy_worlds
 
 
 @given(healthy_worlds(), st.data())

@@ -20,7 +20,7 @@ from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from tests import builders as b
 from tests.executor.planned import CREATING, GUEST_VERBS
-from tests.strategies import World, worlds
+from tests.strategies.worlds import World, worlds
 
 ENDED = b.NOW + timedelta(seconds=1)
 FINAL = (Outcome.SUCCEEDED, Outcome.FAILED, Outcome.SUPERSEDED)

@@ -21,7 +21,7 @@ from qlop.planner.audit.audit import audit
 from qlop.planner.ownership import ownership
 from tests import builders as b
 from tests.laws.support.world import config_of, limit_of, run
-from tests.strategies import World, converged_worlds
+from tests.strategies.worlds import World, converged_worlds
 
 LATER = b.NOW.replace(hour=23)
 

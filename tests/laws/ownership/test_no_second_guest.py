@@ -19,7 +19,9 @@ from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from tests import builders as b
 from tests.laws.support.world import config_of
-from tests.strategies import World, converged_guest, desired_states
+from tests.strategies.converged import converged_guest
+from tests.strategies.desired import desired_states
+from tests.strategies.worlds import World
 
 Place = tuple[ServiceName, int]
 VMIDS = range(10100, 10200)

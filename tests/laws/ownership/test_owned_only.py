@@ -9,7 +9,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.planner import planner
 from tests import builders as b
 from tests.laws.support.world import limit_of, run
-from tests.strategies import World, worlds
+from tests.strategies.worlds import World, worlds
 
 
 def is_ours(guest: ObservedGuest, world: World) -> bool:

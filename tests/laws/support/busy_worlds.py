@@ -37,7 +37,8 @@ from tests import builders as b
 from tests.laws.ownership.test_owned_only import is_ours
 from tests.laws.support.world import config_of, done
 from tests.planner import three_replicas
-from tests.strategies import World, converged_guest, stores
+from tests.strategies.converged import converged_guest, stores
+from tests.strategies.worlds import World
 
 ALLOWED = ChangePolicy(reboot=ChangeMode.DO, downtime=ChangeMode.DO)
 NEW_VALUE: dict[GuestKind, dict[str, OptionValue]] = {

@@ -41,7 +41,7 @@ from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from qlop.pve.parsers.parse_config import parse_disk, parse_nic
 from tests import builders as b
-from tests.strategies import World
+from tests.strategies.worlds import World
 
 _ALLOCATION = re.compile(r"([A-Za-z0-9-]+):(\d+(?:\.\d+)?)((?:,.*)?)")
 _CLOUD_INIT = re.compile(r"([A-Za-z0-9-]+):cloudinit")

@@ -1,0 +1,1 @@
+"""Generate desired states and clusters for property tests."""
