@@ -15,7 +15,7 @@ from qlop.ports import ErrorKind, PortError
 from qlop.render import status
 from qlop.render.formats import line
 from qlop.settings.values import Address
-from qlop.web import health, server
+from qlop.web import health, queries, server
 from qlop.web.listening import Port, listening
 from qlop.web.tokens import Tokens
 from qlop.web.view import View
@@ -96,7 +96,7 @@ def test_page_has_its_content_and_headers(path: str, expected: str) -> None:
 
 
 def test_metrics_have_the_content_type_of_prometheus() -> None:
-    assert ask("/metrics").headers["Content-Type"] == server.METRICS_TYPE
+    assert ask("/metrics").headers["Content-Type"] == queries.METRICS_TYPE
 
 
 def test_lines_have_their_colors() -> None:

@@ -1,0 +1,64 @@
+"""Convert between values and the bodies of HTTP messages."""
+
+import json
+from collections.abc import Sequence
+
+from aiohttp import web
+
+from qlop.journal import order_json
+from qlop.model.orders import Order
+from qlop.render import (
+    order,
+)
+from qlop.render.formats import line
+from qlop.render.formats.json_value import Plain
+from qlop.render.formats.line import Line
+
+BODY_VALUES_MAX = 500_000
+"""The maximum number of values in a body. They may need thirty times the memory of the text."""
+
+
+async def sent_json(request: web.Request) -> object:
+    """Return the JSON document in the request.
+
+    Raises:
+        ValueError: if it is invalid, or would need too much memory.
+    """
+    body = await request.read()
+    if sum(map(body.count, (b",", b"[", b"{"))) > BODY_VALUES_MAX:
+        raise ValueError(f"more than {BODY_VALUES_MAX} values")
+    try:
+        sent: object = json.loads(body)
+    except RecursionError:
+        raise ValueError("it is nested too deeply") from None
+    return sent
+
+
+def orders_answer(request: web.Request, orders: Sequence[Order], **more: Plain) -> web.Response:
+    """Return a list of orders, with ``more`` keys in its document."""
+    document: Plain = {
+        **more,
+        "orders": list(map(order.order_document, orders)),
+        "records": list(map(order_json.encode, orders)),
+    }
+    return document_answer(
+        request, document, [line.line(order.order_text(given)) for given in orders]
+    )
+
+
+def document_answer(request: web.Request, document: Plain, lines: Sequence[Line]) -> web.Response:
+    """Return the document, its text or both, as the parameter ``as`` says."""
+    match request.query.get("as", "json"):
+        case "json":
+            return web.json_response(document)
+        case "text":
+            return text_answer(line.plain(lines), 200)
+        case "lines":
+            return web.json_response({"document": document, "lines": line.document(lines)})
+        case _:
+            return text_answer("as=json, as=text or as=lines\n", 400)
+
+
+def text_answer(text: str, code: int) -> web.Response:
+    """Return plain text with the HTTP status ``code``."""
+    return web.Response(text=text, status=code, content_type="text/plain")

@@ -1,0 +1,157 @@
+"""Accept orders, and requests for cycles, fetches, previews and dumps."""
+
+import asyncio
+from dataclasses import dataclass, field, replace
+
+from aiohttp import web
+from pydantic import SecretStr
+
+from qlop.journal import order_json
+from qlop.journal.json_values import RecordError
+from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.orders import with_proven_user
+from qlop.ports import PortError
+from qlop.render import (
+    preview,
+)
+from qlop.sources import transfer
+from qlop.web import (
+    dump_requests,
+    health,
+    page,
+    webhook,
+)
+from qlop.web.access import Caller
+from qlop.web.bodies import document_answer, orders_answer, sent_json, text_answer
+from qlop.web.view import Control
+
+BODY_S = 10.0
+"""How long a client may take to send its manifests. The next request for a plan must wait."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Operations:
+    """The handlers of requests that make the daemon do something."""
+
+    control: Control
+    find_caller: page.FindCaller
+    webhook_secret: SecretStr | None
+    planning: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """Held during a preview, so that only the manifests of one request are in memory."""
+
+    def routes(self) -> list[web.RouteDef]:
+        """Return the routes with their handlers."""
+        return [
+            web.post("/trigger", self._trigger),
+            web.post(webhook.PATH, self._webhook),
+            web.post("/orders", self._orders),
+            web.post("/plan", self._plan),
+            web.post("/dumps", self._dumps),
+        ]
+
+    async def _trigger(self, _: web.Request) -> web.Response:
+        self.control.trigger()
+        return text_answer("a new cycle was requested", 202)
+
+    async def _webhook(self, request: web.Request) -> web.Response:
+        """Start a fetch, if the sender knows the secret of the webhook."""
+        if self.webhook_secret is None:
+            return text_answer("Set git.webhook_secret_file to use this webhook.\n", 404)
+        if (request.content_length or 0) > webhook.BODY_BYTES_MAX:
+            return text_answer("This request is too large.\n", 413)
+        try:
+            async with asyncio.timeout(BODY_S):
+                body = await request.read()
+        except TimeoutError:
+            return text_answer(f"The request did not arrive within {BODY_S:.0f} s.\n", 408)
+        if not webhook.is_authentic(self.webhook_secret.get_secret_value(), request.headers, body):
+            return text_answer(
+                "The secret of the webhook is not the one in git.webhook_secret.\n", 403
+            )
+        self.control.fetch()
+        return text_answer("The repository is being fetched.\n", 202)
+
+    async def _orders(self, request: web.Request) -> web.Response:
+        """Store the orders in the request: ``{"orders": [RECORD, …]}`` (see ``order_json``)."""
+        name = await self._name_of_caller(request)
+        try:
+            match await sent_json(request):
+                case {"orders": list() as records}:
+                    orders = [
+                        with_proven_user(order_json.decode(record), name) for record in records
+                    ]
+                case _:
+                    raise ValueError("the list of orders is missing")  # noqa: TRY301
+        except (ValueError, KeyError, TypeError, RecordError) as error:
+            return text_answer(f"The request does not contain valid orders: {error}\n", 400)
+        try:
+            await self.control.give(orders)
+        except PortError as error:
+            return text_answer(f"The orders could not be written: {error}\n", 503)
+        return orders_answer(request, orders)
+
+    async def _plan(self, request: web.Request) -> web.Response:
+        """Plan the manifests in the request, in the format of ``transfer``.
+
+        With ``{"revision": "NAME"}``, plan those of a branch, tag or commit in git.
+        """
+        await self._name_of_caller(request)  # A plan needs much time and memory.
+        async with self.planning:
+            try:
+                async with asyncio.timeout(BODY_S):
+                    sent = await sent_json(request)
+            except TimeoutError:
+                return text_answer(f"The manifests did not arrive within {BODY_S:.0f} s.\n", 408)
+            except ValueError as error:
+                return text_answer(f"The request is not valid JSON: {error}\n", 400)
+            try:
+                found = await self.control.preview(await self._manifests_in(sent))
+            except ValueError as error:
+                return text_answer(f"The request does not contain valid manifests: {error}\n", 400)
+            except PortError as error:
+                return text_answer(f"{error}\n", 409)
+        old = health.why_old("observed the cluster", found.seen_at, self.control.view())
+        found = replace(found, problem=found.problem or old)
+        return document_answer(
+            request, preview.preview_document(found), preview.preview_lines(found)
+        )
+
+    async def _dumps(self, request: web.Request) -> web.Response:
+        """Start a dump or restore. ``dump_requests`` has the format."""
+        name = await self._name_of_caller(request)
+        try:
+            asked = dump_requests.parse(await sent_json(request))
+        except ValueError as error:
+            return text_answer(f"This request is not valid: {error}\n", 400)
+        try:
+            number = self.control.ask_dump(asked, name)
+        except PortError as error:
+            return text_answer(f"{error}\n", 409)
+        return document_answer(request, {"task": number}, [])
+
+    async def _manifests_in(self, sent: object) -> SourceTree:
+        """Return the manifests that a request contains or names.
+
+        Raises:
+            ValueError: if it does neither.
+            PortError: if it names a revision, and the manifests do not come from git.
+        """
+        match sent:
+            case {"revision": str() as revision}:
+                return await self.control.manifests_at(revision)
+            case _:
+                return transfer.parse_tree(sent)
+
+    async def _name_of_caller(self, request: web.Request) -> str:
+        """Return the name of the sender.
+
+        Raises:
+            HTTPForbidden: if the sender has no name.
+        """
+        caller = await self.find_caller(request)
+        if isinstance(caller, Caller) and caller.name:
+            return caller.name
+        raise web.HTTPForbidden(
+            text="This requires a token with the name of a person or program (`qlop"
+            " token`), or the Unix socket, which the commands use."
+        )
