@@ -6,68 +6,46 @@ An action goes through these steps: *intended* (recorded), checked again, *dispa
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Iterable
 from datetime import timedelta
 from functools import partial
 from pathlib import Path
 
 import structlog
 
-from qlop.executor import confirm_effect, guard, ha_mode, intent, ready_actions
+from qlop.executor import intent, ready_actions
 from qlop.executor.access.trial import AccessTrials
-from qlop.executor.guest_agent import CommandRunner, GuestAgent
+from qlop.executor.action_records import ActionRecords
 from qlop.executor.quorum import QuorumCheck
-from qlop.executor.restart_unit import restart_unit
-from qlop.executor.set_servers import set_servers
+from qlop.executor.sender import GuestShells, RunningAction, Sender
 from qlop.executor.software.guest_runs import GuestRunner
 from qlop.executor.tasks import TaskWatch
-from qlop.executor.write_file import write_file
 from qlop.journal.ledger import Ledger
-from qlop.model.action.action import (
-    EditObject,
-    ObjectAction,
-    RestartUnit,
-    RunAction,
-    SetServers,
-    WriteFile,
-)
-from qlop.model.action.traits import TRAITS, Effect
 from qlop.model.desired.site_policy import Limits
 from qlop.model.event import Event, EventKind
-from qlop.model.history.drains import HA_MODE
 from qlop.model.history.records import (
     AnyIntended,
     CommitRecord,
-    Dispatched,
     Finished,
     GuestsSeen,
-    Inflight,
-    Intended,
     JournalRecord,
     Outcome,
     Remembered,
 )
 from qlop.model.history.uptime import Heartbeat
-from qlop.model.ids import ActionId, CycleId, GuestName, SubjectId, Upid
-from qlop.model.plan.access import AccessChange
-from qlop.model.plan.plan import Plan, Planned, PlannedObject
+from qlop.model.ids import ActionId, CycleId, SubjectId, Upid
+from qlop.model.plan.plan import Plan
 from qlop.ports import (
     Clock,
     ErrorKind,
     GuestLogins,
-    GuestShell,
     PathProber,
     PortError,
     PveApi,
-    PveCall,
     RemoteShell,
 )
-from qlop.pve.calls import action_calls
-from qlop.pve.parsers.parse import parse_dispatched
 from qlop.pve.software.run_records import RunReader
-from qlop.render.action import ending_text, started_text
+from qlop.render.action import ending_text
 from qlop.secrets.store import SecretStore
 
 JOURNAL_PAUSE_FIRST_S = 1.0
@@ -79,23 +57,7 @@ SENDING_POLL_S = 0.05
 BUG = "bug in qlop"
 """The message of an action begins with this if an unexpected error ended it."""
 
-_GUEST_CHANGED = frozenset({ErrorKind.CONFLICT, ErrorKind.NOT_FOUND})
-"""PVE's errors for a write to a guest that has changed since it was read."""
-
 log = structlog.get_logger()
-
-GuestShells = Callable[[GuestName], AbstractAsyncContextManager[GuestShell]]
-
-
-@dataclass(slots=True, eq=False)
-class _RunningAction:
-    """An action that a task of the executor carries out."""
-
-    intended: AnyIntended
-    was_sent: bool = False
-    """The request may have reached PVE."""
-    is_sending: bool = False
-    task: asyncio.Task[None] | None = None
 
 
 class Executor:
@@ -127,17 +89,14 @@ class Executor:
         ``confirm_lease`` asks the cluster, and returns why nothing may be changed.
         ``guest_shells`` opens an SSH connection to a guest, None if this is not configured.
         """
-        self._api = api
         self._ledger = ledger
         self._clock = clock
         self._on_event = on_event
         self._on_end = on_end
         self._may_dispatch = may_dispatch
-        self._confirm_lease = confirm_lease
-        self._guest_shells = guest_shells
-        self._secrets = secrets or SecretStore()
-        self._node_shell = node_shell
-        self._trials = (
+        self._records = ActionRecords(clock)
+        secrets = secrets or SecretStore()
+        trials = (
             None
             if path_prober is None
             else AccessTrials(
@@ -148,13 +107,27 @@ class Executor:
                 is_stopping=lambda: self._is_stopped,
             )
         )
-        self._runner = GuestRunner(
-            reader=RunReader(api, logins), clock=clock, secrets=self._secrets, outputs=run_outputs
+        self._sender = Sender(
+            api=api,
+            clock=clock,
+            records=self._records,
+            write=self._record,
+            emit=self._emit,
+            may_dispatch=may_dispatch,
+            is_stopping=lambda: self._is_stopped,
+            confirm_lease=confirm_lease,
+            quorum=QuorumCheck(api, clock),
+            watch=TaskWatch(api, clock),
+            secrets=secrets,
+            guest_shells=guest_shells,
+            node_shell=node_shell,
+            trials=trials,
+            runner=GuestRunner(
+                reader=RunReader(api, logins), clock=clock, secrets=secrets, outputs=run_outputs
+            ),
         )
-        self._watch = TaskWatch(api, clock)
-        self._quorum = QuorumCheck(api, clock)
         self._group: asyncio.TaskGroup | None = None
-        self._running: dict[SubjectId, _RunningAction] = {}
+        self._running: dict[SubjectId, RunningAction] = {}
         self.finished_count = 0
         """The number of actions that have ended; see ``start``."""
         self._last_end: dict[SubjectId, int] = {}
@@ -181,8 +154,8 @@ class Executor:
         self._group = group
         for left in self._ledger.history().all_in_flight:
             if not left.ambiguous:
-                running = _RunningAction(intended=left.intended, was_sent=True)
-                self._launch(running, partial(self._continue, left))
+                running = RunningAction(intended=left.intended, was_sent=True)
+                self._launch(running, partial(self._sender.resume, left))
 
     def start(
         self, plan: Plan, *, cycle: CycleId, seen: int, limits: Limits
@@ -215,8 +188,8 @@ class Executor:
             )
             if not self._write(intended):
                 break
-            running = _RunningAction(intended=intended)
-            self._launch(running, partial(self._carry_out, running, planned))
+            running = RunningAction(intended=intended)
+            self._launch(running, partial(self._sender.carry_out, running, planned))
             started.append(planned.id)
         return tuple(started)
 
@@ -244,8 +217,8 @@ class Executor:
         if before is not None and not found[0].dispatched:
             return False
         error = ErrorKind.TRANSIENT if ending is Outcome.FAILED else None
-        finished = self._finished(intended, ending, message, error)
-        if not self._write(finished if upid is None else self._dispatched(intended, upid)):
+        finished = self._records.finished(intended, ending, message, error)
+        if not self._write(finished if upid is None else self._records.dispatched(intended, upid)):
             return False
         if before is not None:
             del self._running[intended.subject]
@@ -254,8 +227,8 @@ class Executor:
         if upid is None:
             self._report(intended, finished)
         else:
-            running = _RunningAction(intended=intended, was_sent=True)
-            self._launch(running, partial(self._follow, intended, upid))
+            running = RunningAction(intended=intended, was_sent=True)
+            self._launch(running, partial(self._sender.follow, intended, upid))
         return True
 
     def note(self, notices: Iterable[Remembered]) -> None:
@@ -281,14 +254,14 @@ class Executor:
             await self._clock.sleep(pause)
             waited += pause
 
-    def _launch(self, running: _RunningAction, work: Callable[[], Awaitable[Finished]]) -> None:
+    def _launch(self, running: RunningAction, work: Callable[[], Awaitable[Finished]]) -> None:
         assert self._group is not None, "resume was not called"
         self._running[running.intended.subject] = running
         running.task = self._group.create_task(
             self._run(running, work), name=f"action {running.intended.action}"
         )
 
-    async def _run(self, running: _RunningAction, work: Callable[[], Awaitable[Finished]]) -> None:
+    async def _run(self, running: RunningAction, work: Callable[[], Awaitable[Finished]]) -> None:
         """Do the ``work`` of an action, and record its result in any case.
 
         If this is cancelled, nothing is recorded. The journal then shows the action as in
@@ -299,224 +272,17 @@ class Executor:
             try:
                 finished = await work()
             except PortError as error:
-                finished = self._failed(intended, error.kind, str(error))
+                finished = self._records.failed(intended, error.kind, str(error))
             except Exception as error:  # One bug must not end the daemon.
                 log.exception("unexpected error", attempt=intended.attempt)
                 kind = ErrorKind.AMBIGUOUS if running.was_sent else ErrorKind.INVALID
-                finished = self._failed(intended, kind, f"{BUG}: {type(error).__name__}: {error}")
+                finished = self._records.failed(
+                    intended, kind, f"{BUG}: {type(error).__name__}: {error}"
+                )
             await self._record(finished)
             if self._running.get(intended.subject) is running:
                 del self._running[intended.subject]
             self._report(intended, finished)
-
-    async def _carry_out(self, running: _RunningAction, planned: Planned) -> Finished:
-        intended = running.intended
-        node = intended.node if isinstance(intended, Intended) else None
-        self._emit(intended, EventKind.ACTION_STARTED, started_text(intended))
-        try:
-            objection = await self._confirm_lease() if self._confirm_lease is not None else ""
-            objection = objection or await guard.reason_not_to_send(self._api, planned)
-            objection = objection or await self._quorum.objection(node)
-        except PortError as error:
-            place = node or "the cluster"
-            message = f"the current state could not be read from {place}: {error}"
-            return self._not_sent(intended, message, error.kind)
-        if objection:
-            return self._not_sent(intended, objection, ErrorKind.CONFLICT)
-        if self._is_stopped:
-            return self._not_sent(intended, "qlop is stopping")
-        if not self._may_dispatch():
-            return self._not_sent(intended, "this qlop no longer holds the lease")
-        if isinstance(planned.action, RestartUnit | WriteFile | SetServers):
-            return await self._run_in_guest(running, planned.action)
-        if isinstance(planned.action, RunAction) and isinstance(intended, Intended):
-            return await self._start_run(running, intended, planned.action)
-        if isinstance(planned.action, EditObject) and HA_MODE in planned.action.options:
-            return await self._switch_ha_mode(running, planned.action)
-        if isinstance(planned, PlannedObject) and planned.access is not None:
-            return await self._change_access(running, planned.action, planned.access)
-        return await self._call_api(running, planned)
-
-    async def _call_api(self, running: _RunningAction, planned: Planned) -> Finished:
-        intended = running.intended
-        call = self._secrets.with_values(action_calls.call_for(planned.action))
-        running.was_sent = running.is_sending = True
-        try:
-            upid = await self._send(call)
-            await self._record(self._dispatched(intended, upid))
-        except PortError as error:
-            if error.is_unsent:
-                return self._not_sent(intended, str(error), error.kind)
-            if error.kind in _GUEST_CHANGED and guard.relies_on_digest(planned):
-                return self._not_sent(intended, str(error), ErrorKind.CONFLICT)
-            raise
-        finally:
-            running.is_sending = False
-        log.info("action dispatched", subject=intended.subject, upid=upid)
-        if upid is None:
-            return self._finished(intended, Outcome.SUCCEEDED)
-        return await self._follow(intended, upid)
-
-    async def _change_access(
-        self, running: _RunningAction, action: ObjectAction, change: AccessChange
-    ) -> Finished:
-        assert self._trials is not None, "firewall changes need a prober"
-        running.was_sent = running.is_sending = True
-        try:
-            message = await self._trials.run(action, change)
-            await self._record(self._dispatched(running.intended, None))
-        finally:
-            running.is_sending = False
-        return self._finished(running.intended, Outcome.SUCCEEDED, message)
-
-    async def _switch_ha_mode(self, running: _RunningAction, action: EditObject) -> Finished:
-        running.was_sent = running.is_sending = True
-        try:
-            await ha_mode.request(self._node_shell, action)
-            await self._record(self._dispatched(running.intended, None))
-        finally:
-            running.is_sending = False
-        await ha_mode.wait_for_effect(self._api, self._clock, action)
-        return self._finished(running.intended, Outcome.SUCCEEDED)
-
-    async def _start_run(
-        self, running: _RunningAction, intended: Intended, action: RunAction
-    ) -> Finished:
-        running.was_sent = running.is_sending = True
-        try:
-            await self._runner.start(action, intended)
-        except PortError as error:
-            if error.kind in {ErrorKind.CONFLICT, ErrorKind.TRANSIENT}:
-                return self._not_sent(intended, str(error), error.kind)
-            raise
-        finally:
-            running.is_sending = False
-        return await self._follow_run(intended)
-
-    async def _follow_run(self, intended: Intended) -> Finished:
-        summary = await self._runner.follow(
-            intended, lambda: self._record(self._dispatched(intended, None))
-        )
-        return self._finished(intended, Outcome.SUCCEEDED, summary)
-
-    async def _run_in_guest(
-        self, running: _RunningAction, action: RestartUnit | WriteFile | SetServers
-    ) -> Finished:
-        """Carry out an action in a guest. If the guest does not react, the action has failed."""
-        intended = running.intended
-        running.was_sent = running.is_sending = True
-        try:
-            if isinstance(action, WriteFile):
-                await write_file(GuestAgent(self._api, self._clock, action), action, self._secrets)
-            elif isinstance(action, SetServers):
-                await set_servers(GuestAgent(self._api, self._clock, action), action)
-            else:
-                async with self._commands_in(action) as runner:
-                    await restart_unit(runner, self._clock, action)
-        except PortError as error:
-            if error.is_unsent and not _uses_ssh(action):
-                return self._not_sent(intended, str(error), error.kind)
-            raise
-        finally:
-            running.is_sending = False
-        await self._record(self._dispatched(intended, None))
-        return self._finished(intended, Outcome.SUCCEEDED)
-
-    @asynccontextmanager
-    async def _commands_in(self, action: RestartUnit) -> AsyncIterator[CommandRunner]:
-        if not _uses_ssh(action):
-            yield GuestAgent(self._api, self._clock, action)
-            return
-        if self._guest_shells is None:
-            message = f"qlop can't log in to {action.subject}: the setting guest_ssh is missing"
-            raise PortError(ErrorKind.DENIED, message)
-        async with self._guest_shells(action.subject) as shell:
-            yield shell
-
-    async def _send(self, call: PveCall) -> Upid | None:
-        """Send a request once, and return the task that carries it out, None if it is done.
-
-        Raises:
-            PortError: as the port does. ``AMBIGUOUS`` if the answer is invalid, because PVE may
-                have accepted the request.
-        """
-        answer = await self._api.call(call)
-        upid = parse_dispatched(answer)
-        if upid is None and answer is not None:
-            raise PortError(
-                ErrorKind.AMBIGUOUS,
-                f"PVE answered {answer!r:.80}, expected the id of a task or nothing",
-            )
-        return upid
-
-    async def _continue(self, left: Inflight[AnyIntended]) -> Finished:
-        if isinstance(left.intended, Intended) and TRAITS[left.intended.verb].effect is Effect.RUN:
-            return await self._follow_run(left.intended)
-        if left.upid is not None:
-            log.info("following task again", subject=left.intended.subject, upid=left.upid)
-            return await self._follow(left.intended, left.upid)
-        if left.dispatched:
-            return self._finished(left.intended, Outcome.SUCCEEDED)
-        message = "qlop was stopped while it was being sent"
-        return self._failed(left.intended, ErrorKind.AMBIGUOUS, message)
-
-    async def _follow(self, intended: AnyIntended, upid: Upid) -> Finished:
-        """Wait until the task has ended and its effect is visible, and return the result."""
-        end = await self._watch.end_of(upid)
-        if end.error is not None:
-            return self._failed(intended, end.error, end.message)
-        if isinstance(intended, Intended):
-            missing = await confirm_effect.wait_for_effect(self._api, self._clock, intended, upid)
-            if missing is not None:
-                message = f"the task succeeded, but {missing.message}"
-                return self._failed(intended, missing.error, message, without_effect=True)
-        return self._finished(intended, Outcome.SUCCEEDED, end.message)
-
-    def _dispatched(self, intended: AnyIntended, upid: Upid | None) -> Dispatched:
-        return Dispatched(
-            at=self._clock.now(), action=intended.action, attempt=intended.attempt, upid=upid
-        )
-
-    def _finished(
-        self,
-        intended: AnyIntended,
-        ending: Outcome,
-        message: str = "",
-        error: ErrorKind | None = None,
-        *,
-        without_effect: bool = False,
-    ) -> Finished:
-        return Finished(
-            at=self._clock.now(),
-            action=intended.action,
-            attempt=intended.attempt,
-            ending=ending,
-            error=error.value if error is not None else "",
-            message=message,
-            without_effect=without_effect,
-        )
-
-    def _failed(
-        self,
-        intended: AnyIntended,
-        error: ErrorKind,
-        message: str,
-        *,
-        without_effect: bool = False,
-    ) -> Finished:
-        """Return the result of a failed action. If the answer was lost, the result is unknown."""
-        ending = Outcome.UNKNOWN if error is ErrorKind.AMBIGUOUS else Outcome.FAILED
-        return self._finished(intended, ending, message, error, without_effect=without_effect)
-
-    def _not_sent(
-        self, intended: AnyIntended, message: str, error: ErrorKind | None = None
-    ) -> Finished:
-        """Return the result of an action that was not sent.
-
-        With an ``error`` it is planned again, but not at once: PVE's list of guests may be ten
-        seconds behind the node.
-        """
-        return self._finished(intended, Outcome.SUPERSEDED, message, error)
 
     async def _record(self, record: JournalRecord) -> None:
         """Write ``record`` to the journal. If the disk is full, wait until there is space."""
@@ -564,7 +330,3 @@ class Executor:
                 action=intended.action,
             )
         )
-
-
-def _uses_ssh(action: RestartUnit | WriteFile | SetServers) -> bool:
-    return isinstance(action, RestartUnit) and action.over_ssh

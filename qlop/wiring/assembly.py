@@ -17,7 +17,8 @@ from qlop.controller.order_watch import OrderWatch
 from qlop.controller.traffic.gateway_trail import GatewayTrail
 from qlop.controller.traffic.gateway_watch import GatewayWatch
 from qlop.controller.triggers import Triggers
-from qlop.executor.executor import Executor, GuestShells
+from qlop.executor.executor import Executor
+from qlop.executor.sender import GuestShells
 from qlop.journal import run_output, sqlite
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal

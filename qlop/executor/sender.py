@@ -1,0 +1,265 @@
+"""Send one action, and follow it to its result."""
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
+from dataclasses import dataclass
+
+import structlog
+
+from qlop.executor import confirm_effect, guard, ha_mode
+from qlop.executor.access.trial import AccessTrials
+from qlop.executor.action_records import ActionRecords
+from qlop.executor.guest_agent import CommandRunner, GuestAgent
+from qlop.executor.quorum import QuorumCheck
+from qlop.executor.restart_unit import restart_unit
+from qlop.executor.set_servers import set_servers
+from qlop.executor.software.guest_runs import GuestRunner
+from qlop.executor.tasks import TaskWatch
+from qlop.executor.write_file import write_file
+from qlop.model.action.action import (
+    EditObject,
+    ObjectAction,
+    RestartUnit,
+    RunAction,
+    SetServers,
+    WriteFile,
+)
+from qlop.model.action.traits import TRAITS, Effect
+from qlop.model.event import EventKind
+from qlop.model.history.drains import HA_MODE
+from qlop.model.history.records import (
+    AnyIntended,
+    Finished,
+    Inflight,
+    Intended,
+    JournalRecord,
+    Outcome,
+)
+from qlop.model.ids import GuestName, Upid
+from qlop.model.plan.access import AccessChange
+from qlop.model.plan.plan import Planned, PlannedObject
+from qlop.ports import (
+    Clock,
+    ErrorKind,
+    GuestShell,
+    PortError,
+    PveApi,
+    PveCall,
+    RemoteShell,
+)
+from qlop.pve.calls import action_calls
+from qlop.pve.parsers.parse import parse_dispatched
+from qlop.render.action import started_text
+from qlop.secrets.store import SecretStore
+
+_GUEST_CHANGED = frozenset({ErrorKind.CONFLICT, ErrorKind.NOT_FOUND})
+"""PVE's errors for a write to a guest that has changed since it was read."""
+
+log = structlog.get_logger()
+
+GuestShells = Callable[[GuestName], AbstractAsyncContextManager[GuestShell]]
+
+
+@dataclass(slots=True, eq=False)
+class RunningAction:
+    """An action that a task of the executor carries out."""
+
+    intended: AnyIntended
+    was_sent: bool = False
+    """The request may have reached PVE."""
+    is_sending: bool = False
+    task: asyncio.Task[None] | None = None
+
+    @contextmanager
+    def sending(self) -> Iterator[None]:
+        """Mark the time in which the request is sent. A stopping daemon waits for its end."""
+        self.was_sent = self.is_sending = True
+        try:
+            yield
+        finally:
+            self.is_sending = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Sender:
+    """Sends actions through the API, the guest agent or SSH.
+
+    The methods return the result, or raise ``PortError``. The executor records both.
+    """
+
+    api: PveApi
+    clock: Clock
+    records: ActionRecords
+    write: Callable[[JournalRecord], Awaitable[None]]
+    """Returns when the record is in the journal."""
+    emit: Callable[[AnyIntended, EventKind, str], None]
+    may_dispatch: Callable[[], bool]
+    is_stopping: Callable[[], bool]
+    confirm_lease: Callable[[], Awaitable[str]] | None
+    quorum: QuorumCheck
+    watch: TaskWatch
+    secrets: SecretStore
+    guest_shells: GuestShells | None
+    node_shell: RemoteShell | None
+    trials: AccessTrials | None
+    runner: GuestRunner
+
+    async def carry_out(self, running: RunningAction, planned: Planned) -> Finished:
+        """Check the action again, send it, and return its result."""
+        intended = running.intended
+        node = intended.node if isinstance(intended, Intended) else None
+        self.emit(intended, EventKind.ACTION_STARTED, started_text(intended))
+        try:
+            objection = await self.confirm_lease() if self.confirm_lease is not None else ""
+            objection = objection or await guard.reason_not_to_send(self.api, planned)
+            objection = objection or await self.quorum.objection(node)
+        except PortError as error:
+            place = node or "the cluster"
+            message = f"the current state could not be read from {place}: {error}"
+            return self.records.not_sent(intended, message, error.kind)
+        if objection:
+            return self.records.not_sent(intended, objection, ErrorKind.CONFLICT)
+        if self.is_stopping():
+            return self.records.not_sent(intended, "qlop is stopping")
+        if not self.may_dispatch():
+            return self.records.not_sent(intended, "this qlop no longer holds the lease")
+        if isinstance(planned.action, RestartUnit | WriteFile | SetServers):
+            return await self._run_in_guest(running, planned.action)
+        if isinstance(planned.action, RunAction) and isinstance(intended, Intended):
+            return await self._start_run(running, intended, planned.action)
+        if isinstance(planned.action, EditObject) and HA_MODE in planned.action.options:
+            return await self._switch_ha_mode(running, planned.action)
+        if isinstance(planned, PlannedObject) and planned.access is not None:
+            return await self._change_access(running, planned.action, planned.access)
+        return await self._call_api(running, planned)
+
+    async def resume(self, left: Inflight[AnyIntended]) -> Finished:
+        """Return the result of an action that was running when qlop ended. Nothing is sent."""
+        if isinstance(left.intended, Intended) and TRAITS[left.intended.verb].effect is Effect.RUN:
+            return await self._follow_run(left.intended)
+        if left.upid is not None:
+            log.info("following task again", subject=left.intended.subject, upid=left.upid)
+            return await self.follow(left.intended, left.upid)
+        if left.dispatched:
+            return self.records.finished(left.intended, Outcome.SUCCEEDED)
+        message = "qlop was stopped while it was being sent"
+        return self.records.failed(left.intended, ErrorKind.AMBIGUOUS, message)
+
+    async def follow(self, intended: AnyIntended, upid: Upid) -> Finished:
+        """Wait until the task has ended and its effect is visible, and return the result."""
+        end = await self.watch.end_of(upid)
+        if end.error is not None:
+            return self.records.failed(intended, end.error, end.message)
+        if isinstance(intended, Intended):
+            missing = await confirm_effect.wait_for_effect(self.api, self.clock, intended, upid)
+            if missing is not None:
+                message = f"the task succeeded, but {missing.message}"
+                return self.records.failed(intended, missing.error, message, without_effect=True)
+        return self.records.finished(intended, Outcome.SUCCEEDED, end.message)
+
+    async def _call_api(self, running: RunningAction, planned: Planned) -> Finished:
+        intended = running.intended
+        call = self.secrets.with_values(action_calls.call_for(planned.action))
+        with running.sending():
+            try:
+                upid = await self._send(call)
+                await self.write(self.records.dispatched(intended, upid))
+            except PortError as error:
+                if error.is_unsent:
+                    return self.records.not_sent(intended, str(error), error.kind)
+                if error.kind in _GUEST_CHANGED and guard.relies_on_digest(planned):
+                    return self.records.not_sent(intended, str(error), ErrorKind.CONFLICT)
+                raise
+        log.info("action dispatched", subject=intended.subject, upid=upid)
+        if upid is None:
+            return self.records.finished(intended, Outcome.SUCCEEDED)
+        return await self.follow(intended, upid)
+
+    async def _send(self, call: PveCall) -> Upid | None:
+        """Send a request once, and return the task that carries it out, None if it is done.
+
+        Raises:
+            PortError: as the port does. ``AMBIGUOUS`` if the answer is invalid, because PVE may
+                have accepted the request.
+        """
+        answer = await self.api.call(call)
+        upid = parse_dispatched(answer)
+        if upid is None and answer is not None:
+            raise PortError(
+                ErrorKind.AMBIGUOUS,
+                f"PVE answered {answer!r:.80}, expected the id of a task or nothing",
+            )
+        return upid
+
+    async def _change_access(
+        self, running: RunningAction, action: ObjectAction, change: AccessChange
+    ) -> Finished:
+        assert self.trials is not None, "firewall changes need a prober"
+        with running.sending():
+            message = await self.trials.run(action, change)
+            await self.write(self.records.dispatched(running.intended, None))
+        return self.records.finished(running.intended, Outcome.SUCCEEDED, message)
+
+    async def _switch_ha_mode(self, running: RunningAction, action: EditObject) -> Finished:
+        with running.sending():
+            await ha_mode.request(self.node_shell, action)
+            await self.write(self.records.dispatched(running.intended, None))
+        await ha_mode.wait_for_effect(self.api, self.clock, action)
+        return self.records.finished(running.intended, Outcome.SUCCEEDED)
+
+    async def _start_run(
+        self, running: RunningAction, intended: Intended, action: RunAction
+    ) -> Finished:
+        with running.sending():
+            try:
+                await self.runner.start(action, intended)
+            except PortError as error:
+                if error.kind in {ErrorKind.CONFLICT, ErrorKind.TRANSIENT}:
+                    return self.records.not_sent(intended, str(error), error.kind)
+                raise
+        return await self._follow_run(intended)
+
+    async def _follow_run(self, intended: Intended) -> Finished:
+        summary = await self.runner.follow(
+            intended, lambda: self.write(self.records.dispatched(intended, None))
+        )
+        return self.records.finished(intended, Outcome.SUCCEEDED, summary)
+
+    async def _run_in_guest(
+        self, running: RunningAction, action: RestartUnit | WriteFile | SetServers
+    ) -> Finished:
+        """Carry out an action in a guest. If the guest does not react, the action has failed."""
+        intended = running.intended
+        with running.sending():
+            try:
+                if isinstance(action, WriteFile):
+                    await write_file(
+                        GuestAgent(self.api, self.clock, action), action, self.secrets
+                    )
+                elif isinstance(action, SetServers):
+                    await set_servers(GuestAgent(self.api, self.clock, action), action)
+                else:
+                    async with self._commands_in(action) as runner:
+                        await restart_unit(runner, self.clock, action)
+            except PortError as error:
+                if error.is_unsent and not _uses_ssh(action):
+                    return self.records.not_sent(intended, str(error), error.kind)
+                raise
+        await self.write(self.records.dispatched(intended, None))
+        return self.records.finished(intended, Outcome.SUCCEEDED)
+
+    @asynccontextmanager
+    async def _commands_in(self, action: RestartUnit) -> AsyncIterator[CommandRunner]:
+        if not _uses_ssh(action):
+            yield GuestAgent(self.api, self.clock, action)
+            return
+        if self.guest_shells is None:
+            message = f"qlop can't log in to {action.subject}: the setting guest_ssh is missing"
+            raise PortError(ErrorKind.DENIED, message)
+        async with self.guest_shells(action.subject) as shell:
+            yield shell
+
+
+def _uses_ssh(action: RestartUnit | WriteFile | SetServers) -> bool:
+    return isinstance(action, RestartUnit) and action.over_ssh
