@@ -2,14 +2,12 @@
 
 import asyncio
 import contextlib
-import os
 import socket
 import subprocess
-import sys
 from typing import Final
 
+from qlop import workers
 from qlop.dumps.job import Job, JobResult, Report
-from qlop.dumps.worker import packed, received
 
 MODULE: Final = "qlop.dumps.worker"
 _END_S: Final = 1.0
@@ -22,12 +20,12 @@ async def run(job: Job, report: Report = lambda _: None) -> JobResult:
     """
     ours, theirs = socket.socketpair()
     with theirs:
-        process = _spawn(theirs)
+        process = workers.spawn(MODULE, theirs)
     reader, writer = await asyncio.open_connection(sock=ours)
     try:
-        writer.write(packed(job))
+        writer.write(workers.packed(job))
         while True:
-            match await received(reader):
+            match await workers.received(reader):
                 case JobResult() as result:
                     return result
                 case text:
@@ -40,13 +38,3 @@ async def run(job: Job, report: Report = lambda _: None) -> JobResult:
         # A process that hangs in a mount ends when the mount answers. It holds its lock until then.
         with contextlib.suppress(subprocess.TimeoutExpired):
             await asyncio.to_thread(process.wait, _END_S)
-
-
-def _spawn(channel: socket.socket) -> subprocess.Popen[bytes]:
-    """Start the process, without secrets in its environment."""
-    return subprocess.Popen(  # noqa: S603 - our own module
-        [sys.executable, "-P", "-m", MODULE, str(channel.fileno())],
-        stdin=subprocess.DEVNULL,
-        pass_fds=(channel.fileno(),),
-        env={key: value for key, value in os.environ.items() if not key.startswith("QLOP_")},
-    )

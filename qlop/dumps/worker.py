@@ -8,11 +8,9 @@ The process ends when the daemon does.
 import asyncio
 import fcntl
 import os
-import pickle
 import signal
 import socket
 import stat
-import struct
 import sys
 import time
 from collections.abc import AsyncIterator, Iterator
@@ -20,9 +18,9 @@ from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Final, assert_never
+from typing import assert_never
 
-from qlop import age
+from qlop import age, workers
 from qlop.dumps.archive import DumpFolder
 from qlop.dumps.database_server import DatabaseServer
 from qlop.dumps.directory import Directory
@@ -50,8 +48,6 @@ from qlop.remote.guest_shell import SshGuestShell
 from qlop.remote.login import Login
 from qlop.remote.sftp import SftpFolder
 
-_LENGTH: Final = struct.Struct("!I")
-
 
 def main() -> None:
     """Run the job that comes through the socket."""
@@ -61,32 +57,15 @@ def main() -> None:
     asyncio.run(_serve(socket.socket(fileno=int(sys.argv[1]))))
 
 
-def packed(value: object) -> bytes:
-    """Return a message in the format of the socket."""
-    text = pickle.dumps(value)
-    return _LENGTH.pack(len(text)) + text
-
-
-async def received(reader: asyncio.StreamReader) -> object:
-    """Return the next message.
-
-    Raises:
-        IncompleteReadError: if the other process has ended.
-    """
-    (length,) = _LENGTH.unpack(await reader.readexactly(_LENGTH.size))
-    value: object = pickle.loads(await reader.readexactly(length))  # noqa: S301 - our own process
-    return value
-
-
 async def _serve(channel: socket.socket) -> None:
     reader, writer = await asyncio.open_connection(sock=channel)
-    job = await received(reader)
+    job = await workers.received(reader)
     assert isinstance(job, Job), "the daemon sends nothing else"
-    work = asyncio.create_task(run(job, lambda text: writer.write(packed(text))))
+    work = asyncio.create_task(run(job, lambda text: writer.write(workers.packed(text))))
     ended = asyncio.create_task(reader.read())
     await asyncio.wait({work, ended}, return_when=asyncio.FIRST_COMPLETED)
     if work.done():
-        writer.write(packed(work.result()))
+        writer.write(workers.packed(work.result()))
         await writer.drain()
     os._exit(0)  # A thread may hang in a mount.
 

@@ -6,13 +6,13 @@ A process can be ended if a server hangs, and the daemon does not keep apprise i
 import asyncio
 import contextlib
 import json
-import os
 import re
 import sys
 from dataclasses import asdict, dataclass, field
 from hashlib import sha256
 from typing import Final
 
+from qlop import workers
 from qlop.notify.message import Message
 from qlop.settings.reporting import NotifySettings
 
@@ -64,7 +64,7 @@ async def _run_worker(request: dict[str, object]) -> str:
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.DEVNULL,  # A traceback may contain the URL.
-            env={key: value for key, value in os.environ.items() if not key.startswith("QLOP_")},
+            env=workers.environment(),
         )
     except OSError as error:
         return f"the sending process can't be started: {error.strerror}"

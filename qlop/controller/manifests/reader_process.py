@@ -2,18 +2,16 @@
 
 import asyncio
 import contextlib
-import os
-import pickle
 import socket
 import subprocess
-import sys
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from qlop import workers
 from qlop.controller.manifests.active import ActiveManifests, LastGoodManifests
 from qlop.controller.manifests.delta import Message, ReadResult, ReceivedState, SomeServices
-from qlop.controller.manifests.reader_worker import LENGTH, Source, crashed, message, name_of
+from qlop.controller.manifests.reader_worker import Source, crashed, name_of
 from qlop.manifest.yaml.document import digest_of_tree
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.manifest_reads import SINGLE_READ
@@ -51,16 +49,6 @@ class _Worker:
     def is_reading(self) -> bool:
         """Return whether a request has no answer yet."""
         return self.requests > self.answered
-
-
-def _spawn(channel: socket.socket) -> subprocess.Popen[bytes]:
-    """Start the process that reads. It gets no secrets, and loads no code from this directory."""
-    return subprocess.Popen(  # noqa: S603 - our own module
-        [sys.executable, "-P", "-m", MODULE, str(channel.fileno())],
-        stdin=subprocess.DEVNULL,
-        pass_fds=(channel.fileno(),),
-        env={key: value for key, value in os.environ.items() if not key.startswith("QLOP_")},
-    )
 
 
 async def read_once(root: Path) -> ActiveManifests:
@@ -172,9 +160,9 @@ class ManifestProcess:
         self._killed = None
         ours, theirs = socket.socketpair()
         with theirs:
-            process = _spawn(theirs)
+            process = workers.spawn(MODULE, theirs)
         reader, writer = await asyncio.open_connection(sock=ours)
-        writer.write(message(self._source))
+        writer.write(workers.packed(self._source))
         worker = self._worker = _Worker(process, writer)
         # The new process sends all services again, not only changes.
         self._state = ReceivedState()
@@ -184,8 +172,7 @@ class ManifestProcess:
     async def _listen(self, worker: _Worker, reader: asyncio.StreamReader) -> None:
         try:
             while True:
-                (length,) = LENGTH.unpack(await reader.readexactly(LENGTH.size))
-                self._receive(worker, pickle.loads(await reader.readexactly(length)))  # noqa: S301 - our own process
+                self._receive(worker, await workers.received(reader))
         except (asyncio.IncompleteReadError, OSError):
             self._handle_end(worker)
 

@@ -16,14 +16,13 @@ import resource
 import select
 import signal
 import socket
-import struct
 import sys
 import threading
 import time
 from dataclasses import replace
 from pathlib import Path
-from typing import Final
 
+from qlop import workers
 from qlop.controller.manifests.delta import Message, ReadResult, services_changed, services_removed
 from qlop.manifest.load import Loaded, load
 from qlop.manifest.yaml.document import digest_of_tree
@@ -36,8 +35,6 @@ from qlop.sources.git_tree import GitSource
 Source = Path | GitSource | SourceTree
 """A directory of manifests, a commit, or files that were read already."""
 
-LENGTH: Final = struct.Struct("!I")
-"""The length of a message in bytes, sent before it."""
 
 MEMORY_BYTES_MAX = 160 * 1024**2
 """Ten thousand services need half of it."""
@@ -64,22 +61,16 @@ def main() -> None:
     os._exit(0)  # The watching thread may wait for a network mount.
 
 
-def message(value: Message | Source) -> bytes:
-    """Return the bytes of a message, with its length."""
-    text = pickle.dumps(value, protocol=pickle.HIGHEST_PROTOCOL)
-    return LENGTH.pack(len(text)) + text
-
-
 def _receive_source(channel: socket.socket) -> Source:
     """Return the directory or files to read.
 
     Raises:
         OSError: if the other process has ended.
     """
-    length = channel.recv(LENGTH.size, socket.MSG_WAITALL)
+    length = channel.recv(workers.LENGTH.size, socket.MSG_WAITALL)
     if not length:
         raise ConnectionResetError
-    (size,) = LENGTH.unpack(length)
+    (size,) = workers.LENGTH.unpack(length)
     source: Source = pickle.loads(channel.recv(size, socket.MSG_WAITALL))  # noqa: S301 - our own process
     return source
 
@@ -118,7 +109,7 @@ class _Reader:
 
     def send(self, value: Message) -> None:
         """Send one message."""
-        self._channel.sendall(message(value))
+        self._channel.sendall(workers.packed(value))
 
     def answer(self, source: Source, requests: int) -> None:
         """Read all manifests and send the result."""
