@@ -14,7 +14,7 @@ from qlop.ports import ErrorKind, GuestLogins, GuestShell, PortError, PveApi
 from qlop.pve.software.run_records import read_through_agent
 from qlop.remote.guest_identity import check_guest
 from qlop.remote.guest_shell import SshGuestShell
-from qlop.remote.login import Login
+from qlop.remote.login import Login, login_to
 from qlop.settings.connections import GuestSshSettings
 
 
@@ -56,12 +56,9 @@ def logins_for_runs(api: PveApi, settings: GuestSshSettings | None) -> GuestLogi
 async def _open_for_run(
     api: PveApi, settings: GuestSshSettings, place: RunPlace
 ) -> AsyncIterator[GuestShell]:
-    login = Login(
-        host=place.address,
-        port=settings.port,
-        user=settings.user,
-        key_file=settings.key_file,
-        known_hosts=settings.known_hosts,
+    login = login_to(
+        place.address,
+        settings,
         name=place.name,
         host_key=await _host_key(api, place) if place.kind is GuestKind.VM else "",
     )

@@ -39,9 +39,7 @@ class SshGuestShell(GuestShell):
     async def close(self) -> None:
         """Close the connection. The next command opens a new one."""
         connection, self._connection = self._connection, None
-        if connection is not None:
-            connection.abort()
-            await connection.wait_closed()
+        await login.disconnect(connection)
 
     @override
     async def run(self, command: Sequence[str], *, timeout_s: float) -> CommandResult:

@@ -11,6 +11,7 @@ from pathlib import Path
 import asyncssh
 
 from qlop.ports import ErrorKind, PortError
+from qlop.settings.connections import GuestSshSettings, SshSettings
 
 CONNECT_TIMEOUT_S = 10.0
 DEFAULT_PORT = 22
@@ -40,6 +41,21 @@ class Login:
     def title(self) -> str:
         """Return the name of the host for messages."""
         return f"{self.name} ({self.host})" if self.name else self.host
+
+
+def login_to(
+    host: str, settings: SshSettings | GuestSshSettings, *, name: str = "", host_key: str = ""
+) -> Login:
+    """Return the login to a node or guest, with the user and the keys in ``settings``."""
+    return Login(
+        host=host,
+        port=settings.port,
+        user=settings.user,
+        key_file=settings.key_file,
+        known_hosts=settings.known_hosts,
+        name=name,
+        host_key=host_key,
+    )
 
 
 async def connect(login: Login) -> asyncssh.SSHClientConnection:
@@ -77,6 +93,13 @@ async def connect(login: Login) -> asyncssh.SSHClientConnection:
         ) from None
     except (asyncssh.Error, asyncssh.KeyImportError, OSError) as error:
         raise PortError(ErrorKind.TRANSIENT, f"{login.title}: {brief(error)}") from None
+
+
+async def disconnect(connection: asyncssh.SSHClientConnection | None) -> None:
+    """Close a connection, if there is one, without waiting for the host."""
+    if connection is not None:
+        connection.abort()
+        await connection.wait_closed()
 
 
 def brief(error: Exception) -> str:

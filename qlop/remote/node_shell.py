@@ -8,7 +8,6 @@ from typing_extensions import override
 
 from qlop.ports import ErrorKind, PortError, RemoteShell
 from qlop.remote import login
-from qlop.remote.login import Login
 from qlop.settings.connections import NodeSshSettings
 
 ERROR_CHARS_MAX = 600
@@ -47,8 +46,7 @@ class NodeShell(RemoteShell):
         except (asyncssh.Error, OSError):
             raise PortError(ErrorKind.AMBIGUOUS, lost) from None
         finally:
-            connection.abort()
-            await connection.wait_closed()
+            await login.disconnect(connection)
         if done.exit_status is None or done.exit_signal is not None:
             raise PortError(ErrorKind.AMBIGUOUS, lost)
         if done.exit_status:
@@ -59,17 +57,10 @@ class NodeShell(RemoteShell):
         return str(done.stdout)
 
     async def _connect(self) -> tuple[str, asyncssh.SSHClientConnection]:
-        settings, errors = self._settings, []
+        errors = []
         for host in self._hosts:
-            node = Login(
-                host=host,
-                port=settings.port,
-                user=settings.user,
-                key_file=settings.key_file,
-                known_hosts=settings.known_hosts,
-            )
             try:
-                return host, await login.connect(node)
+                return host, await login.connect(login.login_to(host, self._settings))
             except PortError as error:
                 errors.append(error.message)
         raise PortError(ErrorKind.TRANSIENT, "; ".join(errors))

@@ -33,9 +33,7 @@ class SftpFolder(FileStorage):
     async def close(self) -> None:
         """Close the connection."""
         connection, self._connection = self._connection, None
-        if connection is not None:
-            connection.abort()
-            await connection.wait_closed()
+        await login.disconnect(connection)
 
     @property
     @override

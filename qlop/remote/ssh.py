@@ -11,7 +11,6 @@ from typing_extensions import override
 
 from qlop.ports import ErrorKind, PortError, RemoteShell
 from qlop.remote import login
-from qlop.remote.login import Login
 from qlop.settings.connections import SshSettings
 
 OUTPUT_CHARS_MAX = 16 * 1024 * 1024
@@ -30,9 +29,7 @@ class SshShell(RemoteShell):
     async def close(self) -> None:
         """Close the connection. ``run`` opens a new one."""
         connection, self._connection = self._connection, None
-        if connection is not None:
-            connection.abort()
-            await connection.wait_closed()
+        await login.disconnect(connection)
 
     @override
     async def run(self, command: str, *, timeout_s: float) -> str:
@@ -69,15 +66,7 @@ class SshShell(RemoteShell):
         raise PortError(ErrorKind.DENIED if denied else ErrorKind.TRANSIENT, message)
 
     async def _connect(self, host: str) -> asyncssh.SSHClientConnection:
-        settings = self._settings
-        node = Login(
-            host=host,
-            port=settings.port,
-            user=settings.user,
-            key_file=settings.key_file,
-            known_hosts=settings.known_hosts,
-        )
-        self._connection = await login.connect(node)
+        self._connection = await login.connect(login.login_to(host, self._settings))
         return self._connection
 
     async def _run_on(

@@ -126,6 +126,10 @@ class Settings(Section):
         """Return the directory for the local copy of the git repository."""
         return self.journal.with_name("git")
 
+    def hosts_of(self, ssh: SshSettings) -> tuple[str, ...]:
+        """Return the nodes for an SSH key: its own list, or the hosts of the API."""
+        return ssh.hosts or tuple(endpoint.host for endpoint in self.api.endpoints)
+
     def with_directory(self, directory: Path | None) -> "Settings":
         """Return the settings for manifests in ``directory``, if it is not None."""
         if directory is None:

@@ -52,16 +52,14 @@ def node_shell(settings: Settings) -> NodeShell | None:
     """Return the shell for the maintenance of nodes, None if it is not configured."""
     if settings.node_ssh is None:
         return None
-    hosts = settings.node_ssh.hosts or tuple(endpoint.host for endpoint in settings.api.endpoints)
-    return NodeShell(settings.node_ssh, hosts)
+    return NodeShell(settings.node_ssh, settings.hosts_of(settings.node_ssh))
 
 
 def read_only_shell(settings: Settings) -> SshShell | None:
     """Return the shell that reads the versions of configurations, None without ``ssh``."""
     if settings.ssh is None:
         return None
-    hosts = settings.ssh.hosts or tuple(endpoint.host for endpoint in settings.api.endpoints)
-    return SshShell(settings.ssh, hosts)
+    return SshShell(settings.ssh, settings.hosts_of(settings.ssh))
 
 
 @asynccontextmanager

@@ -76,7 +76,7 @@ async def check_ssh(settings: Settings) -> list[CheckResult]:
     """Return whether the SSH key can read the versions of the configurations on each node."""
     if settings.ssh is None:
         return [skipped("No SSH key for the nodes. It is optional: docs/ssh-key.md")]
-    hosts = settings.ssh.hosts or tuple(endpoint.host for endpoint in settings.api.endpoints)
+    hosts = settings.hosts_of(settings.ssh)
     return [*await asyncio.gather(*(_ssh_result(settings.ssh, host) for host in hosts))]
 
 

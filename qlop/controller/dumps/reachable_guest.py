@@ -12,7 +12,7 @@ from qlop.planner.ownership import ownership
 from qlop.ports import PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_agent import parse_addresses
-from qlop.remote.login import Login
+from qlop.remote.login import login_to
 from qlop.settings.connections import GuestSshSettings
 
 
@@ -49,12 +49,9 @@ async def reach(
         return f"The address of guest {want.name} is unknown. Write it in `networks`."
     config = guest.config
     return ReachableGuest(
-        login=Login(
-            host=address,
-            port=settings.port,
-            user=settings.user,
-            key_file=settings.key_file,
-            known_hosts=settings.known_hosts,
+        login=login_to(
+            address,
+            settings,
             name=want.name,
         ),
         macs=tuple(nic.mac for nic in config.value.nics.values())
