@@ -335,18 +335,14 @@ def _approved(builder: PlanBuilder, planned: PlannedObject, risk: str) -> Planne
         return planned
     changes = tuple(replace(change, impact=Impact.DISCONNECT) for change in planned.changes)
     planned = replace(planned, reason=risk, impact=Impact.DISCONNECT, changes=changes)
-    if approvals.is_approved(builder.orders, history, action, builder.source.now):
-        return planned
-    if approval := approvals.approval_of(builder.orders, history, action):
-        return approvals.later_hold(approval, f"to change {action.about}")
-    builder.awaiting_approval[planned.id] = planned
     first = f"See who would be cut off: `qlop access {action.about.name}`. Then"
-    return Held(
+    request = Held(
         reason=Hold.APPROVAL,
         message=f"Waiting for an approval: {risk}.",
         remedy=f"{first if isinstance(action, EditObject) else 'Declare allowFrom again, or'} run"
         f" `qlop approve {approval_id(approval_key(action))}`.",
     )
+    return approvals.require(builder, planned, f"to change {action.about}", request) or planned
 
 
 def _text(allowed: Iterable[Allowed]) -> str:

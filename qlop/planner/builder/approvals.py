@@ -10,10 +10,12 @@ from qlop.model.action.action import Action
 from qlop.model.action.action_id import action_id, approval_key
 from qlop.model.active_orders import Orders
 from qlop.model.history.records import History
-from qlop.model.orders import Approve
+from qlop.model.orders import Approve, approval_id
+from qlop.model.plan.plan import Planned
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.planner.builder.maintenance_windows import instant_text
+from qlop.planner.builder.plan_builder import PlanBuilder
 
 
 def approval_of(orders: Orders, history: History, action: Action) -> Approve | None:
@@ -31,6 +33,30 @@ def is_approved(orders: Orders, history: History, action: Action, now: datetime)
     """Return whether ``action`` has an unused approval that is valid at ``now``."""
     approval = approval_of(orders, history, action)
     return approval is not None and (approval.since is None or approval.since <= now)
+
+
+def require(builder: PlanBuilder, planned: Planned, what: str, request: Held) -> Held | None:
+    """Return None if an action is approved. Otherwise ask for an approval, and return ``request``.
+
+    If it is approved for a later time, return a hold with this time and with ``what``.
+    """
+    source = builder.source
+    if is_approved(builder.orders, source.history, planned.action, source.now):
+        return None
+    if later := approval_of(builder.orders, source.history, planned.action):
+        return later_hold(later, what)
+    builder.awaiting_approval[planned.id] = planned
+    return request
+
+
+def approval_hold(builder: PlanBuilder, planned: Planned, what: str) -> Held | None:
+    """Ask for the approval of an action without a manifest. Return None if it is approved."""
+    request = Held(
+        reason=Hold.APPROVAL,
+        message=f"Waiting for an approval {what}.",
+        remedy=f"See `qlop plan`, then run `qlop approve {approval_id(approval_key(planned.action))}`.",
+    )
+    return require(builder, planned, what, request)
 
 
 def later_hold(approval: Approve, what: str) -> Held:

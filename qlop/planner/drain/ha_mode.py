@@ -16,8 +16,9 @@ from qlop.model.ids import NodeName
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.subject import Subject, SubjectKind
+from qlop.planner.builder.approvals import approval_hold
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.drain.move import Move, approval_hold, blocked, is_starting, waiting
+from qlop.planner.drain.move import Move, blocked, is_starting, waiting
 from qlop.planner.gates import budgets, dependency
 
 PATIENCE = timedelta(minutes=5)

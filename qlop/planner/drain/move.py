@@ -4,7 +4,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from qlop.model.action.action import MigrationMode
-from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.health import Condition
 from qlop.model.history.drains import NO_SERVICE
@@ -13,10 +12,7 @@ from qlop.model.ids import GuestName, NodeName, ReplicaId
 from qlop.model.observed.migration import MigrationCheck
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.orders import approval_id
-from qlop.model.plan.plan import Planned
 from qlop.model.plan.verdict import Held, Hold
-from qlop.planner.builder import approvals
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.facets import migration, power
 from qlop.planner.ownership import ownership
@@ -128,19 +124,3 @@ def blocked(message: str, remedy: str) -> Held:
 def waiting(message: str) -> Held:
     """Return the hold of a guest that moves later by itself."""
     return Held(reason=Hold.TASK_RUNNING, message=message)
-
-
-def approval_hold(builder: PlanBuilder, planned: Planned, what: str) -> Held | None:
-    """Ask for the approval of an action without a manifest. Return None if it is approved."""
-    source = builder.source
-    if approvals.is_approved(builder.orders, source.history, planned.action, source.now):
-        return None
-    later = approvals.approval_of(builder.orders, source.history, planned.action)
-    if later is not None:
-        return approvals.later_hold(later, what)
-    builder.awaiting_approval[planned.id] = planned
-    return Held(
-        reason=Hold.APPROVAL,
-        message=f"Waiting for an approval {what}.",
-        remedy=f"See `qlop plan`, then run `qlop approve {approval_id(approval_key(planned.action))}`.",
-    )

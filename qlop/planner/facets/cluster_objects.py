@@ -170,23 +170,17 @@ def _no_rights(want: DesiredObject, options: Mapping[str, str], lacking: str) ->
 def _ask(builder: PlanBuilder, edit: EditObject, reason: str, have: ObservedObject) -> None:
     """Propose a change that deletes data, if a person has approved it. Otherwise ask for that."""
     planned = _planned(builder, edit, reason, have, Impact.DATA_LOSS)
-    history, now = builder.source.history, builder.source.now
-    if approvals.is_approved(builder.orders, history, edit, now):
-        builder.add_object_action(planned)
-        return
-    approval = approvals.approval_of(builder.orders, history, edit)
-    if approval is not None:
-        held = approvals.later_hold(approval, f"to change {edit.about}: {reason}")
+    request = Held(
+        reason=Hold.APPROVAL,
+        message=f"Waiting for an approval: {reason}. Until then, all backups are kept.",
+        remedy=f"To delete them: `qlop approve {approval_id(approval_key(edit))}`. To keep"
+        " them, protect them in PVE, or change backup.keep.",
+        repeats_request=True,
+    )
+    if held := approvals.require(builder, planned, f"to change {edit.about}: {reason}", request):
+        builder.set_object_verdict(edit.subject, held)
     else:
-        builder.awaiting_approval[planned.id] = planned
-        held = Held(
-            reason=Hold.APPROVAL,
-            message=f"Waiting for an approval: {reason}. Until then, all backups are kept.",
-            remedy=f"To delete them: `qlop approve {approval_id(approval_key(edit))}`. To keep"
-            " them, protect them in PVE, or change backup.keep.",
-            repeats_request=True,
-        )
-    builder.set_object_verdict(edit.subject, held)
+        builder.add_object_action(planned)
 
 
 def _plan_removal(builder: PlanBuilder, have: ObservedObject, objects: Objects) -> None:

@@ -197,23 +197,16 @@ def _hold(builder: PlanBuilder, rename: _Rename, shutdown: PlannedAction) -> Non
 
     Until then, no guest with its VMID is created, and no guest with its address is started.
     """
-    history, now = builder.source.history, builder.source.now
-    if approvals.is_approved(builder.orders, history, shutdown.action, now):
-        return
-    approval = approvals.approval_of(builder.orders, history, shutdown.action)
-    if approval is not None:
-        held = approvals.later_hold(approval, f"to shut down the guest: {shutdown.reason}")
-        builder.hold_from(rename.name, shutdown.id, held)
-        return
-    builder.awaiting_approval[shutdown.id] = shutdown
-    held = Held(
+    request = Held(
         reason=Hold.APPROVAL,
         message=f"The guest was removed from the manifests. {_question(rename)} Shutting it"
         " down needs an approval.",
         remedy=f"{_remedy(builder, rename)} To shut it down: `qlop approve"
         f" {approval_id(approval_key(shutdown.action))}`.",
     )
-    builder.hold_from(rename.name, shutdown.id, held)
+    what = f"to shut down the guest: {shutdown.reason}"
+    if held := approvals.require(builder, shutdown, what, request):
+        builder.hold_from(rename.name, shutdown.id, held)
 
 
 def _question(rename: _Rename) -> str:
