@@ -11,8 +11,7 @@ from qlop.manifest.lower.restore_tests import LoweredTests, lower_restore_tests
 from qlop.manifest.lower.software.provision import is_for_guests
 from qlop.manifest.lower_dumps import LoweredDumps, lower_dumps
 from qlop.manifest.lower_service import Lowered, lower_service
-from qlop.manifest.schema import windows
-from qlop.manifest.schema.documents import Cluster, ClusterSpec
+from qlop.manifest.schema.documents import Cluster, ClusterSpec, zone_of
 from qlop.manifest.schema.validate import Entry, check_document
 from qlop.manifest.traffic import access, kinds
 from qlop.manifest.traffic.balancer_checks import check_references
@@ -109,9 +108,9 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
         findings.extend(lowered.findings)
     findings.extend(crosscheck.check_services(list(services.values()), known))
     findings.extend(check_references(entries, services.values()))
-    tests = lower_restore_tests(entries, spec, known, _zone_of(spec))
+    tests = lower_restore_tests(entries, spec, known, zone_of(spec))
     findings.extend(tests.findings)
-    dumps = lower_dumps(entries, services, known, _zone_of(spec))
+    dumps = lower_dumps(entries, services, known, zone_of(spec))
     findings.extend(dumps.findings)
     ordered = _shortened(sorted(findings, key=_sort_key))
     is_valid = all(finding.severity is not Severity.ERROR for finding in ordered)
@@ -185,11 +184,6 @@ def _secrets(tree: SourceTree, memory: Memory) -> Mapping[str, bytes]:
 def _with_files_for_guests(tree: SourceTree, memory: Memory) -> Memory:
     found = {file.path: file for file in tree.files if is_for_guests(file)}
     return memory if found == memory.for_guests else replace(memory, for_guests=found)
-
-
-def _zone_of(spec: ClusterSpec | None) -> str:
-    policy = spec.policy if spec is not None else None
-    return (policy.timezone if policy is not None else None) or windows.DEFAULT_ZONE
 
 
 def _services(

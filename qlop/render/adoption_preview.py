@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable
 
-from qlop.model.guest.guest import GuestKind
 from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.render.formats.json_value import Document, json_value
 from qlop.render.formats.line import Line, Span, Tone, line
@@ -13,9 +12,8 @@ def adoption_lines(previews: Iterable[AdoptionPreview]) -> list[Line]:
     """Return a paragraph per guest: what is written, or why the guest is not adopted."""
     lines: list[Line] = []
     for preview in previews:
-        kind = "VM" if preview.kind is GuestKind.VM else "container"
         name = Span(preview.name, Tone.STRONG)
-        where = f": {kind} {preview.vmid} on {preview.node} "
+        where = f": {preview.kind.noun} {preview.vmid} on {preview.node} "
         if preview.fits:
             lines.append(line(name, where, Span("matches its manifest", Tone.GOOD)))
             lines += change_lines(preview.writes, indent="    ")

@@ -122,7 +122,7 @@ def unmanaged_lines(unmanaged: Sequence[Unmanaged]) -> list[Line]:
         (
             Span(str(guest.vmid)),
             Span(guest.name or "unnamed"),
-            Span("VM" if guest.kind is GuestKind.VM else "container"),
+            Span(guest.kind.noun),
             Span(guest.node),
             Span(guest.why, Tone.DIM),
         )

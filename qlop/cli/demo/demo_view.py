@@ -15,7 +15,7 @@ from rich.text import Text
 from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.support import terminal
 from qlop.cli.support.daemon_client import DaemonReply
-from qlop.render.formats.json_value import Document, Plain
+from qlop.render.formats.json_value import Document, Plain, documents_in
 from qlop.render.formats.line import Line, Span, Tone, line
 
 EVENTS_SHOWN = 12
@@ -42,7 +42,7 @@ def parse_status(reply: DaemonReply) -> DemoStatus | None:
     if not isinstance(document, dict):
         return None
     ready, wanted = _number(document, "ready"), _number(document, "wanted")
-    guests, objects = _rows(document, "guests"), _rows(document, "objects")
+    guests, objects = documents_in(document.get("guests")), documents_in(document.get("objects"))
     waiting = sum(item.get("verdict") != "converged" for item in objects)
     rest = (
         f", but not {waiting} of {len(objects)} other objects"
@@ -58,15 +58,10 @@ def parse_status(reply: DaemonReply) -> DemoStatus | None:
         running_vmid=next((vmid for vmid in running if isinstance(vmid, int)), None),
         waiting_rules=tuple(
             str(ask["id"])
-            for ask in _rows(document, "asks")
+            for ask in documents_in(document.get("asks"))
             if str(ask["subject"]).startswith("access/")
         ),
     )
-
-
-def _rows(document: Document, name: str) -> list[Document]:
-    listed = document.get(name)
-    return [row for row in listed if isinstance(row, dict)] if isinstance(listed, list) else []
 
 
 def _number(document: Document, name: str) -> int:

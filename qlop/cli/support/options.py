@@ -53,6 +53,9 @@ Directory = Annotated[
         help="Directory of the manifests. [default: the setting desired_state]", show_default=False
     ),
 ]
+Markdown = Annotated[
+    bool, typer.Option("--markdown", help="Write Markdown, for a comment in a pull request.")
+]
 Json = Annotated[bool, typer.Option("--json", help="Write JSON instead of text.")]
 Fresh = Annotated[
     bool, typer.Option("--fresh", help="Read the cluster now, even if a daemon is running.")

@@ -23,7 +23,7 @@ from qlop.model.ids import OrderId
 from qlop.model.order_head import Head
 from qlop.model.orders import Order, with_proven_user
 from qlop.ports import ErrorKind, PortError
-from qlop.render.formats.json_value import Plain
+from qlop.render.formats.json_value import Plain, documents_in
 from qlop.render.formats.line import Span, Tone, line
 from qlop.render.order import order_document, order_text
 from qlop.telemetry.clock import SystemIds
@@ -233,7 +233,7 @@ def read_state(given: OrderOptions) -> State:
 def parse_state(document: Plain) -> State:
     """Return the state in a ``status_document``. Missing parts are empty."""
     status = document if isinstance(document, dict) else {}
-    guests = _mappings(status.get("guests"))
+    guests = documents_in(status.get("guests"))
     return State(
         known=bool(guests),
         guests={str(guest.get("name")): str(guest.get("service")) for guest in guests},
@@ -249,12 +249,8 @@ def parse_state(document: Plain) -> State:
             for guest in guests
             if guest.get("orphan") and isinstance(index := guest.get("index"), int)
         },
-        nodes=frozenset(str(node.get("name")) for node in _mappings(status.get("nodes"))),
-        awaiting_approval=_mappings(status.get("asks")),
-        fuses=_mappings(status.get("fuses")),
-        windows=_mappings(status.get("windows")),
+        nodes=frozenset(str(node.get("name")) for node in documents_in(status.get("nodes"))),
+        awaiting_approval=documents_in(status.get("asks")),
+        fuses=documents_in(status.get("fuses")),
+        windows=documents_in(status.get("windows")),
     )
-
-
-def _mappings(value: Plain) -> list[Mapping[str, Plain]]:
-    return [item for item in value if isinstance(item, dict)] if isinstance(value, list) else []

@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from datetime import datetime
 from typing import Final
 
 from qlop.model.desired.commit import SHORT_ID_LENGTH, Commit
@@ -34,8 +33,6 @@ class GitWatch:
     """Returns the commits that the ring before has passed. None allows all."""
     waiting: str = ""
     """The newest commit, if it is not allowed yet."""
-    fetched_at: datetime | None = None
-    """The time of the last successful fetch."""
     problem: Finding | None = None
     _note: Finding | None = None
     """A warning about the newest commit, which is in use nevertheless."""
@@ -92,7 +89,7 @@ class GitWatch:
         except GitError as error:
             self.problem = self._problem(error)
         else:
-            self.problem, self.fetched_at = None, self.clock.now()
+            self.problem = None
             self.waiting = found.waiting if found is not None else self.waiting
             if found is not None and found.commit != self._commit:
                 self._commit = found.commit

@@ -1,7 +1,6 @@
 """Convert the backups and the scheduled snapshots of a service."""
 
-from qlop.manifest.schema import windows
-from qlop.manifest.schema.documents import ClusterSpec
+from qlop.manifest.schema.documents import ClusterSpec, zone_of
 from qlop.manifest.schema.guest.lifecycle import Snapshots
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.model.desired import state
@@ -20,7 +19,7 @@ def backup_policy(spec: ServiceSpec, cluster: ClusterSpec | None) -> BackupPolic
     if part is None or part.enabled is False or part.schedule is None or part.storage is None:
         return None
     return BackupPolicy(
-        schedule=parse_schedule(part.schedule, _zone(cluster)),
+        schedule=parse_schedule(part.schedule, zone_of(cluster)),
         storage=StorageId(part.storage),
         keep=part.keep.retention() if part.keep is not None else Retention(),
         mode=BackupMode(part.mode or "snapshot"),
@@ -37,11 +36,8 @@ def snapshots(spec: ServiceSpec, cluster: ClusterSpec | None) -> state.Snapshots
         keep=tuple(part.keep or ()),
         prune=bool(part.prune),
         memory=bool(part.memory),
-        schedule=None if part.schedule is None else parse_schedule(part.schedule, _zone(cluster)),
+        schedule=None
+        if part.schedule is None
+        else parse_schedule(part.schedule, zone_of(cluster)),
         retain=DEFAULT_RETAIN if part.retain is None else part.retain.retention(),
     )
-
-
-def _zone(cluster: ClusterSpec | None) -> str:
-    policy = cluster.policy if cluster is not None else None
-    return (policy.timezone if policy is not None else None) or windows.DEFAULT_ZONE

@@ -4,7 +4,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from qlop.manifest.schema import database_dump, restore_tests
+from qlop.manifest.schema import database_dump, restore_tests, windows
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.cluster import cluster_objects
 from qlop.manifest.schema.cluster.inventory import NodeHardware
@@ -158,3 +158,9 @@ KINDS: dict[str, type[ManifestModel]] = {
     "Vpn": Vpn,
     "LoadBalancer": LoadBalancer,
 }
+
+
+def zone_of(cluster: ClusterSpec | None) -> str:
+    """Return the time zone of the site. ``cluster`` is None if its document is not valid."""
+    policy = cluster.policy if cluster is not None else None
+    return (policy.timezone if policy is not None else None) or windows.DEFAULT_ZONE

@@ -10,8 +10,7 @@ from zoneinfo import ZoneInfo
 from qlop.manifest.checks.secrets import check_use
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.lower_service import Lowered
-from qlop.manifest.schema import windows
-from qlop.manifest.schema.documents import VpnSpec
+from qlop.manifest.schema.documents import VpnSpec, zone_of
 from qlop.manifest.schema.traffic.vpn import VpnPeer
 from qlop.manifest.schema.validate import Entry
 from qlop.manifest.traffic import equipment, vpn_files
@@ -54,8 +53,7 @@ def equip(entry: Entry, lowered: Lowered, site: Site) -> Lowered:
 def _peer(part: VpnPeer, site: Site) -> Peer:
     ends_at = None
     if part.until is not None:
-        policy = site.cluster.policy if site.cluster is not None else None
-        zone = ZoneInfo((policy.timezone if policy else None) or windows.DEFAULT_ZONE)
+        zone = ZoneInfo(zone_of(site.cluster))
         last_day = datetime.fromisoformat(part.until).replace(tzinfo=zone)
         ends_at = (last_day + timedelta(days=1)).astimezone(UTC)
     return Peer(name=part.name, public_key=part.public_key, address=part.address, ends_at=ends_at)

@@ -10,12 +10,20 @@ from enum import Enum
 
 from qlop.model.ids import StorageId
 
+CREATION_LOCKS = frozenset({"clone", "create"})
+"""The locks of a guest that PVE is still creating (``PVE/API2/Qemu.pm``, ``LXC.pm``)."""
+
 
 class GuestKind(Enum):
     """The two kinds of guest. The values are those in the paths of PVE's API."""
 
     VM = "qemu"
     CONTAINER = "lxc"
+
+    @property
+    def noun(self) -> str:
+        """Return the word for messages."""
+        return "VM" if self is GuestKind.VM else "container"
 
 
 class Power(Enum):

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.damaged_mark import strip_damaged_mark
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import (
     OwnerMark,
@@ -142,5 +142,4 @@ def option_text(have: GuestConfig, key: str) -> str:
 
 def guest_text(guest: ObservedGuest) -> str:
     """Return a guest for messages: ``VM 105 (web) on pve1``."""
-    kind = "VM" if guest.kind is GuestKind.VM else "container"
-    return f"{kind} {guest.vmid} ({guest.name or 'unnamed'}) on {guest.node}"
+    return f"{guest.kind.noun} {guest.vmid} ({guest.name or 'unnamed'}) on {guest.node}"

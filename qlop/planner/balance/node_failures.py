@@ -30,6 +30,11 @@ FULL_EFFORT_NODES = 4
 """A larger cluster divides the same number of search steps among its nodes."""
 
 
+def unplaced_count(source: PlanInput) -> int:
+    """Return the number of guests without a place, added up for the failure of each node."""
+    return sum(len(failure.unplaced) for failure in node_failures(source))
+
+
 def node_failures(source: PlanInput) -> tuple[NodeFailure, ...]:
     """Return the result for each online node. It is empty for one node, or with incomplete data."""
     observed = replace(source.observed, site=Site(bridges=source.observed.node_limits.bridges))

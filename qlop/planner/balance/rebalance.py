@@ -14,13 +14,10 @@ from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
 from qlop.model.observed.reading import Known
 from qlop.model.plan.drain import NEXT_MOVE
-from qlop.model.plan.plan import (
-    PlanInput,
-)
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Converged
 from qlop.model.units import GIB
-from qlop.planner.balance.node_failures import after_moves, node_failures
+from qlop.planner.balance.node_failures import after_moves, unplaced_count
 from qlop.planner.builder.capacity import promised_bytes
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal
@@ -49,12 +46,12 @@ def plan_move(builder: PlanBuilder) -> str:
     candidates = sorted(_candidates(builder), key=lambda one: (-one[0], one[1].name))
     moves = [move for _, move in candidates[:CANDIDATES_MAX]]
     obstacles.examine(builder, moves)
-    before = _unplaced(source) if moves else 0
+    before = unplaced_count(source) if moves else 0
     for move in moves:
         node, target = move.guest.node, move.target
         if target is None or move.held or move.not_live or target in move.check.refused:
             continue
-        if _unplaced(after_moves(source, {move.guest.vmid: target})) > before:
+        if unplaced_count(after_moves(source, {move.guest.vmid: target})) > before:
             continue
         reason = f"{node} has {_load(builder, node):.0%} of its memory assigned, {target} has {_load(builder, target):.0%}"
         step = plan_moves.migration_to(builder, move, target, reason)
@@ -148,7 +145,3 @@ def _load(builder: PlanBuilder, node: NodeName, more: int = 0) -> float:
     return (builder.capacity.memory_reserved(node) + more) / max(
         1, builder.capacity.node(node).memory_bytes
     )
-
-
-def _unplaced(source: PlanInput) -> int:
-    return sum(len(failure.unplaced) for failure in node_failures(source))

@@ -9,7 +9,7 @@ from itertools import combinations, islice, product
 
 from qlop.model.ids import NodeName, VmId
 from qlop.model.plan.plan import PlanInput
-from qlop.planner.balance.node_failures import after_moves, node_failures
+from qlop.planner.balance.node_failures import after_moves, unplaced_count
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.drain import targets
 from qlop.planner.drain.move import Move
@@ -37,7 +37,7 @@ def best_targets(source: PlanInput, moves: Sequence[Move]) -> Targets:
         if move.target
     ]
     fewest, checks = (
-        _unplaced(source, best),
+        unplaced_count(after_moves(source, best)),
         CHECKED_GUESTS_MAX // (1 + len(source.observed.guests)),
     )
     variants = islice(_variants(best, demands), CANDIDATES_MAX)
@@ -46,7 +46,7 @@ def best_targets(source: PlanInput, moves: Sequence[Move]) -> Targets:
         if search.place(fixed, room, effort=0).nodes != tried:
             continue
         checks -= 1
-        if (count := _unplaced(source, tried)) < fewest:
+        if (count := unplaced_count(after_moves(source, tried))) < fewest:
             best, fewest = tried, count
             variants = islice(_variants(best, demands), CANDIDATES_MAX)
     return best
@@ -63,7 +63,3 @@ def _variants(first: Targets, demands: Sequence[Demand]) -> Iterator[Targets]:
         for changed in combinations(others, count):
             for chosen in product(*(others[vmid] for vmid in changed)):
                 yield {**first, **dict(zip(changed, chosen, strict=True))}
-
-
-def _unplaced(source: PlanInput, nodes: Targets) -> int:
-    return sum(len(one.unplaced) for one in node_failures(after_moves(source, nodes)))

@@ -1,6 +1,5 @@
 """Describe the guest that has a VMID: its type, node and owner."""
 
-from qlop.model.guest.guest import GuestKind
 from qlop.model.observed.state import ObservedGuest
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.ownership import ownership
@@ -9,7 +8,7 @@ from qlop.planner.removal import waiting_for_deletion
 
 def text(builder: PlanBuilder, guest: ObservedGuest) -> str:
     """Return a guest with its owner, such as ``VM shop on pve1, which qlop does not manage``."""
-    kind = "VM" if guest.kind is GuestKind.VM else "container"
+    kind = guest.kind.noun
     kind += " template" if guest.template else ""
     described = f"{kind} {guest.name or '(unnamed)'} on {guest.node}"
     replica = ownership.replicas(builder.ownership).get(guest.vmid)

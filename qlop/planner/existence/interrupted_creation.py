@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from qlop.model.action.action import Verb
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import CREATION_LOCKS, GuestKind, Power
 from qlop.model.history.interrupted_creation import InterruptedCreation
 from qlop.model.ids import ReplicaId
 from qlop.model.observed.reading import Known
@@ -18,9 +18,6 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
-
-_LOCKS = frozenset({"clone", "create"})
-"""The locks of a guest during its creation (``PVE/API2/Qemu.pm``, ``LXC.pm``)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -129,7 +126,7 @@ def _leftover(builder: PlanBuilder, creation: InterruptedCreation) -> Leftover |
     replica, mark = (creation.service, creation.index), guest.config.value.mark
     if mark is None:
         is_remains = creation.verb is Verb.RESTORE and is_empty_vm(guest)
-        is_leftover = guest.lock in _LOCKS or is_remains
+        is_leftover = guest.lock in CREATION_LOCKS or is_remains
     else:
         owners, cluster = builder.ownership, builder.source.desired.cluster.name
         is_leftover = (mark.cluster, mark.service, mark.index, mark.vmid) == (

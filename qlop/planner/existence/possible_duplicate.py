@@ -7,7 +7,6 @@ it is. The hold names the guest, what both have in common, and the command for e
 from collections.abc import Sequence
 
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import GuestKind
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
@@ -52,7 +51,7 @@ def hold(builder: PlanBuilder, want: DesiredGuest, *, generation: int = 0) -> He
 
 def _text(guest: ObservedGuest) -> str:
     """Return a guest for messages: ``VM 105 (web on pve1)``."""
-    kind = "VM" if guest.kind is GuestKind.VM else "container"
+    kind = guest.kind.noun
     template = " template" if guest.template else ""
     return f"{kind}{template} {guest.vmid} ({guest.name or 'unnamed'} on {guest.node})"
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from qlop.model.action.action import ConfigureGuest, Creation, ResumeGuest, StartGuest
 from qlop.model.action.traits import TRAITS
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import CREATION_LOCKS, Power
 from qlop.model.ids import ActionId, ReplicaId, VmId
 from qlop.model.observed.last_known import AddressClaim
 from qlop.model.observed.reading import Known
@@ -22,8 +22,6 @@ from qlop.planner.builder.proposal import removed_guest_name
 from qlop.planner.ownership import addresses, ownership
 
 _DOWN = frozenset({Power.STOPPED, Power.SUSPENDED})
-_CREATION_LOCKS = frozenset({"clone", "create"})
-"""Locks of guests that PVE is creating. They can't run yet."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -164,7 +162,7 @@ def _state_text(builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId |
     in_flight = builder.in_flight.get(replica) if replica is not None else None
     if in_flight is not None and TRAITS[in_flight.intended.verb].brings_up:
         return "is being started"
-    if guest.power in _DOWN or guest.lock in _CREATION_LOCKS:
+    if guest.power in _DOWN or guest.lock in CREATION_LOCKS:
         return ""
     texts = {Power.UNKNOWN: "may be running", Power.PAUSED: "is paused"}
     return texts.get(guest.power, "is running")

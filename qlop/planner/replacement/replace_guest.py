@@ -137,7 +137,7 @@ def _mark_for_replacement(
         digest=have.digest,
         build=mark.next_build,
         moved_disks=mark.moved_disks,
-        writes=_with_mark(have, mark) | ({"onboot": "0"} if boots else {}),
+        writes=notes_with_mark(have, mark) | ({"onboot": "0"} if boots else {}),
     )
     return ProposedAction(
         action=action,
@@ -160,7 +160,7 @@ def _cancellation(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -
         kind=guest.kind,
         node=guest.node,
         digest=have.digest,
-        set=_with_mark(have, plain) | ({"onboot": "1"} if boots else {}),
+        set=notes_with_mark(have, plain) | ({"onboot": "1"} if boots else {}),
     )
     changes = [change_of(OWNER_MARK, f"yields={mark.next_build}", "", Impact.NONE)]
     if boots:
@@ -389,7 +389,7 @@ def _order(builder: PlanBuilder, want: DesiredGuest) -> ReplacementOrder:
     return builder.source.desired.services[want.service].update.order
 
 
-def _with_mark(have: GuestConfig, mark: OwnerMark) -> dict[str, str]:
+def notes_with_mark(have: GuestConfig, mark: OwnerMark) -> dict[str, str]:
     """Return the notes of a guest with another owner mark, as an option to write."""
     text = have.options.get("description", "")
     assert isinstance(text, str), "a description is no property string"

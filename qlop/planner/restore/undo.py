@@ -11,7 +11,6 @@ from qlop.model.desired.source_name import guest_name
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.owner_mark import OwnerMark, signed_description, strip_mark
 from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import UndoRestore
@@ -28,6 +27,7 @@ from qlop.planner.config.config_diff import OWNER_MARK, change_of
 from qlop.planner.facets import power
 from qlop.planner.ownership.ownership import config_of, mark_of
 from qlop.planner.preconditions import availability
+from qlop.planner.replacement.replace_guest import notes_with_mark
 
 
 def plan_undo(
@@ -78,7 +78,7 @@ def _marking(
         digest=have.digest,
         build=build,
         moved_disks=(),
-        writes=_notes(have, mark) | ({"onboot": "0"} if boots else {}),
+        writes=notes_with_mark(have, mark) | ({"onboot": "0"} if boots else {}),
     )
     return ProposedAction(
         action=action,
@@ -103,7 +103,7 @@ def _return(
         kind=previous.kind,
         node=previous.node,
         digest=have.digest,
-        set=_notes(have, mark) | ({"onboot": "1"} if old.boots else {}),
+        set=notes_with_mark(have, mark) | ({"onboot": "1"} if old.boots else {}),
     )
     precondition = precondition_of(have, Power.STOPPED)
     return ProposedAction(
@@ -114,9 +114,3 @@ def _return(
         expects={EXPECTS_DIGEST: have.digest},
         changes=(change_of(OWNER_MARK, "replaced", "active", Impact.NONE),),
     )
-
-
-def _notes(have: GuestConfig, mark: OwnerMark) -> dict[str, str]:
-    text = have.options.get("description", "")
-    assert isinstance(text, str), "a description is no property string"
-    return {"description": signed_description(strip_mark(text), mark)}

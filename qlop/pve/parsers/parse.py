@@ -8,11 +8,10 @@ import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
-from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.state import ObservedBackup, ObservedTask
-from qlop.model.observed.verification import Verification
 from qlop.ports import Json
+from qlop.pve.parsers.parse_archives import SUBTYPES, verification_of
 from qlop.pve.parsers.payload import (
     FormatError,
     Row,
@@ -161,24 +160,17 @@ def parse_backups(
     return tuple(backup for backup in found if backup is not None)
 
 
-_SUBTYPES = {"qemu": GuestKind.VM, "lxc": GuestKind.CONTAINER}
-
-
 def _backup(
     row: Row, node: NodeName, storage: StorageId, *, verifies: bool
 ) -> ObservedBackup | None:
-    kind, begun = _SUBTYPES.get(text(row, "subtype")), instant(row, "ctime")
+    kind, begun = SUBTYPES.get(text(row, "subtype")), instant(row, "ctime")
     if kind is None or begun is None or text(row, "content", "backup") != "backup":
         return None
-    verification = Verification.PENDING if verifies else Verification.NOT_OFFERED
-    if row.get("verification") is not None:
-        state = text(row_of(row["verification"]), "state")
-        verification = Verification.GOOD if state == "ok" else Verification.FAILED
     return ObservedBackup(
         volume=text(row, "volid"),
         storage=storage,
         node=node,
         kind=kind,
         taken_at=begun,
-        verification=verification,
+        verification=verification_of(row, verifies=verifies),
     )

@@ -19,7 +19,7 @@ from qlop.pve.parsers.payload import (
     text,
 )
 
-_KINDS = {"qemu": GuestKind.VM, "lxc": GuestKind.CONTAINER}
+SUBTYPES = {"qemu": GuestKind.VM, "lxc": GuestKind.CONTAINER}
 
 
 @reading_of("storage content")
@@ -35,14 +35,18 @@ def parse_archives(
     return tuple(backup for backup in found if backup is not None)
 
 
+def verification_of(row: Row, *, verifies: bool) -> Verification:
+    """Return whether a backup is verified. ``verifies``: its storage verifies backups."""
+    if row.get("verification") is None:
+        return Verification.PENDING if verifies else Verification.NOT_OFFERED
+    state = text(row_of(row["verification"]), "state")
+    return Verification.GOOD if state == "ok" else Verification.FAILED
+
+
 def _archive(row: Row, node: NodeName, storage: StorageId, *, verifies: bool) -> Archive | None:
-    kind, begun = _KINDS.get(text(row, "subtype")), instant(row, "ctime")
+    kind, begun = SUBTYPES.get(text(row, "subtype")), instant(row, "ctime")
     if kind is None or begun is None or not row.get("vmid"):
         return None
-    verification = Verification.PENDING if verifies else Verification.NOT_OFFERED
-    if row.get("verification") is not None:
-        state = text(row_of(row["verification"]), "state")
-        verification = Verification.GOOD if state == "ok" else Verification.FAILED
     return Archive(
         vmid=VmId(integer(row, "vmid")),
         kind=kind,
@@ -51,7 +55,7 @@ def _archive(row: Row, node: NodeName, storage: StorageId, *, verifies: bool) ->
         node=node,
         taken_at=begun,
         size_bytes=integer(row, "size"),
-        verification=verification,
+        verification=verification_of(row, verifies=verifies),
         is_protected=flag(row, "protected"),
         notes=text(row, "notes").partition("\n")[0],
     )

@@ -62,3 +62,13 @@ def instant_text(at: datetime) -> str:
 
 def _key_text(key: object) -> str:
     return "/".join(str(part) for part in key) if isinstance(key, tuple) else str(key)
+
+
+def texts_in(value: Plain) -> list[str]:
+    """Return the items of a list as texts. Other values have no items."""
+    return [str(item) for item in value] if isinstance(value, list) else []
+
+
+def documents_in(value: Plain) -> list[Document]:
+    """Return the mappings in a list. Other values have no items."""
+    return [item for item in value if isinstance(item, dict)] if isinstance(value, list) else []

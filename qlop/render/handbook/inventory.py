@@ -74,7 +74,7 @@ def _storages(facts: Facts) -> Iterator[list[str]]:
 def _guest(facts: Facts, have: ObservedGuest) -> list[str]:
     want = facts.wanted.get(have.vmid)
     other = "none" if isinstance(have.config, Known) else cells.UNKNOWN
-    kind = "VM" if have.kind is GuestKind.VM else "container"
+    kind = have.kind.noun
     return [
         cells.guest(have),
         cells.services([want.service]) if want else other,

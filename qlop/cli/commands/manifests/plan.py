@@ -39,9 +39,6 @@ Revision = Annotated[
         show_default=False,
     ),
 ]
-Markdown = Annotated[
-    bool, typer.Option("--markdown", help="Write Markdown, for a comment in a pull request.")
-]
 FETCH_S = 120.0
 """How long the daemon may take to fetch a revision and plan it."""
 
@@ -50,7 +47,7 @@ def plan(
     directory: options.Directory = None,
     *,
     revision: Revision = "",
-    markdown: Markdown = False,
+    markdown: options.Markdown = False,
     out: Out = None,
     fresh: options.Fresh = False,
     config: options.Config = None,

@@ -34,16 +34,13 @@ Wait = Annotated[
         show_default=False,
     ),
 ]
-Markdown = Annotated[
-    bool, typer.Option("--markdown", help="Write Markdown, for a comment in a pull request.")
-]
 
 
 def report(
     commit: Commit,
     *,
     wait: Wait = None,
-    markdown: Markdown = False,
+    markdown: options.Markdown = False,
     config: options.Config = None,
     overrides: options.Overrides = None,
     as_json: options.Json = False,

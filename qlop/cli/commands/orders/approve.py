@@ -13,7 +13,7 @@ from qlop.model.desired.maintenance_window import parse_time
 from qlop.model.ids import ActionId, ServiceName
 from qlop.model.order_head import APPROVED_FOR
 from qlop.model.orders import Acknowledge, Approve
-from qlop.render.formats.json_value import Plain
+from qlop.render.formats.json_value import Plain, texts_in
 
 AT_FOR = timedelta(hours=1)
 """How long an approval with ``--at`` lasts by default. Other guests may have to go first."""
@@ -107,12 +107,12 @@ def acknowledge(
             f"no fuse with the fingerprint {fingerprint} holds a plan",
             f"fuses that hold a plan: {listed or 'none'}",
         )
-    services = frozenset(map(ServiceName, _texts(fuse["services"])))
+    services = frozenset(map(ServiceName, texts_in(fuse["services"])))
     default = LOSS_ACKNOWLEDGED_FOR if services else ACKNOWLEDGED_FOR
     order = Acknowledge(
         **order_options.head(given, end, default=default),
         fuse=fingerprint,
-        actions=frozenset(map(ActionId, _texts(fuse["actions"]))),
+        actions=frozenset(map(ActionId, texts_in(fuse["actions"]))),
         services=services,
     )
     return order_options.give([order], given, as_json=as_json)
@@ -159,7 +159,3 @@ def matches(request: Mapping[str, Plain], name: str) -> bool:
     digits = action.rpartition("/")[2]
     is_short_id = len(name) >= ID_LENGTH_MIN and digits.startswith(name)
     return is_short_id or name in {action, request["subject"]}
-
-
-def _texts(value: Plain) -> list[str]:
-    return [str(item) for item in value] if isinstance(value, list) else []

@@ -14,7 +14,7 @@ from qlop.cli.support.terminal import CommandError
 from qlop.model.dump_status import RestoreRequest
 from qlop.model.ids import GuestName
 from qlop.model.local_time import local_text
-from qlop.render.formats.json_value import Plain
+from qlop.render.formats.json_value import Plain, texts_in
 from qlop.render.formats.line import Span, Tone, line
 
 Name = Annotated[str, typer.Argument(help="Name of a DatabaseDump.")]
@@ -84,7 +84,7 @@ def restore_dump(
     socket = options.socket_of(config, overrides)
     dumps, zone = dump_tasks.dumps_of(name, socket)
     chosen = _chosen(dumps, None if at is None else at.replace(tzinfo=zone))
-    names = [database] if database is not None else _texts(chosen.get("databases"))
+    names = [database] if database is not None else texts_in(chosen.get("databases"))
     request = RestoreRequest(
         dump=name,
         began_at=datetime.fromisoformat(str(chosen["began_at"])),
@@ -143,7 +143,3 @@ def _confirm(request: RestoreRequest, given: str | None) -> None:
     flag = f"--confirm {shlex.quote(words)}"
     if given != words and not terminal.is_confirmed(words, question, flag=flag):
         raise CommandError("Nothing was changed.")
-
-
-def _texts(value: Plain) -> list[str]:
-    return [str(one) for one in value] if isinstance(value, list) else []

@@ -7,7 +7,7 @@ from qlop.manifest.export import write_manifests
 from qlop.manifest.export.write_manifests import Skipped
 from qlop.manifest.load import Loaded
 from qlop.model.active_orders import Orders
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import CREATION_LOCKS, GuestKind
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName, NodeName, PoolId, VmId
 from qlop.model.observed.reading import Absent, Known, Unknown
@@ -21,9 +21,6 @@ _READING_TASKS = CONSOLES | {"vzdump"}
 """Tasks that do not change a guest's configuration."""
 _HARMLESS_LOCKS = frozenset({"backup", "suspended"})
 """Locks during which the configuration does not change."""
-
-_CREATION_LOCKS = frozenset({"clone", "create"})
-"""Locks of a guest that PVE is still creating."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -159,11 +156,7 @@ def _unfinished_action(guest: ObservedGuest, history: History) -> str:
                 " finished; import it afterwards"
             )
     interrupted = history.interrupted_creations.get(guest.vmid)
-    if (
-        interrupted is not None
-        and interrupted.kind is guest.kind
-        and guest.lock in _CREATION_LOCKS
-    ):
+    if interrupted is not None and interrupted.kind is guest.kind and guest.lock in CREATION_LOCKS:
         return f"incomplete: qlop's {interrupted.verb.value} of {interrupted.name} was interrupted"
     for (service, _), reserved in history.reservations.items():
         if reserved.vmid == guest.vmid and reserved.made and not reserved.has_hardware_id:
