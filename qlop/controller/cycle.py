@@ -34,7 +34,7 @@ from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.secret import SecretRef
 from qlop.model.status import NodeStatus, Status
 from qlop.observer.health.monitor import HealthMonitor
-from qlop.observer.observer import WantedReads
+from qlop.observer.limits import WantedReads
 from qlop.planner import planner
 from qlop.planner.audit.audit import checked
 from qlop.planner.lost_answers import FollowTask, Settled, settle, settle_object

@@ -39,8 +39,6 @@ from qlop.pve.parsers import parse, parse_resources, parse_usage
 from qlop.pve.parsers.parse_resources import ClusterStatus
 from qlop.pve.parsers.payload import FormatError, objects_of
 
-__all__ = ["Knowledge", "Observer", "ObserverLimits", "WantedReads"]
-
 _UNLISTED_PAUSE = timedelta(seconds=1)
 """The pause of ``refresh_forever`` before the first list of guests."""
 

@@ -10,9 +10,10 @@ from qlop.model.guest.impact import Impact
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of, replica_of
+from qlop.planner.builder.proposal import Proposal, precondition_of, replica_of
 from qlop.planner.config import (
     allowed_changes,
     config_actions,

@@ -17,10 +17,11 @@ from qlop.model.history.records import Tombstone
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.orders import Undelete
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.adoption import release, renaming
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of
+from qlop.planner.builder.proposal import Proposal, precondition_of
 from qlop.planner.facets import power
 from qlop.planner.ownership import ownership
 from qlop.planner.ownership.ownership import config_of, needs_hardware_id

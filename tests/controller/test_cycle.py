@@ -22,7 +22,7 @@ from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.plan.questions import FIRST, Questions
 from qlop.model.plan.verdict import Converged, Held, Hold
-from qlop.observer.observer import WantedReads
+from qlop.observer.limits import WantedReads
 from tests import builders as b
 from tests.controller.fake_parts import Setup
 

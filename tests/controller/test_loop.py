@@ -16,7 +16,7 @@ from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import JournalRecord
 from qlop.model.observed.state import Observed
-from qlop.observer.observer import WantedReads
+from qlop.observer.limits import WantedReads
 from qlop.planner import planner
 from tests import builders as b
 from tests.controller.fake_parts import FakeObserver, Setup

@@ -6,7 +6,7 @@ import pytest
 
 from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
-from qlop.observer.observer import ObserverLimits
+from qlop.observer.limits import ObserverLimits
 from qlop.ports import Json
 from tests.observer.fake_cluster import (
     DOWN,

@@ -9,7 +9,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import GuestConfig, Observed
-from qlop.observer.observer import ObserverLimits
+from qlop.observer.limits import ObserverLimits
 from qlop.ports import Json, PveCall
 from tests.observer.fake_cluster import (
     NO_EXTRAS,

@@ -22,7 +22,7 @@ from qlop.model.observed.state import Observed
 from qlop.model.observed.vmid_uses import VmidUses
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.preview import Preview
-from qlop.observer.observer import WantedReads
+from qlop.observer.limits import WantedReads
 from qlop.planner.balance.node_failures import node_failures
 from qlop.ports import ErrorKind, Ids, PortError
 

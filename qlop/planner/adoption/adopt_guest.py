@@ -18,14 +18,14 @@ from qlop.model.ids import ClusterName, GuestName
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.adoption_preview import AdoptionPreview
-from qlop.model.plan.plan import PlanInput, PlannedAction
+from qlop.model.plan.plan import PlanInput, PlannedAction, ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.planner import existing_guest
 from qlop.planner.adoption import mark_write
 from qlop.planner.adoption.mark_write import guest_text, not_possible, option_text
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction, replica_of
+from qlop.planner.builder.proposal import Proposal, replica_of
 from qlop.planner.config.config_diff import change_of
 from qlop.planner.existence import missing_guest
 from qlop.planner.ownership.ownership import config_of

@@ -18,10 +18,9 @@ from qlop.model.history.records import EXPECTS_DIGEST, EXPECTS_OWNER, OURS, UNMA
 from qlop.model.ids import GuestName
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan.plan import Change, Precondition
+from qlop.model.plan.plan import Change, Precondition, ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import ProposedAction
 from qlop.planner.config.config_diff import change_of
 
 NOTES_MAX = 8192

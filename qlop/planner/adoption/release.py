@@ -5,11 +5,12 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OWN_TAG, strip_mark
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held
 from qlop.planner.adoption import mark_write
 from qlop.planner.adoption.mark_write import option_text
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction
+from qlop.planner.builder.proposal import Proposal
 from qlop.planner.config.config_diff import change_of
 from qlop.planner.ownership.ownership import config_of, mark_of
 

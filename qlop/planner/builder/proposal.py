@@ -13,17 +13,6 @@ from qlop.model.plan.plan import OtherGuest, PlannedAction, Precondition, Propos
 from qlop.model.plan.verdict import Held
 from qlop.planner.ownership.ownership import config_of
 
-__all__ = [
-    "Proposal",
-    "ProposedAction",
-    "in_sequence",
-    "precondition_of",
-    "relying_on",
-    "removed_guest_name",
-    "replica_of",
-    "unchanged_guest",
-]
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Proposal:

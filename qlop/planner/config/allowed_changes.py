@@ -10,13 +10,13 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import approval_id
-from qlop.model.plan.plan import Change
+from qlop.model.plan.plan import Change, ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.planner.builder import approvals
 from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction, in_sequence
+from qlop.planner.builder.proposal import Proposal, in_sequence
 from qlop.planner.config import (
     config_actions,
     config_diff,

@@ -15,8 +15,9 @@ from qlop.model.history.records import (
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.units import format_size
-from qlop.planner.builder.proposal import ProposedAction, precondition_of
+from qlop.planner.builder.proposal import precondition_of
 from qlop.planner.config import clone_check, config_diff, disk_growth, root_only
 
 

@@ -22,11 +22,12 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_DIGEST, Failure, History
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.model.units import format_size
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import ProposedAction, precondition_of
+from qlop.planner.builder.proposal import precondition_of
 from qlop.planner.config.config_diff import ConfigDiff
 
 ALREADY_GROWN = (

@@ -7,10 +7,9 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig
-from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.plan import PlanInput, ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.secret import PASSWORD_OPTION, in_option
-from qlop.planner.builder.proposal import ProposedAction
 from qlop.planner.config import config_diff
 
 

@@ -15,10 +15,11 @@ from qlop.model.history.restore_tests import CopyChecked, CopyRun, TestResult
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import DeleteCopy as DeletionOrder
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of
+from qlop.planner.builder.proposal import Proposal, precondition_of
 from qlop.planner.config.config_diff import change_of
 from qlop.planner.copies import closed, recoveries, restore_copy, result, try_commit
 from qlop.planner.copies.wanted import WantedCopy

@@ -17,14 +17,10 @@ from qlop.model.guest.guest_copy import (
 from qlop.model.guest.impact import Impact
 from qlop.model.history.restore_tests import CopyRun, TestResult
 from qlop.model.ids import GuestName, ReplicaId
-from qlop.model.plan.plan import Precondition
+from qlop.model.plan.plan import Precondition, ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import (
-    Proposal,
-    ProposedAction,
-    removed_guest_name,
-)
+from qlop.planner.builder.proposal import Proposal, removed_guest_name
 from qlop.planner.copies import existing_copy, restore_copy, result
 from qlop.planner.copies.existing_copy import ExistingCopy
 from qlop.planner.copies.wanted import WantedCopy, wanted_copies

@@ -22,10 +22,11 @@ from qlop.model.history.restore_tests import (
 )
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import format_span
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of
+from qlop.planner.builder.proposal import Proposal, precondition_of
 from qlop.planner.copies import result
 from qlop.planner.copies.wanted import WantedCopy
 from qlop.planner.ownership.ownership import config_of

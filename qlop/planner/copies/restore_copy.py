@@ -13,13 +13,13 @@ from qlop.model.history.restore_tests import EXPECTS_BACKUP, EXPECTS_RUN, EXPECT
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import BackupContent, ObservedGuest
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import GIB, MIB
 from qlop.planner.builder.capacity import queue_of, storage_on
 from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import ProposedAction
 from qlop.planner.copies import closed
 from qlop.planner.copies.wanted import WantedCopy
 from qlop.planner.creation import backup_content

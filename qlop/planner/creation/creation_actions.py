@@ -33,11 +33,12 @@ from qlop.model.guest.owner_mark import (
 from qlop.model.ids import ClusterName, NodeName, StorageId, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Hold
 from qlop.model.secret import PASSWORD_OPTION
 from qlop.model.units import GIB
 from qlop.planner.builder.capacity import THIN_PLUGINS, Capacity, queue_of, storage_on
-from qlop.planner.builder.proposal import Proposal, ProposedAction
+from qlop.planner.builder.proposal import Proposal
 from qlop.planner.config import (
     clone_check,
     config_actions,

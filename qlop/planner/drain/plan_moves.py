@@ -11,11 +11,12 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.drains import EXPECTS_BYTES
 from qlop.model.ids import NodeName
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder import approvals
 from qlop.planner.builder.approvals import approval_hold
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction, in_sequence, precondition_of
+from qlop.planner.builder.proposal import Proposal, in_sequence, precondition_of
 from qlop.planner.config import allowed_changes
 from qlop.planner.drain import homes, obstacles, targets
 from qlop.planner.drain.move import Move, blocked

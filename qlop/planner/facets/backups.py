@@ -16,10 +16,11 @@ from qlop.model.observed import archive
 from qlop.model.observed.archive import Archive
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder import schedule_times
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of
+from qlop.planner.builder.proposal import Proposal, precondition_of
 from qlop.planner.facets import backup_jobs
 from qlop.planner.lost_answers import SKEW
 

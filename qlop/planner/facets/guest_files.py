@@ -24,13 +24,13 @@ from qlop.model.history.records import EXPECTS_FILE
 from qlop.model.ids import GuestName, ObjectId
 from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.plan import Change
+from qlop.model.plan.plan import Change, ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.text import sentence
 from qlop.planner.access_rules import balancer_lists
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of, replica_of
+from qlop.planner.builder.proposal import Proposal, precondition_of, replica_of
 from qlop.planner.config import allowed_changes
 from qlop.planner.facets import vpn_peers
 from qlop.planner.ownership.ownership import config_of

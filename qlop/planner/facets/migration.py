@@ -12,11 +12,11 @@ from qlop.model.guest.guest import Disk, GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, NodeName, StorageId
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
-from qlop.model.plan.plan import Precondition
+from qlop.model.plan.plan import Precondition, ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.capacity import Capacity, promised_bytes, storage_on
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction
+from qlop.planner.builder.proposal import Proposal
 from qlop.planner.config import allowed_changes, node_check
 from qlop.planner.facets.power import is_ha_managed
 from qlop.planner.ownership import ownership

@@ -10,8 +10,9 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import render_properties
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
-from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of
+from qlop.planner.builder.proposal import Proposal, precondition_of
 from qlop.planner.config import live_growth, undeclared_pending
 
 _RECOVERED_HA_STATES = frozenset(

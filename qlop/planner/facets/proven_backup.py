@@ -12,9 +12,10 @@ from qlop.model.ids import ReplicaId, StorageId
 from qlop.model.observed.archive import Archive
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import ProposedAction, precondition_of, replica_of
+from qlop.planner.builder.proposal import precondition_of, replica_of
 
 
 def proven_archive(history: History, replica: ReplicaId) -> str:

@@ -14,9 +14,10 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
+from qlop.model.plan.plan import ProposedAction
 from qlop.planner.builder import schedule_times
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction
+from qlop.planner.builder.proposal import Proposal
 from qlop.planner.facets import snapshot_support, snapshots
 
 

@@ -8,8 +8,9 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import mark_text
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
-from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of
+from qlop.planner.builder.proposal import Proposal, precondition_of
 
 
 def plan_snapshots(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> Proposal:

@@ -11,10 +11,9 @@ from qlop.model.guest.guest_file import FileLocation
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.vpn_peer import Peer
 from qlop.model.observed.reading import Known
-from qlop.model.plan.plan import Change, PlanInput
+from qlop.model.plan.plan import Change, PlanInput, ProposedAction
 from qlop.model.units import counted
 from qlop.planner.builder.maintenance_windows import instant_text
-from qlop.planner.builder.proposal import ProposedAction
 
 
 def with_peers(

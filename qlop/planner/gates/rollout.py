@@ -19,12 +19,12 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history import trial
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import GuestName
-from qlop.model.plan.plan import PlannedAction
+from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.plan.verdict import Act, Converged, Held, Hold
 from qlop.model.text import after_colon, sentence
 from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import ProposedAction, replica_of
+from qlop.planner.builder.proposal import replica_of
 from qlop.planner.preconditions.readiness import is_down, readiness_of
 
 _DECIDED_BY_PEOPLE = frozenset(

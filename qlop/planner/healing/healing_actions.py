@@ -11,7 +11,8 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_CHECK, EXPECTS_HEALING
 from qlop.model.ids import OrderId
 from qlop.model.observed.state import ObservedGuest
-from qlop.planner.builder.proposal import ProposedAction, precondition_of
+from qlop.model.plan.plan import ProposedAction
+from qlop.planner.builder.proposal import precondition_of
 from qlop.planner.healing.next_step import NextStep
 from qlop.planner.ownership.ownership import config_of
 

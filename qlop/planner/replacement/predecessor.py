@@ -13,10 +13,11 @@ from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.text import sentence
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of, replica_of
+from qlop.planner.builder.proposal import Proposal, precondition_of, replica_of
 from qlop.planner.facets import power
 from qlop.planner.ownership.ownership import config_of, mark_of
 from qlop.planner.preconditions.readiness import readiness_of

@@ -25,13 +25,12 @@ from qlop.model.guest.owner_mark import OwnerMark, signed_description, strip_mar
 from qlop.model.history.records import EXPECTS_COMPLETION, EXPECTS_DIGEST
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan.plan import OtherGuest, Precondition
+from qlop.model.plan.plan import OtherGuest, Precondition, ProposedAction
 from qlop.model.plan.verdict import Held
 from qlop.planner.builder.capacity import promised_bytes
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import (
     Proposal,
-    ProposedAction,
     precondition_of,
     relying_on,
     replica_of,

@@ -14,15 +14,10 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import UndoRestore
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import (
-    Proposal,
-    ProposedAction,
-    precondition_of,
-    replica_of,
-    unchanged_guest,
-)
+from qlop.planner.builder.proposal import Proposal, precondition_of, replica_of, unchanged_guest
 from qlop.planner.config.config_diff import OWNER_MARK, change_of
 from qlop.planner.facets import power
 from qlop.planner.ownership.ownership import config_of, mark_of

@@ -13,12 +13,12 @@ from qlop.model.guest.guest import Power
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
 from qlop.model.ids import ServiceName
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.plan import PlannedAction
+from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import ProposedAction, replica_of
+from qlop.planner.builder.proposal import replica_of
 from qlop.planner.existence.interrupted_creation import never_started
 from qlop.planner.gates.rollout import is_visible
 

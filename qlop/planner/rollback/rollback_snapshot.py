@@ -10,10 +10,11 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import Trial, TrialRole
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import ProposedAction, replica_of
+from qlop.planner.builder.proposal import replica_of
 from qlop.planner.facets import snapshot_support, snapshots
 
 AGE_MAX = timedelta(hours=1)

@@ -20,11 +20,12 @@ from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import Trial, TrialJudged, TrialResult, TrialRole
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction
+from qlop.planner.builder.proposal import Proposal
 from qlop.planner.config import config_diff, previous_values
 from qlop.planner.gates.rollout import is_visible
 from qlop.planner.preconditions.readiness import condition_of

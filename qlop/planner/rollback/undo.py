@@ -18,9 +18,9 @@ from qlop.model.history.records import EXPECTS_CLOUD_INIT, EXPECTS_DIGEST
 from qlop.model.history.trial import Trial, TrialRole
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan.plan import Change, Precondition
+from qlop.model.plan.plan import Change, Precondition, ProposedAction
 from qlop.model.plan.verdict import Held, Hold
-from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of
+from qlop.planner.builder.proposal import Proposal, precondition_of
 from qlop.planner.config import previous_values
 from qlop.planner.facets import power
 

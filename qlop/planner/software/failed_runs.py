@@ -7,11 +7,12 @@ from qlop.model.action.action_id import approval_key
 from qlop.model.guest.run import RunKind, RunState, run_fingerprint
 from qlop.model.ids import GuestName
 from qlop.model.orders import approval_id
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction, replica_of
+from qlop.planner.builder.proposal import Proposal, replica_of
 from qlop.planner.config import allowed_changes
 from qlop.planner.software.run_steps import RunGuest
 

@@ -11,12 +11,13 @@ from qlop.model.action.action import UpdatePackages, Verb
 from qlop.model.desired.software.provision import OsUpdates
 from qlop.model.guest.run import GuestRun, RunKind, RunState
 from qlop.model.history.trial import TrialRole
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import after_colon, sentence
 from qlop.model.units import counted
 from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction
+from qlop.planner.builder.proposal import Proposal
 from qlop.planner.gates.rollout import not_ready_reason
 from qlop.planner.software import failed_runs
 from qlop.planner.software.run_steps import RunGuest, run_step, with_snapshot

@@ -9,12 +9,13 @@ from qlop.model.desired.software.provision import DesiredProvision, DriftMode
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.run import GuestRun, RunKind, RunState
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.model.units import counted
 from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction, replica_of
+from qlop.planner.builder.proposal import Proposal, replica_of
 from qlop.planner.config import allowed_changes
 from qlop.planner.ownership.ownership import config_of
 from qlop.planner.preconditions.readiness import condition_of

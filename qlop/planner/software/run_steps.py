@@ -16,9 +16,10 @@ from qlop.model.history.records import EXPECTS_SNAPSHOT
 from qlop.model.history.trial import TrialRole
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of
+from qlop.planner.builder.proposal import Proposal, precondition_of
 from qlop.planner.ownership.ownership import config_of
 from qlop.planner.preconditions.readiness import is_unprovisioned
 from qlop.planner.rollback import rollback_snapshot

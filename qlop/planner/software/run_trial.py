@@ -16,9 +16,10 @@ from qlop.model.guest.run import INTERRUPTED, GuestRun, RunKind, RunState
 from qlop.model.history.folds.run_fold import EXPECTS_RUN
 from qlop.model.history.trial import RunOnTrial, Trial, TrialResult, TrialRole
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.text import sentence
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, ProposedAction, precondition_of
+from qlop.planner.builder.proposal import Proposal, precondition_of
 from qlop.planner.ownership.ownership import config_of
 from qlop.planner.preconditions.readiness import condition_of
 from qlop.planner.rollback import trial as trials

@@ -11,13 +11,13 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_FILE
 from qlop.model.observed.balancer import BalancerQuestion, digest_of
 from qlop.model.observed.reading import Known, Unknown
-from qlop.model.plan.plan import PlannedAction
+from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Act, Held, Hold, held_in
 from qlop.model.text import sentence
 from qlop.planner.builder.approvals import approval_hold
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import ProposedAction, in_sequence, precondition_of, replica_of
+from qlop.planner.builder.proposal import in_sequence, precondition_of, replica_of
 from qlop.planner.ownership.ownership import config_of
 from qlop.planner.preconditions import availability, suspend
 from qlop.planner.traffic import balancer_verdicts, drain_wait, servers

@@ -28,7 +28,8 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders import Adopt
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Converged
-from qlop.observer.observer import Observer, WantedReads
+from qlop.observer.limits import WantedReads
+from qlop.observer.observer import Observer
 from qlop.planner import planner
 from qlop.planner.adoption import adopt_guest
 from qlop.planner.audit.audit import audit

@@ -26,7 +26,7 @@ from qlop.model.ids import ClusterName, NodeName, PoolId, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
 from qlop.model.units import counted
-from qlop.observer.observer import WantedReads
+from qlop.observer.limits import WantedReads
 from qlop.render.adoption_preview import adoption_document, adoption_lines
 from qlop.render.finding import findings_lines
 from qlop.render.formats.json_value import Document
