@@ -15,6 +15,7 @@ from qlop.model.action.traits import TRAITS
 from qlop.model.active_orders import in_force
 from qlop.model.desired.maintenance_window import Window
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
 from qlop.model.history.records import GuestsSeen, Intended, Notice
 from qlop.model.history.trial import Trial, TrialJudged
 from qlop.model.ids import (
@@ -205,6 +206,13 @@ class PlanBuilder:
         """Return the trial of this guest, None if there is none or if it is its predecessor's."""
         trial = self.source.history.trials.get((want.service, want.index))
         return trial if trial is not None and trial.vmid in {None, guest.vmid} else None
+
+    def running_guest(self, want: DesiredGuest) -> ObservedGuest | None:
+        """Return the managed guest for ``want``, if it is running and has the declared kind."""
+        guest = self.ownership.owned.get(replica_of(want))
+        if guest is None or guest.power is not Power.RUNNING or guest.kind is not want.kind:
+            return None
+        return guest
 
     def was_stopped(self, subject: GuestName) -> bool:
         """Return whether qlop shut down this guest, and has not started it since.

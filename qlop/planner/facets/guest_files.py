@@ -100,8 +100,7 @@ def _guests_with_files(builder: PlanBuilder) -> Iterator[tuple[DesiredGuest, Obs
     services = (service for service in desired.services.values() if service.files)
     for name in sorted(name for service in services for name in service.guests):
         want = desired.guests[name]
-        guest = builder.ownership.owned.get(replica_of(want))
-        if guest is not None and guest.power is Power.RUNNING and guest.kind is want.kind:
+        if guest := builder.running_guest(want):
             yield want, guest
 
 

@@ -162,8 +162,7 @@ class SoftwarePlan:
 def _running(builder: PlanBuilder, service: DesiredService) -> Iterator[RunGuest]:
     for name in service.guests:
         want = builder.source.desired.guests[name]
-        guest = builder.ownership.owned.get(replica_of(want))
-        if guest is not None and guest.power is Power.RUNNING and guest.kind is want.kind:
+        if guest := builder.running_guest(want):
             yield run_guest(builder, want, guest)
 
 

@@ -5,13 +5,12 @@ from dataclasses import dataclass
 
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.desired.traffic.balancer import Route
-from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName, ReplicaId, ServiceName
 from qlop.model.observed.balancer import ObservedBalancer, Slot
 from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import removed_guest_name, replica_of
+from qlop.planner.builder.proposal import removed_guest_name
 from qlop.planner.ownership.ownership import config_of, mark_of
 
 
@@ -48,10 +47,8 @@ def balancer_guests(builder: PlanBuilder) -> Iterator[BalancerGuest]:
     balancers = {name: one.balancer for name, one in desired.services.items() if one.balancer}
     for name in sorted(balancers):
         for want in (desired.guests[guest] for guest in desired.services[name].guests):
-            guest = builder.ownership.owned.get(replica_of(want))
-            if guest is None or guest.power is not Power.RUNNING or guest.kind is not want.kind:
-                continue
-            if mark_of(guest).hardware_id == config_of(guest).hardware_id:
+            guest = builder.running_guest(want)
+            if guest is not None and mark_of(guest).hardware_id == config_of(guest).hardware_id:
                 yield BalancerGuest(
                     want=want,
                     guest=guest,
