@@ -5,8 +5,7 @@ import re
 from pvesim.cluster_spec import hospital
 from qlop.model.plan.verdict import Converged, Held, Hold, held_in
 from qlop.ports import Method, PveCall
-from tests.laws.convergence.test_closed_loop import run
-from tests.laws.support.closed_loop import Simulation
+from tests.laws.support.closed_loop import Simulation, run
 from tests.laws.support.guest_strategies import FOUR_GUESTS, vm, wanted
 from tests.pvesim.documented import CREDENTIAL, OPTIONAL, ROLES, granted
 from tests.simulated.api import InProcessApi

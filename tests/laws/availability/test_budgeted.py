@@ -23,9 +23,9 @@ from qlop.model.history.records import Outcome
 from qlop.model.ids import NodeName, ServiceName
 from qlop.model.plan.plan import PlannedAction
 from qlop.planner import planner
-from tests.laws.ownership.test_owned_only import is_ours
 from tests.laws.support.busy_worlds import Place, RunningWorld, busy_worlds
 from tests.laws.support.busy_worlds import takes_down as downs
+from tests.laws.support.owners import is_ours
 from tests.laws.support.reach import MORE_EXAMPLES, CaseCounter, requires_cases
 from tests.laws.support.world import config_of, limit_of, run
 from tests.strategies.worlds import World, healthy_worlds, worlds

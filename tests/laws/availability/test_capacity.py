@@ -13,7 +13,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.units import GIB
 from qlop.planner import planner
-from tests.laws.ownership.test_owned_only import is_ours
+from tests.laws.support.owners import is_ours
 from tests.strategies.desired import THICK
 from tests.strategies.worlds import World, worlds
 

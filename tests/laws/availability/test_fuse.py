@@ -13,7 +13,7 @@ from qlop.model.action.action import (
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner import planner
-from tests.laws.ownership.test_owned_only import is_ours
+from tests.laws.support.owners import is_ours
 from tests.laws.support.reach import MORE_EXAMPLES, CaseCounter, requires_cases
 from tests.laws.support.world import limit_of, run
 from tests.strategies.worlds import World, worlds

@@ -36,8 +36,8 @@ from qlop.model.plan.verdict import Held, Hold
 from qlop.planner import planner
 from qlop.planner.builder import maintenance_windows
 from tests import builders as b
-from tests.laws.ownership.test_owned_only import is_ours
 from tests.laws.support.busy_worlds import busy_worlds
+from tests.laws.support.owners import is_ours
 from tests.laws.support.reach import MORE_EXAMPLES, CaseCounter, requires_cases
 from tests.laws.support.world import config_of, limit_of, run
 from tests.strategies.converged import converged_guest

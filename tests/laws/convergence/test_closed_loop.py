@@ -1,42 +1,18 @@
 """One step: a declared state is reached in the simulated cluster, and then nothing changes."""
 
 import asyncio
-from collections.abc import Coroutine
 from dataclasses import replace
 
 import hypothesis
 import pytest
-import structlog
 from hypothesis import given
 
 from qlop.model.desired.state import DesiredDisk, DesiredGuest
-from qlop.model.plan.verdict import Converged, Hold
+from qlop.model.plan.verdict import Hold
 from qlop.model.units import GIB
 from tests import builders as b
-from tests import virtual_time
-from tests.laws.support.closed_loop import Simulation
-from tests.laws.support.guest_strategies import FOUR_GUESTS, guest_lists, vm, wanted
-
-SMALL = (FOUR_GUESTS[0], FOUR_GUESTS[3])
-
-
-async def settled(simulation: Simulation, **how: int) -> None:
-    """Run until the daemon is idle, and check that nothing went wrong."""
-    assert await simulation.run(**how), simulation.problems()
-    simulation.invariants.check_end()
-    assert (simulation.invariants.broken, simulation.errors) == ([], [])
-
-
-def converged(simulation: Simulation) -> bool:
-    assert simulation.last is not None
-    return all(
-        isinstance(subject.verdict, Converged) for subject in simulation.last.status.subjects
-    )
-
-
-def run(story: Coroutine[object, object, None]) -> None:
-    with structlog.testing.capture_logs():
-        virtual_time.run(story)
+from tests.laws.support.closed_loop import Simulation, converged, run, settled
+from tests.laws.support.guest_strategies import FOUR_GUESTS, SMALL, guest_lists, vm, wanted
 
 
 async def test_declared_guests_are_created_and_then_nothing_changes() -> None:

@@ -12,7 +12,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.plan.verdict import Act, Converged, Held
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
-from tests.laws.ownership.test_owned_only import is_ours
+from tests.laws.support.owners import is_ours
 from tests.strategies.worlds import World, worlds
 
 

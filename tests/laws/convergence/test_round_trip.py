@@ -13,8 +13,7 @@ import yaml
 from qlop.manifest.load import load
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.desired.state import Desired
-from tests.laws.convergence.test_closed_loop import converged, settled
-from tests.laws.support.closed_loop import Simulation
+from tests.laws.support.closed_loop import Simulation, converged, settled
 
 HEAD = """\
 apiVersion: qlop/v1

@@ -13,7 +13,7 @@ from qlop.model.observed.verification import Verification
 from qlop.model.plan.plan import PlannedAction
 from qlop.planner import planner
 from tests import builders as b
-from tests.laws.ownership.test_owned_only import is_ours
+from tests.laws.support.owners import is_ours
 from tests.laws.support.world import config_of, limit_of, run
 from tests.strategies.worlds import World, worlds
 

@@ -20,7 +20,7 @@ from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from qlop.planner.ownership.ownership import mark_of
 from tests import builders as b
-from tests.laws.ownership.test_owned_only import is_ours
+from tests.laws.support.owners import is_ours
 from tests.laws.support.world import limit_of, run
 from tests.strategies.worlds import World, healthy_worlds
 

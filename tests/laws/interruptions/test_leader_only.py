@@ -4,9 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.laws.convergence.test_closed_loop import SMALL, converged, run, settled
-from tests.laws.support.closed_loop import Simulation
-from tests.laws.support.guest_strategies import wanted
+from tests.laws.support.closed_loop import Simulation, converged, run, settled
+from tests.laws.support.guest_strategies import SMALL, wanted
 from tests.laws.support.reach import CaseCounter, requires_cases
 
 COUNTER = CaseCounter()

@@ -3,32 +3,11 @@
 from hypothesis import given
 
 from qlop.model.action.action import CloneGuest, CreateGuest
-from qlop.model.history.folds.fold import fold
 from qlop.model.observed.reading import Known
-from qlop.model.observed.state import ObservedGuest
 from qlop.planner import planner
-from tests import builders as b
+from tests.laws.support.owners import is_ours
 from tests.laws.support.world import limit_of, run
 from tests.strategies.worlds import World, worlds
-
-
-def is_ours(guest: ObservedGuest, world: World) -> bool:
-    """Return whether a guest is ours, derived only from the observation and the journal."""
-    if not isinstance(guest.config, Known):
-        return False
-    config = guest.config.value
-    mark = config.mark
-    if mark is None or mark.cluster != b.CLUSTER or mark.vmid != guest.vmid:
-        return False
-    if mark.hardware_id == config.hardware_id:
-        return True
-    made = fold(world.records).reservations.get((mark.service, mark.index))
-    return (
-        made is not None
-        and made.made
-        and not made.has_hardware_id
-        and made.hardware_id == mark.hardware_id
-    )
 
 
 @given(worlds())

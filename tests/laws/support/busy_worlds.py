@@ -34,7 +34,7 @@ from qlop.model.units import MIB
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from tests import builders as b
-from tests.laws.ownership.test_owned_only import is_ours
+from tests.laws.support.owners import is_ours
 from tests.laws.support.world import config_of, done
 from tests.planner import three_replicas
 from tests.strategies.converged import converged_guest, stores

@@ -5,9 +5,10 @@ writes nothing more.
 """
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass, field
 
+import structlog
 from typing_extensions import override
 
 from pvesim.cluster import Cluster
@@ -19,8 +20,9 @@ from qlop.executor.executor import BUG, Executor
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import Desired
 from qlop.model.history.records import Finished, JournalRecord
-from qlop.model.plan.verdict import Held, Hold, held_in
+from qlop.model.plan.verdict import Converged, Held, Hold, held_in
 from qlop.ports import Json, Method, PveCall
+from tests import virtual_time
 from tests.journal.memory_order_book import MemoryOrderBook
 from tests.local_manifests import Manifests
 from tests.scenarios.invariants import Invariants
@@ -278,3 +280,22 @@ class _Daemon:
         verdicts = [subject.verdict for subject in last.status.subjects]
         passing = PASSING - LASTING if self._simulation.patience_s else PASSING
         return not any(isinstance(one, Held) and one.reason in passing for one in verdicts)
+
+
+async def settled(simulation: Simulation, **how: int) -> None:
+    """Run until the daemon is idle, and check that nothing went wrong."""
+    assert await simulation.run(**how), simulation.problems()
+    simulation.invariants.check_end()
+    assert (simulation.invariants.broken, simulation.errors) == ([], [])
+
+
+def converged(simulation: Simulation) -> bool:
+    assert simulation.last is not None
+    return all(
+        isinstance(subject.verdict, Converged) for subject in simulation.last.status.subjects
+    )
+
+
+def run(story: Coroutine[object, object, None]) -> None:
+    with structlog.testing.capture_logs():
+        virtual_time.run(story)

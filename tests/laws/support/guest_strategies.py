@@ -188,3 +188,6 @@ def guest_lists(draw: st.DrawFn) -> list[DesiredGuest]:
                 replace(first, name=own, index=index, options={**first.options, key: own})
             )
     return guests
+
+
+SMALL = (FOUR_GUESTS[0], FOUR_GUESTS[3])
