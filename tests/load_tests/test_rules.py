@@ -28,7 +28,7 @@ from qlop.model.orders import (
 from qlop.model.plan.load_tests import LoadTests
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import Hold
-from qlop.planner.audit.audit import audit
+from qlop.planner.audit.audit import audit, checked
 from qlop.ports import CommandResult
 from qlop.pve.parsers.parse_usage import parse_guest_load
 from qlop.render.formats.line import plain
@@ -146,6 +146,18 @@ def test_audit_refuses_an_unmanaged_runner() -> None:
     wrong = replace(plan.load_tests.measurement, runner=(b.PVE1, VmId(101)))
 
     assert audit(source(), replace(plan, load_tests=LoadTests(measurement=wrong)))
+
+
+@pytest.mark.parametrize(
+    ("real", "verbs"), [(source(open_minutes=-1), CHANGED), (source(orders=[Freeze(**HEAD)]), ())]
+)
+def test_refused_load_test_is_held(real: PlanInput, verbs: tuple[str, ...]) -> None:
+    plan = replace(look.audited(source(PASSED)), load_tests=look.audited(source()).load_tests)
+
+    allowed = checked(real, plan)
+
+    assert (look.verbs(allowed), allowed.load_tests.measurement) == (verbs, None)
+    assert allowed.load_tests.due[BEGUN.service].reason is Hold.AUDIT
 
 
 FIGURES = '{"missed": [], "figures": {"requests": 9, "failed": 0, "requests_per_s": 1, "latency_ms": 7, "response_ms": 1, "response_p95_ms": 1}}'

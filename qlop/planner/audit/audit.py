@@ -28,7 +28,7 @@ from qlop.model.plan.verdict import Act, Held, Hold, SubjectVerdict
 from qlop.planner.audit.addresses import check_addresses
 from qlop.planner.audit.balancers import check_balancers
 from qlop.planner.audit.budgets import check_budgets, check_rollbacks
-from qlop.planner.audit.copies import check_copies, removes_remains
+from qlop.planner.audit.copies import check_copies, check_load_test, removes_remains
 from qlop.planner.audit.creations import check_creations
 from qlop.planner.audit.deleted_copies import check_deleted_copies
 from qlop.planner.audit.drains import check_drains, moves_included_guest
@@ -50,7 +50,9 @@ Name = TypeVar("Name", GuestName, ObjectId)
 
 def checked(source: PlanInput, plan: Plan) -> Plan:
     """Return ``plan`` without unsafe actions, and with a finding for each refusal."""
-    refusals: list[Finding] = []
+    refusals = [*check_load_test(source, plan)]
+    if refusals:
+        plan = _without_load(plan, _held(f"A safety rule is violated: {refusals[0].message}."))
     while found := audit(source, plan):
         refusals += found
         if any(finding.action is None for finding in found):
@@ -83,6 +85,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_node_limits(source, plan),
         *check_creations(source, plan),
         *check_copies(source, plan),
+        *check_load_test(source, plan),
         *check_healing(source, plan),
         *check_balancers(source, plan),
         *check_drains(source, plan),
@@ -96,7 +99,7 @@ def dropped(plan: Plan, found: tuple[Finding, ...]) -> Plan:
     cause = next((finding for finding in found if finding.action is None), found[0])
     held = _held(f"The plan violates a safety rule, so nothing is changed: {cause.message}.")
     acting = [verdict.subject for verdict in plan.all_verdicts if isinstance(verdict.verdict, Act)]
-    plan = _with_holds(plan, dict.fromkeys(acting, held))
+    plan = _without_load(_with_holds(plan, dict.fromkeys(acting, held)), held)
     return replace(plan, actions=(), journal_notes=(), trial_results=(), seen=None)
 
 
@@ -112,7 +115,20 @@ def _without(plan: Plan, found: tuple[Finding, ...]) -> Plan:
         if planned.id in reasons
     }
     actions = tuple(planned for planned in plan.actions if planned.action.subject not in holds)
+    removed = {one.id: held for one in plan.actions if (held := holds.get(one.action.subject))}
+    for name, part in plan.object_verdicts.items():  # Files and routes name their guest's actions.
+        if isinstance(part.verdict, Act):
+            holds |= {name: removed[one] for one in part.verdict.actions if one in removed}
     return replace(_with_holds(plan, holds), actions=actions)
+
+
+def _without_load(plan: Plan, held: Held) -> Plan:
+    """Return ``plan`` without its measurement, and with the hold of that load test."""
+    tests = plan.load_tests
+    if tests.measurement is None:
+        return plan
+    due = {**tests.due, tests.measurement.record.service: held}
+    return replace(plan, load_tests=replace(tests, due=due, measurement=None))
 
 
 def _with_holds(plan: Plan, holds: Mapping[SubjectId, Held]) -> Plan:

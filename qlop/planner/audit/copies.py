@@ -7,22 +7,19 @@ from collections.abc import Iterator, Mapping
 
 from qlop.model.action.action import DeleteCopy, RebootGuest, RestoreGuest, StartGuest, StopCopy
 from qlop.model.desired.restore_test import TestNetwork
-from qlop.model.finding import Finding
+from qlop.model.finding import Finding, Severity
 from qlop.model.guest.guest_copy import purpose_of
 from qlop.model.observed.state import GuestConfig
 from qlop.model.plan.load_tests import Measurement
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.planner.audit.finding import broken, refused
 from qlop.planner.audit.managed_guests import known_config, managed_guests
+from qlop.planner.builder import maintenance_windows
 
 
 def check_copies(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield actions that would connect a copy to other guests, or delete something else."""
     network = source.desired.cluster.test_network
-    if plan.load_tests.measurement is not None and not _may_load(
-        source, plan.load_tests.measurement
-    ):
-        yield broken("load-test", "a load test would use guests that no manifest allows for it")
     for planned in plan.on_guests:
         action, is_copy = planned.action, purpose_of(planned.service) is not None
         changes_copy = is_copy and not isinstance(action, RestoreGuest)
@@ -41,8 +38,19 @@ def check_copies(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             yield refused(planned, "open-copy", "starts a copy that can reach other guests")
 
 
+def check_load_test(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield the finding if the measurement of a plan could disturb users."""
+    measurement = plan.load_tests.measurement
+    if measurement is not None and not _may_load(source, measurement):
+        yield Finding(
+            severity=Severity.WARNING,
+            code="audit-load-test",
+            message="a load test would use guests or a time that no manifest allows for it",
+        )
+
+
 def _may_load(source: PlanInput, measurement: Measurement) -> bool:
-    """Return whether k6 runs on the closed network, or between managed guests with ``production``."""
+    """Return whether k6 runs on the closed network, or between managed guests in a window."""
     service, managed = (
         source.desired.services.get(measurement.record.service),
         managed_guests(source),
@@ -51,7 +59,10 @@ def _may_load(source: PlanInput, measurement: Measurement) -> bool:
     if service is None or service.load_test is None or measurement.record.vmid not in managed:
         return False
     if service.load_test.in_production:
-        return runner in managed
+        want = source.desired.guests.get(measurement.record.name)
+        windows, blackouts = want.windows if want else (), source.desired.cluster.policy.blackouts
+        is_open = maintenance_windows.is_open(windows, blackouts, source.cluster_now)
+        return is_open and runner in managed
     is_closed = _is_closed(known_config(source.observed.guests.get(runner)), network)
     return is_closed and network is not None and runner == network.runner
 

@@ -19,7 +19,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import Act, Converged, Held, Hold
 from qlop.model.secret import SecretKind, SecretRef
 from qlop.planner import planner
-from qlop.planner.audit.audit import audit
+from qlop.planner.audit.audit import audit, checked
 from tests import builders as b
 
 FILE = DesiredFile(path="/etc/app.conf", content="port 80\n")
@@ -84,9 +84,10 @@ def test_write_waits_for_an_approval_if_the_manifest_says_so() -> None:
     ],
 )
 def test_audit_refuses_a_wrong_write(real: PlanInput, code: str) -> None:
-    (finding,) = audit(real, planner.plan(site(EDITED)))
+    plan = checked(real, planner.plan(site(EDITED)))
 
-    assert finding.code.endswith(code)
+    assert [finding.code for finding in plan.findings] == [f"audit-{code}"]
+    assert isinstance(plan.object_verdicts[SUBJECT].verdict, Held)
 
 
 KEY = SecretRef(kind=SecretKind.ENCRYPTED, name="key", has_lines=True)
