@@ -1,6 +1,6 @@
 """A guest leaves its balancer before a change, and a broken balancer does not stop repairs."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import timedelta
 
@@ -11,7 +11,7 @@ from qlop.model.desired.state import DesiredNic
 from qlop.model.desired.traffic.balancer import CONFIG_FILE, Balancer, Route
 from qlop.model.guest.balancer_server import Server
 from qlop.model.guest.guest import Nic
-from qlop.model.guest.guest_file import DesiredFile, FileLocation
+from qlop.model.guest.guest_file import DesiredFile, FileLocation, ObservedFile
 from qlop.model.guest.health import Condition, Health, TcpCheck
 from qlop.model.ids import GuestName, ObjectId, OrderId, ServiceName, VmId
 from qlop.model.observed.balancer import ObservedBalancer, Slot
@@ -23,6 +23,7 @@ from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from qlop.render.plan import summary_line
 from tests import builders as b
+from tests.planner import look
 from tests.planner.healing.test_ordered_restarts import ORDER
 
 WEB, LB = ServiceName("web"), ServiceName("lb")
@@ -144,18 +145,24 @@ def test_audit_refuses_wrong_servers(servers: tuple[Server, ...], text: str) -> 
     assert text in finding.message
 
 
-@pytest.mark.parametrize(("routes", "counts"), [((ROUTE,), (1, 0)), ((), (0, 1))])
-def test_working_service_leaves_the_configuration_only_with_an_approval(
-    routes: tuple[Route, ...], counts: tuple[int, int]
-) -> None:
+def with_files(found: Mapping[DesiredFile, Reading[ObservedFile]], *routes: Route) -> PlanInput:
     source = site(haproxy(), routes=routes)
-    services = dict(source.desired.services)
-    services[LB] = replace(services[LB], files=(DesiredFile(path=CONFIG_FILE, content=""),))
-    files = {FileLocation(vmid=BALANCER, node=b.PVE1, path=CONFIG_FILE): Absent()}
-    desired = replace(source.desired, services=services)
-    plan = planner.plan(b.plan_input(desired, replace(source.observed, guest_files=files)))
+    services = {
+        **source.desired.services,
+        LB: replace(source.desired.services[LB], files=(*found,)),
+    }
+    files = {FileLocation(vmid=BALANCER, node=b.PVE1, path=one.path): found[one] for one in found}
+    return b.plan_input(
+        replace(source.desired, services=services), replace(source.observed, guest_files=files)
+    )
 
-    assert (len(plan.actions), len(plan.awaiting_approval)) == counts
+
+def test_working_service_leaves_the_configuration_only_with_an_approval() -> None:
+    files = {DesiredFile(path=CONFIG_FILE, content=""): Absent()}
+    source = with_files(files)
+
+    assert len(look.audited(with_files(files, ROUTE)).actions) == 1
+    assert look.refusals(source, look.audited(look.approved(source))) == ["consent"]
 
 
 def with_certificate(age_days: int, left_days: int, file: str = "/a.pem") -> PlanInput:

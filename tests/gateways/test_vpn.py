@@ -16,6 +16,7 @@ from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from tests.gateways.examples import key_of, vpn_with
 from tests.manifest import trees
+from tests.planner import look
 from tests.planner.facets.test_guest_files import read, site
 
 ENDED = ', until: "2020-01-31"'
@@ -146,3 +147,11 @@ def test_lost_routes_need_an_approval_and_keep_no_removed_peer(
 
     assert (len(plan.awaiting_approval), len(plan.actions)) == (approvals, 2 - approvals)
     assert plan.actions[-1].reason.startswith("the manifest ends the VPN access")
+
+
+@pytest.mark.parametrize("routes", ["[10.10.20.11]", "[10.10.20.10]\n  nat: false"])
+def test_audit_refuses_lost_routes_without_an_approval(routes: str) -> None:
+    new = list_of(vpn_with(1).replace("[10.10.20.10]", routes), RULES_PATH)
+    source = site(read(with_mark(list_of(vpn_with(1), RULES_PATH))), new)
+
+    assert look.refusals(source, look.audited(look.approved(source))) == ["consent"]

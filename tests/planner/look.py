@@ -1,8 +1,11 @@
 """Make a plan, and return the part of it that a test checks."""
 
 from collections.abc import Iterable
+from dataclasses import replace
+from typing import Any
 
 from qlop.model.action.action import GuestAction, ResumeGuest, StartGuest, verb_of
+from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import OwnerMark
@@ -11,7 +14,7 @@ from qlop.model.history.records import History, JournalRecord
 from qlop.model.ids import GuestName
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
-from qlop.model.orders import Order
+from qlop.model.orders import NO_END, Approve, Order
 from qlop.model.plan.plan import Plan, PlanInput, Precondition
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.planner import planner
@@ -21,6 +24,7 @@ from tests import builders as b
 Answer = tuple[str, ...] | Hold | None
 """The verbs of the planned actions, the reason of a hold, or None for a converged guest."""
 
+ORDER: dict[str, Any] = {"id": "o", "at": b.NOW, "by": "ani", "reason": "", "until": NO_END}
 RESUME = ResumeGuest(subject=GuestName("web"), vmid=b.WEB_VMID, kind=GuestKind.VM, node=b.PVE1)
 START = StartGuest(subject=GuestName("web"), vmid=b.WEB_VMID, kind=GuestKind.VM, node=b.PVE1)
 
@@ -40,6 +44,23 @@ def audited(source: PlanInput) -> Plan:
     plan = planner.plan(source)
     assert audit(source, plan) == ()
     return plan
+
+
+def refusals(source: PlanInput, plan: Plan) -> list[str]:
+    """Return the codes of the audit for a plan that was made for another input."""
+    return [finding.code.removeprefix("audit-") for finding in audit(source, plan)]
+
+
+def ordered(source: PlanInput, order: Order) -> PlanInput:
+    """Return the input with one more order."""
+    orders = b.plan_input(source.desired, source.observed, orders=[*source.orders, order]).orders
+    return replace(source, orders=orders)
+
+
+def approved(source: PlanInput) -> PlanInput:
+    """Return the input with an approval of the one action that waits for it."""
+    (planned,) = audited(source).awaiting_approval
+    return ordered(source, Approve(**ORDER | {"id": "a"}, action=approval_key(planned.action)))
 
 
 def source_of(

@@ -288,14 +288,14 @@ def _removal(builder: PlanBuilder, known: _Known) -> PlannedObject | Held:
     stays = f"Security group {known.group} stays, because it may still be in use there."
     if held := unread_hold(builder.ownership, stays):
         return held
-    unread = {one.vmid for one in _guests_of(builder, known.name)} - {
-        one.vmid for one in known.guests
-    }
+    unread = {one.vmid for one in _guests_of(builder, known.name)}.union(
+        *(vmids for (name, _), vmids in builder.ownership.duplicates.items() if name == known.name)
+    ) - {one.vmid for one in known.guests}
     if unread:
         return Held(
             reason=Hold.OBSERVATION_INCOMPLETE,
             message=f"The firewall rules of guest {min(unread)} are unknown. {stays}",
-            remedy="Check that the node of this guest is online.",
+            remedy="Check that the node of this guest is online, and see `qlop status`.",
         )
     guests = tuple(
         _guest_edit(known, guest)

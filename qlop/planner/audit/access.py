@@ -6,38 +6,92 @@ from qlop.model.action.action import RemoveObject
 from qlop.model.active_orders import in_force
 from qlop.model.desired.traffic.access import OWN_NETWORK
 from qlop.model.finding import Finding
-from qlop.model.ids import ClusterName
+from qlop.model.guest.impact import Impact
+from qlop.model.ids import ClusterName, GuestName, ServiceName, VmId
 from qlop.model.observed.cluster_object import is_ours
-from qlop.model.observed.firewall import Version
-from qlop.model.observed.reading import Known
-from qlop.model.plan.access import AccessChange, GroupContent
+from qlop.model.observed.firewall import group_name
+from qlop.model.orders import Rename
+from qlop.model.plan.access import AccessChange, GroupContent, includes
 from qlop.model.plan.plan import PlanInput, PlannedObject
+from qlop.planner.audit import lost_access
 from qlop.planner.audit.finding import refused
 from qlop.planner.audit.managed_guests import known_config
+from qlop.planner.audit.orders import is_approved
 
 
 def check_access(
     source: PlanInput, planned: PlannedObject, change: AccessChange, names: Collection[ClusterName]
 ) -> Iterator[Finding]:
     """Yield the reasons why a change of firewall rules is not safe."""
-    reading = source.observed.firewalls.get(change.question.service)
-    if reading is None or reading.found != Known(change.found):
+    name, orders = change.question.service, in_force(source.orders, source.now)
+    edited = {edit.place.vmid for edit in change.guests}
+    if lost_access.known_firewall(source, name) != change.found or edited - {*change.found.guests}:
         yield refused(planned, "no-evidence", "changes firewall rules that were not read")
+        return
     if change.found.group is not None and not is_ours(change.found.group, names):
         yield refused(planned, "not-ours", "changes a security group that qlop does not manage")
-    for edit in change.guests:
-        config = known_config(source.observed.guests.get(edit.place.vmid))
-        mark = config.mark if config is not None else None
-        if mark is None or mark.cluster not in names or mark.vmid != edit.place.vmid:
-            yield refused(planned, "not-ours", f"changes the unmanaged guest {edit.place.vmid}")
-    content = change.content
+    guests = {*_guests_of(source, name, names)}
+    for vmid in sorted(edited - guests):
+        yield refused(planned, "not-ours", f"changes guest {vmid}, which is no guest of {name}")
+    is_removal, content = isinstance(planned.action, RemoveObject), change.content
+    if is_removal and _may_be_in_use(source, change, guests - edited):
+        yield refused(planned, "not-empty", "removes a security group that a guest may still use")
     drops = content is not None and any(rule["action"] != "ACCEPT" for rule in content.rules)
     if content is not None and drops and not _admits_qlop(source, content):
         yield refused(planned, "lockout", "would lock qlop out")
-    begins = drops and not (change.found.version or Version()).is_enforced
-    is_approved = planned.id in in_force(source.orders, source.now).approvals
-    if (begins or isinstance(planned.action, RemoveObject)) and not is_approved:
+    has_consent = planned.impact is Impact.DISCONNECT and is_approved(source, orders, planned)
+    if (is_removal or lost_access.rules_cut_off(change)) and not has_consent:
         yield refused(planned, "consent", "lacks a required approval")
+    yield from _check_service(source, planned, change)
+
+
+def _check_service(
+    source: PlanInput, planned: PlannedObject, change: AccessChange
+) -> Iterator[Finding]:
+    name = change.question.service
+    service = source.desired.services.get(name)
+    is_declared = service is not None and service.access is not None
+    if isinstance(planned.action, RemoveObject):
+        if is_declared:
+            yield refused(planned, "wanted", "removes rules that a manifest declares")
+    elif (change.content or change.guests) and not is_declared:
+        yield refused(planned, "unwanted", "writes rules that no manifest declares")
+    guests = service.guests if service is not None else (GuestName(name),)
+    nodes = {edit.place.node for edit in change.guests}
+    for order in in_force(source.orders, source.now).suspensions:
+        if any(order.scope.covers(guest, name, nodes) for guest in guests):
+            yield refused(
+                planned, "suspended", f"changes {order.scope.text()}, which is suspended"
+            )
+
+
+def _guests_of(
+    source: PlanInput, service: ServiceName, names: Collection[ClusterName]
+) -> Iterator[VmId]:
+    """Yield the managed guests of a service, also if their marks still have its former name."""
+    renamed = {
+        (vmid, order.old): order.new
+        for order in in_force(source.orders, source.now).renames
+        if isinstance(order, Rename)
+        for vmid in order.guests
+    }
+    clones = {one.vmid for one in source.history.reservations.values() if not one.has_hardware_id}
+    for vmid, guest in source.observed.guests.items():
+        config = known_config(guest)
+        if config is None or (mark := config.mark) is None or mark.cluster not in names:
+            continue
+        is_same = mark.vmid == vmid and (mark.hardware_id == config.hardware_id or vmid in clones)
+        if is_same and renamed.get((vmid, mark.service), mark.service) == service:
+            yield vmid
+
+
+def _may_be_in_use(source: PlanInput, change: AccessChange, others: Collection[VmId]) -> bool:
+    """Return whether a guest is unreadable, or one of ``others`` may have a rule for the group."""
+    group, found = group_name(change.question.service), change.found.guests
+    return not all(map(known_config, source.observed.guests.values())) or any(
+        vmid not in found or any(includes(rule, group) for rule in found[vmid].rules)
+        for vmid in others
+    )
 
 
 def _admits_qlop(source: PlanInput, content: GroupContent) -> bool:

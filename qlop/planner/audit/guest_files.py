@@ -4,12 +4,14 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from qlop.model.action.action import WriteFile
+from qlop.model.desired.traffic.access import contains
+from qlop.model.desired.traffic.balancer import Route
 from qlop.model.finding import Finding
-from qlop.model.guest import vpn_peer
 from qlop.model.guest.guest_copy import Purpose, original_service, purpose_of
 from qlop.model.guest.guest_file import FileLocation, is_ours
 from qlop.model.observed.reading import Absent, Known
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.planner.audit import lost_access
 from qlop.planner.audit.finding import refused
 
 
@@ -24,7 +26,11 @@ def check_files(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             original_service(planned.service) if is_copy else planned.service
         )
         routes = service.balancer.routes if service and service.balancer else ()
-        is_list = any(route.allow_file == action.file.path for route in routes)
+        is_list = any(
+            route.allow_file == action.file.path
+            and _follows_firewall(source, route, action.file.content)
+            for route in routes
+        )
         declared = replace(action.file, content="") if is_list else action.file
         if service is None or declared not in service.files:
             yield refused(planned, "unwanted", "writes a file that no manifest declares")
@@ -38,11 +44,11 @@ def check_files(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             yield refused(planned, "premise", "expects another content of the file")
 
 
-def cuts_off_many(source: PlanInput, action: WriteFile) -> bool:
-    """Return whether a write ends the access of so many peers of a VPN that a person must agree."""
-    location = FileLocation(vmid=action.vmid, node=action.node, path=action.file.path)
-    found = source.observed.guest_files.get(location)
-    if not isinstance(found, Known) or found.value.peers is None:
+def _follows_firewall(source: PlanInput, route: Route, content: str) -> bool:
+    """Return whether a list of clients has only addresses that the service's firewall admits."""
+    found = lost_access.known_firewall(source, route.service)
+    if found is None or found.version is None:
         return False
-    new = vpn_peer.parse_list(action.file.content)
-    return vpn_peer.needs_approval(found.value.peers, new, source.cluster_now)
+    admitted = tuple(address for one in lost_access.admitted(found) for address in one.addresses)
+    listed = lost_access.listed_clients(content)
+    return not found.version.is_enforced or all(contains(admitted, one) for one in listed)

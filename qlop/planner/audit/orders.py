@@ -34,9 +34,8 @@ from qlop.model.guest.run import RunKind
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
-from qlop.planner.audit import restores
+from qlop.planner.audit import lost_access, restores
 from qlop.planner.audit.finding import broken, refused
-from qlop.planner.audit.guest_files import cuts_off_many
 from qlop.planner.audit.managed_guests import known_config, managed_guests
 from qlop.planner.builder import maintenance_windows
 
@@ -206,7 +205,8 @@ def _mode(
             modes |= {policy.of(change.field, change.impact) for change in planned.changes}
             return strictest(ChangeMode.DO, *(modes - {ChangeMode.WARN, ChangeMode.IGNORE}))
         case WriteFile():
-            return ChangeMode.ASK if cuts_off_many(source, action) else policy.hot
+            cuts_off = lost_access.write_cuts_off(source, want.service, action)
+            return ChangeMode.ASK if cuts_off else policy.hot
         case MigrateGuest():
             return policy.of(PLACEMENT, planned.impact)
         case ShutdownGuest() if is_replaced:  # Its replacement was approved before.

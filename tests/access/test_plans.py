@@ -1,0 +1,165 @@
+"""The planner and the audit agree on the changes of access that must wait."""
+
+from dataclasses import replace
+
+import pytest
+
+from qlop.model.desired.source_name import source_name
+from qlop.model.desired.traffic.access import Access, AccessMode, Allowed, Network
+from qlop.model.desired.traffic.balancer import Balancer, Route
+from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_file import DesiredFile, FileLocation, ports_line, with_mark
+from qlop.model.history.records import History
+from qlop.model.ids import GuestName
+from qlop.model.observed.cluster_object import COMMENT, ObservedObject, mark_text
+from qlop.model.observed.firewall import (
+    FirewallQuestion,
+    FirewallReading,
+    GuestFirewall,
+    ServiceFirewall,
+    access_of,
+)
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders import EVERYTHING, Suspend
+from qlop.model.plan.access import group_rule
+from qlop.model.plan.plan import PlanInput
+from qlop.planner.access_rules import security_group
+from qlop.planner.audit.audit import checked
+from tests import builders as b
+from tests.planner import look
+from tests.planner.facets.test_guest_files import read
+
+QLOP = Allowed(source="qlop", addresses=("10.0.0.1/32",))
+WARDS = Allowed(source="wards", protocol="tcp", ports=(80, 80), addresses=("10.0.30.0/24",))
+ENFORCED = Access(mode=AccessMode.ENFORCE, allowed=(QLOP, WARDS))
+REPORTED, NO_WARDS = replace(ENFORCED, mode=AccessMode.REPORT), replace(ENFORCED, allowed=(QLOP,))
+FILTERED, OPEN = (
+    GuestFirewall(options={"enable": "1"}, rules=(group_rule("qlop-web"),)),
+    GuestFirewall(),
+)
+BUILD = source_name(b.desired_guest().source)
+
+
+def web(index: int = 1, build: str = BUILD, power: Power = Power.RUNNING) -> ObservedGuest:
+    mark = b.mark(index=index, vmid=9999 + index, build=build)
+    return b.guest(mark.vmid, config=b.config(mark), power=power)
+
+
+def site(
+    *guests: ObservedGuest,
+    want: Access | None = ENFORCED,
+    have: Access = ENFORCED,
+    rules: GuestFirewall = FILTERED,
+) -> PlanInput:
+    """Return web servers that all have ``rules``, and a security group that allows ``have``."""
+    names = ["web", *(f"web-{guest.vmid - 9999}" for guest in guests[1:])]
+    desired = b.desired(
+        *(
+            replace(b.desired_guest(), index=i, name=GuestName(name))
+            for i, name in enumerate(names, 1)
+        )
+    )
+    desired = replace(
+        desired,
+        cluster=replace(desired.cluster, networks={"qlop": Network(addresses=QLOP.addresses)}),
+        services={b.WEB: replace(desired.services[b.WEB], access=want)},
+    )
+    content, subject = security_group.content_of("qlop-web", have, 1), access_of(b.WEB)
+    comment = f"{content.version.text} {mark_text(b.CLUSTER, subject)}"
+    found = ServiceFirewall(
+        is_cluster_on=True,
+        group=ObservedObject(subject=subject, options={COMMENT: comment}),
+        rules=content.rules,
+        sets=content.sets,
+        guests={guest.vmid: rules for guest in guests},
+    )
+    reading = FirewallReading(
+        question=FirewallQuestion(service=b.WEB), found=Known(found), read_at=b.NOW
+    )
+    observed = replace(b.observed(*guests), firewalls={b.WEB: reading})
+    return b.plan_input(desired, observed, History(security_groups=frozenset({b.WEB})))
+
+
+def publishing(source: PlanInput, listen: int) -> PlanInput:
+    """Let the guest also be a balancer, with a list of clients that was written for port 80."""
+    route = Route(service=b.WEB, port=8080, check_port=8080, listen=listen)
+    file = DesiredFile(path=route.allow_file, content="")
+    service = replace(
+        source.desired.services[b.WEB], balancer=Balancer(routes=(route,)), files=(file,)
+    )
+    location = FileLocation(vmid=b.WEB_VMID, node=b.PVE1, path=file.path)
+    files = {location: read(with_mark(replace(file, content=ports_line(80, 8080))))}
+    desired = replace(source.desired, services={b.WEB: service})
+    return replace(source, desired=desired, observed=replace(source.observed, guest_files=files))
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        pytest.param(site(web(), have=REPORTED), id="enforce"),
+        pytest.param(site(web(), want=NO_WARDS), id="lost-source"),
+        pytest.param(site(web(build=""), rules=OPEN), id="adopted-guest"),
+        pytest.param(site(web(), rules=GuestFirewall(rules=(group_rule("own"),))), id="own-rules"),
+        pytest.param(site(web(), want=None), id="removed-group"),
+        pytest.param(publishing(site(web()), 81), id="published-port"),
+    ],
+)
+def test_audit_requires_an_unused_approval(source: PlanInput) -> None:
+    approved = look.approved(source)
+    plan = look.audited(approved)
+    used = replace(source.history, tried=dict.fromkeys(approved.orders.approvals, b.NOW))
+
+    assert look.refusals(source, plan) == ["consent"]
+    assert look.refusals(replace(approved, history=used), plan) == ["consent"]
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        pytest.param(site(web(), have=NO_WARDS), id="new-source"),
+        pytest.param(site(web(), rules=OPEN), id="created-guest"),
+        pytest.param(site(web(build=""), want=REPORTED, rules=OPEN), id="back-to-report"),
+        pytest.param(publishing(site(web()), 80), id="same-port"),
+    ],
+)
+def test_harmless_change_needs_no_approval(source: PlanInput) -> None:
+    assert len(look.audited(source).actions) == 1
+
+
+@pytest.mark.parametrize("other", [web(2), replace(web(2), config=Unknown("no answer"))])
+def test_audit_keeps_a_group_that_another_guest_may_use(other: ObservedGuest) -> None:
+    source = look.approved(site(web(), want=None))
+    observed = replace(source.observed, guests={**source.observed.guests, other.vmid: other})
+
+    assert look.refusals(replace(source, observed=observed), look.audited(source)) == ["not-empty"]
+
+
+@pytest.mark.parametrize(
+    ("real", "code"),
+    [
+        (site(b.guest(config=b.config(b.mark("db"))), rules=OPEN), "not-ours"),
+        (site(b.guest(config=b.config(b.mark(), hardware_id="uuid:1")), rules=OPEN), "not-ours"),
+        (site(web(), want=None, rules=OPEN), "unwanted"),
+        (
+            look.ordered(site(web(), rules=OPEN), Suspend(**look.ORDER, scope=EVERYTHING)),
+            "suspended",
+        ),
+    ],
+)
+def test_audit_refuses_a_rule_for_the_wrong_guest(real: PlanInput, code: str) -> None:
+    assert look.refusals(real, look.audited(site(web(), rules=OPEN))) == [code]
+
+
+def test_audit_refuses_a_list_that_admits_more_than_the_firewall() -> None:
+    plan = look.audited(publishing(site(web(), want=REPORTED, have=REPORTED), 80))
+
+    assert look.refusals(publishing(site(web()), 80), plan) == ["unwanted"]
+
+
+def test_refused_rules_do_not_hold_the_guest() -> None:
+    source = site(web(power=Power.STOPPED), want=NO_WARDS)
+
+    plan = checked(source, look.audited(look.approved(source)))
+
+    assert [one.action for one in plan.actions] == [look.START]
