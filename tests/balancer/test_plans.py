@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import timedelta
+from functools import cache
 
 import pytest
 
@@ -11,7 +12,7 @@ from qlop.model.desired.state import DesiredNic
 from qlop.model.desired.traffic.balancer import CONFIG_FILE, Balancer, Route
 from qlop.model.guest.balancer_server import Server
 from qlop.model.guest.guest import Nic
-from qlop.model.guest.guest_file import DesiredFile, FileLocation, ObservedFile
+from qlop.model.guest.guest_file import DesiredFile, FileLocation, ObservedFile, with_mark
 from qlop.model.guest.health import Condition, Health, TcpCheck
 from qlop.model.ids import GuestName, ObjectId, OrderId, ServiceName, VmId
 from qlop.model.observed.balancer import ObservedBalancer, Slot
@@ -23,7 +24,10 @@ from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from qlop.render.plan import summary_line
 from tests import builders as b
+from tests.balancer import manifests
+from tests.balancer.manifests import HOST
 from tests.planner import look
+from tests.planner.facets.test_guest_files import read
 from tests.planner.healing.test_ordered_restarts import ORDER
 
 WEB, LB = ServiceName("web"), ServiceName("lb")
@@ -163,6 +167,43 @@ def test_working_service_leaves_the_configuration_only_with_an_approval() -> Non
 
     assert len(look.audited(with_files(files, ROUTE)).actions) == 1
     assert look.refusals(source, look.audited(look.approved(source))) == ["consent"]
+
+
+TLS = f"{HOST}, tls: {{localSecret: web}}"
+
+
+@cache
+def config_with(publish: str) -> DesiredFile:
+    files = manifests.desired((HOST, publish)).services[LB].files
+    return next(one for one in files if one.path == CONFIG_FILE)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "ended"),
+    [
+        (HOST, "host: www.example", "http://web.example:80"),
+        (HOST, f"{HOST}, listen: 81", "http://web.example:80"),
+        ("", HOST, "http://*:80"),
+        (TLS, HOST, "https://web.example:443"),
+        ("protocol: tcp", "protocol: tcp, listen: 81", "tcp://*:8080"),
+    ],
+)
+def test_endpoint_ends_only_with_an_approval(old: str, new: str, ended: str) -> None:
+    certificate = DesiredFile(path="/a.pem", content="")
+    files = {certificate: Absent(), config_with(new): read(with_mark(config_with(old)))}
+    source = with_files(files, replace(ROUTE, certificate=certificate.path))
+    plan = look.audited(source)
+
+    assert plan.actions == ()
+    assert f"stop publishing web at {ended}, which" in look.held(plan, "lb-1").message
+    assert look.refusals(source, look.audited(look.approved(source))) == ["consent"]
+
+
+@pytest.mark.parametrize("new", ["", TLS, f"{HOST}, waf: report"])
+def test_change_that_keeps_the_endpoint_needs_no_approval(new: str) -> None:
+    source = with_files({config_with(new): read(with_mark(config_with(HOST)))}, ROUTE)
+
+    assert len(look.audited(source).actions) == 1
 
 
 def with_certificate(age_days: int, left_days: int, file: str = "/a.pem") -> PlanInput:

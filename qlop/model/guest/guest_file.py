@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from hashlib import sha256
 
 from qlop.model import secret
-from qlop.model.guest import vpn_peer, vpn_routing
+from qlop.model.guest import balancer_endpoints, vpn_peer, vpn_routing
 from qlop.model.guest.vpn_peer import PeerList
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.secret import SecretRef
@@ -76,6 +76,8 @@ class ObservedFile:
     """What these peers can reach, if these are the rules exactly as qlop has written them."""
     ports: tuple[int, int] | None = None
     """``listen`` and ``port`` of a published service, if this is the list of its clients."""
+    endpoints: tuple[balancer_endpoints.Endpoint, ...] = ()
+    """Where clients connect, if this is the configuration of a load balancer."""
 
 
 def file_subject(guest: GuestName, path: str) -> Subject:
@@ -116,6 +118,7 @@ def observed_file(data: bytes) -> ObservedFile:
     path = mark["path"].decode() if mark else ""
     peers = _peers_in(data) if path == vpn_peer.LIST_PATH else None
     ports = _PORTS.match(data, mark.end()) if mark else None
+    config = data.decode(errors="replace") if path.endswith("/haproxy.cfg") else ""
     return ObservedFile(
         digest=digest,
         version=version,
@@ -123,6 +126,7 @@ def observed_file(data: bytes) -> ObservedFile:
         peers=peers,
         routing=_routing_in(data) if path == vpn_routing.RULES_PATH else None,
         ports=(int(ports[1]), int(ports[2])) if ports else None,
+        endpoints=tuple(balancer_endpoints.parse_config(config)),
     )
 
 

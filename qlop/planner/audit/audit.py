@@ -117,8 +117,8 @@ def _without(plan: Plan, found: tuple[Finding, ...]) -> Plan:
     actions = tuple(planned for planned in plan.actions if planned.action.subject not in holds)
     removed = {one.id: held for one in plan.actions if (held := holds.get(one.action.subject))}
     for name, part in plan.object_verdicts.items():  # Files and routes name their guest's actions.
-        if isinstance(part.verdict, Act):
-            holds |= {name: removed[one] for one in part.verdict.actions if one in removed}
+        if isinstance(part.verdict, Act) and (ids := removed.keys() & part.verdict.actions):
+            holds[name] = removed[min(ids)]
     return replace(_with_holds(plan, holds), actions=actions)
 
 

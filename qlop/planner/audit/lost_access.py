@@ -7,7 +7,7 @@ from dataclasses import replace
 from qlop.model.action.action import WriteFile
 from qlop.model.desired.traffic.access import Allowed, contains, permits
 from qlop.model.desired.traffic.balancer import CONFIG_FILE, Route
-from qlop.model.guest import vpn_peer, vpn_routing
+from qlop.model.guest import balancer_endpoints, vpn_peer, vpn_routing
 from qlop.model.guest.guest_file import FileLocation, ObservedFile
 from qlop.model.ids import ServiceName
 from qlop.model.observed.firewall import ServiceFirewall, Version, group_name
@@ -53,6 +53,8 @@ def write_cuts_off(source: PlanInput, service: ServiceName, action: WriteFile) -
     if not isinstance(found := source.observed.guest_files.get(location), Known):
         return False
     old = found.value
+    if balancer and path == CONFIG_FILE:
+        return bool(balancer_endpoints.ended(old.endpoints, content))
     if old.peers is not None:
         return vpn_peer.needs_approval(old.peers, vpn_peer.parse_list(content), source.cluster_now)
     if old.routing is not None:

@@ -5,8 +5,10 @@ from dataclasses import replace
 
 from qlop.model.action.action import SetServers, Verb, WriteFile, verb_of
 from qlop.model.desired.traffic.balancer import CONFIG_FILE
+from qlop.model.guest import balancer_endpoints
 from qlop.model.guest.balancer_server import Server
 from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_file import FileLocation
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_FILE
 from qlop.model.observed.balancer import BalancerQuestion, digest_of
@@ -51,18 +53,31 @@ def plan_servers(builder: PlanBuilder) -> None:
 
 
 def _hold_unpublishing(builder: PlanBuilder, balancer: BalancerGuest) -> None:
-    """Ask before a working service leaves the configuration: its manifest may be lost by accident."""
-    name = balancer.want.name
+    """Ask before a working service leaves the configuration, or a service loses an endpoint."""
+    name, guest = balancer.want.name, balancer.guest
+    writes = {
+        one.action.file.path: (one, one.action.file.content)
+        for one in builder.actions.get(name, ())
+        if isinstance(one.action, WriteFile)
+    }
+    if CONFIG_FILE not in writes:
+        return
+    planned, config = writes[CONFIG_FILE]
+    location = FileLocation(vmid=guest.vmid, node=guest.node, path=CONFIG_FILE)
+    old = builder.source.observed.guest_files[location]
+    ended = balancer_endpoints.ended(old.value.endpoints, config) if isinstance(old, Known) else []
     working = {service for (service, _), slot in balancer.slots.items() if slot.is_up}
-    lost = ", ".join(sorted(working - balancer.routes.keys()))
-    for planned in builder.actions.get(name, ()):
-        if isinstance(planned.action, WriteFile) and planned.action.file.path == CONFIG_FILE:
-            held = _unreadable(balancer)
-            if lost:
-                what = f"to stop publishing {lost}, which cuts off its users"
-                held = approval_hold(builder, planned, what)
-            if held is not None:
-                builder.hold_from(name, planned.id, held)
+    lost = ", ".join([*sorted(working - balancer.routes.keys()), *(one.text for one in ended)])
+    held = _unreadable(balancer)
+    if lost and held is None:
+        held = approval_hold(
+            builder, planned, f"to stop publishing {lost}, which cuts off its users"
+        )
+    if held is not None:
+        # A certificate for the new host would already cut off the users of the old one.
+        paths = {CONFIG_FILE, *(balancer.routes[one.service].certificate for one in ended)}
+        first, _ = next(writes[path] for path in writes if path in paths)
+        builder.hold_from(name, first.id, held)
 
 
 def _unreadable(balancer: BalancerGuest) -> Held | None:
