@@ -45,6 +45,7 @@ spec:
       guests: 3
       share: 10%
       destroy: {guests: 1}
+      disconnect: {guests: 6}  # The firewall rules of SIMRS, APM and their balancer change together.
       lostServices: {services: 2, share: 20%}
     limits: {node: 4, nodeMigrations: 2, storageClones: 1}
     memoryReserve: 10%

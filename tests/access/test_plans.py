@@ -21,7 +21,7 @@ from qlop.model.observed.firewall import (
 )
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import EVERYTHING, Suspend
+from qlop.model.orders import EVERYTHING, Acknowledge, BreakGlass, Suspend
 from qlop.model.plan.access import group_rule
 from qlop.model.plan.plan import PlanInput
 from qlop.planner.access_rules import security_group
@@ -163,3 +163,21 @@ def test_refused_rules_do_not_hold_the_guest() -> None:
     plan = checked(source, look.audited(look.approved(source)))
 
     assert [one.action for one in plan.actions] == [look.START]
+
+
+def test_fuse_holds_rules_that_cut_off_many_guests() -> None:
+    source = look.approved(site(*map(web, range(1, 5)), want=NO_WARDS))
+    held = look.audited(source)
+    (fuse,) = held.fuses
+    order = Acknowledge(**look.ORDER, fuse=fuse.fingerprint, actions=fuse.actions)
+
+    assert (held.actions, "disconnect 4 of 4 guests" in fuse.message) == ((), True)
+    for word in (order, BreakGlass(**look.ORDER, scope=EVERYTHING)):
+        assert look.refusals(source, look.audited(look.ordered(source, word))) == ["fuse"]
+
+
+def test_fuse_counts_neither_stopped_guests_nor_new_sources() -> None:
+    three = look.approved(site(web(1), web(2), web(3), web(4, power=Power.STOPPED), want=NO_WARDS))
+
+    assert look.audited(three).on_objects
+    assert look.audited(site(*map(web, range(1, 5)), have=NO_WARDS)).on_objects

@@ -254,6 +254,7 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         tasks=("qmdestroy", "vzdestroy"),
         queues=(Queue.NODE, Queue.DESTRUCTION),
     ),
+    # Firewall rules count for the fuse with their guests: see `PlannedObject.disconnected`.
     Verb.ADD: ActionTraits(effect=Effect.OPTIONS, queues=()),
     Verb.EDIT: ActionTraits(effect=Effect.OPTIONS, queues=()),
     Verb.REMOVE: ActionTraits(effect=Effect.DELETED, queues=()),

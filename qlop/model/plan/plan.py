@@ -28,7 +28,7 @@ from qlop.model.ids import (
 )
 from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.observed.own_machine import OwnMachine
-from qlop.model.observed.state import Observed, ObservedBackup
+from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.plan import questions
 from qlop.model.plan.access import AccessChange, AccessStatus
@@ -201,6 +201,17 @@ class PlannedObject:
     after: tuple[ActionId, ...] = ()
     impact: Impact = Impact.NONE
     queues: tuple[str, ...] = ()
+
+    def disconnected(self, observed: Observed) -> list[ObservedGuest]:
+        """Return the guests whose users may be cut off by firewall rules. The fuse counts them."""
+        change = self.access
+        if change is None or self.impact < Impact.DISCONNECT:
+            return []
+        vmids = (
+            change.found.guests if change.content else [one.place.vmid for one in change.guests]
+        )
+        guests = (observed.guests[vmid] for vmid in vmids if vmid in observed.guests)
+        return [guest for guest in guests if guest.power is not Power.STOPPED]
 
 
 Planned = PlannedAction | PlannedObject

@@ -32,7 +32,7 @@ from qlop.model.finding import Finding
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.run import RunKind
 from qlop.model.history.trial import TrialRole
-from qlop.model.ids import VmId
+from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
 from qlop.planner.audit import lost_access, restores
 from qlop.planner.audit.finding import broken, refused
@@ -77,6 +77,13 @@ def _check_fuse(source: PlanInput, orders: Orders, plan: Plan) -> Iterator[Findi
         if disruption is None or planned.id in acknowledged or _is_emergency(orders, planned):
             continue
         disrupted.setdefault(disruption, set()).add(planned.action.vmid)
+    for cut in (one for one in plan.on_objects if one.id not in acknowledged):
+        service, scopes = ServiceName(cut.action.about.name), [o.scope for o in orders.emergencies]
+        disrupted.setdefault(Disruption.DISCONNECT, set()).update(
+            guest.vmid
+            for guest in cut.disconnected(source.observed)
+            if not any(one.covers(GuestName(guest.name), service, (guest.node,)) for one in scopes)
+        )
     rest = {vmid for kind, vmids in disrupted.items() if kind not in fuse.kinds for vmid in vmids}
     if len(rest) > max(fuse.guests, int(fuse.share * total)) or any(
         len(disrupted.get(kind, ())) > limit.of(total) for kind, limit in fuse.kinds.items()

@@ -4,12 +4,11 @@ import hashlib
 from collections.abc import Iterable, Mapping
 
 from qlop.model.action.action import nodes_of
-from qlop.model.active_orders import Orders
 from qlop.model.desired.site_policy import Disruption, Fuse, Prune
 from qlop.model.history.records import Tombstone
-from qlop.model.ids import ActionId, GuestName, ServiceName
+from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
 from qlop.model.orders import ScopeKind
-from qlop.model.plan.plan import PlannedAction, TrippedFuse
+from qlop.model.plan.plan import PlannedAction, PlannedObject, TrippedFuse
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.ownership.ownership import config_of
@@ -48,7 +47,7 @@ def planned_disruptions(builder: PlanBuilder) -> frozenset[ActionId]:
         for chain in builder.actions.values()
         for planned in chain
         if planned.disruption is not None
-    )
+    ) | {planned.id for planned in _firewall_cuts(builder)}
 
 
 def trip(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> None:
@@ -58,7 +57,8 @@ def trip(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> None:
     could be carried out in parts.
     """
     tombstones = [note for note in builder.journal_notes if isinstance(note, Tombstone)]
-    if not builder.actions and not tombstones:
+    cuts = _firewall_cuts(builder)
+    if not (builder.actions or tombstones or cuts):
         return
     tripped = [
         fuse
@@ -80,12 +80,19 @@ def trip(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> None:
     ]
     for subject in (*builder.actions, *(tombstone.name for tombstone in tombstones)):
         builder.hold(subject, held)
+    for planned in cuts:
+        builder.set_object_verdict(planned.action.subject, held)
+
+
+def _firewall_cuts(builder: PlanBuilder) -> list[PlannedObject]:
+    observed = builder.source.observed
+    return [one for one in builder.object_actions.values() if one.disconnected(observed)]
 
 
 def _disruption_fuse(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> TrippedFuse | None:
     """Return the fuse that trips because the plan disrupts too many guests."""
     actions = [planned for chain in builder.actions.values() for planned in chain]
-    disrupted = _disrupted_guests(builder.orders, actions)
+    disrupted = _disrupted_guests(builder, actions)
     in_plan = {planned.action.subject for planned in actions if planned.disruption is not None}
     later = (_removed_later(builder) | builder.possibly_disrupted) - in_plan
     unseen = len(later) + len(builder.ownership.unread)
@@ -109,14 +116,15 @@ def _disruption_fuse(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> 
 
 
 def _disrupted_guests(
-    orders: Orders, actions: Iterable[PlannedAction]
-) -> Mapping[Disruption, set[GuestName]]:
+    builder: PlanBuilder, actions: Iterable[PlannedAction]
+) -> Mapping[Disruption, set[VmId]]:
     """Return the guests that the actions disrupt, by kind of disruption.
 
     Acknowledged actions and emergencies do not count.
     """
+    orders = builder.orders
     acknowledged = {action for order in orders.acknowledged for action in order.actions}
-    disrupted: dict[Disruption, set[GuestName]] = {}
+    disrupted: dict[Disruption, set[VmId]] = {}
     for planned in actions:
         if planned.disruption is None or planned.id in acknowledged:
             continue
@@ -124,12 +132,17 @@ def _disrupted_guests(
         if not any(
             order.scope.covers(subject, planned.service, nodes) for order in orders.emergencies
         ):
-            disrupted.setdefault(planned.disruption, set()).add(subject)
+            disrupted.setdefault(planned.disruption, set()).add(planned.action.vmid)
+    for cut in (one for one in _firewall_cuts(builder) if one.id not in acknowledged):
+        for guest in cut.disconnected(builder.source.observed):
+            place = GuestName(guest.name), ServiceName(cut.action.about.name), (guest.node,)
+            if not any(order.scope.covers(*place) for order in orders.emergencies):
+                disrupted.setdefault(Disruption.DISCONNECT, set()).add(guest.vmid)
     return disrupted
 
 
 def _exceeded_limit(
-    fuse: Fuse, disrupted: Mapping[Disruption, set[GuestName]], *, owned: int, unseen: int
+    fuse: Fuse, disrupted: Mapping[Disruption, set[VmId]], *, owned: int, unseen: int
 ) -> tuple[frozenset[Disruption], int] | None:
     """Return the first limit that is exceeded and its kinds of disruption, None if none is."""
     for kind, limit in sorted(fuse.kinds.items(), key=lambda item: item[0].value):

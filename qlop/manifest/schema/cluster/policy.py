@@ -51,7 +51,8 @@ class FusePart(ManifestModel):
     )
     disconnect: FuseLimit | None = Field(
         None,
-        description="The same for running guests that get another bridge, VLAN, MAC or address.",
+        description="The same for running guests that get another bridge, VLAN, MAC or address,"
+        " or firewall rules that need an approval.",
     )
     lost_services: LostServices | None = Field(
         None, description="Services with managed guests that are no longer in any manifest."
