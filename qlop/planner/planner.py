@@ -3,7 +3,7 @@
 1. *Quorum*: without a quorum or a complete list of guests, nothing is certain, and PVE refuses
    changes. All subjects are held.
 2. *Objects of the cluster*: pools come first, because guests are put into them. Then firewall
-   rules, so that a new guest gets them as soon as it exists.
+   rules, so that a new guest gets them before its first start.
 3. *Actions in flight*: a guest with a running action is not changed. Its resources are reserved.
 4. *Existing guests*: they come before new guests, so that their resources are reserved. For each
    guest: configuration, migration, power, snapshots, and the approvals that its manifest requires.
@@ -29,7 +29,7 @@ from qlop.model.plan.load_tests import LoadTests
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner import existing_guest, removed_guest, unmanaged_guests
-from qlop.planner.access import plan_access
+from qlop.planner.access import first_start, plan_access
 from qlop.planner.adoption import adopt_guest, claim, cluster_rename, hint, release, renaming
 from qlop.planner.balance import rebalance
 from qlop.planner.builder.plan_builder import PlanBuilder
@@ -92,6 +92,7 @@ def plan(source: PlanInput) -> Plan:
     disruptions = fuse.planned_disruptions(builder)
     address_conflicts.hold_conflicts(builder)
     dependency.hold_dependents(builder)
+    first_start.hold_unfiltered(builder)
     rollout.hold_rollout(builder)
     moves = plan_moves.plan_moves(builder)
     disruptions |= fuse.planned_disruptions(builder)

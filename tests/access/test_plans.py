@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 import pytest
+from qlop.controller.lookahead import look_ahead
 
 from qlop.model.desired.source_name import source_name
 from qlop.model.desired.traffic.access import Access, AccessMode, Allowed, Network
@@ -10,7 +11,7 @@ from qlop.model.desired.traffic.balancer import Balancer, Route
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_file import DesiredFile, FileLocation, ports_line, with_mark
 from qlop.model.history.records import History
-from qlop.model.ids import GuestName
+from qlop.model.ids import GuestName, VmId
 from qlop.model.observed.cluster_object import COMMENT, ObservedObject, mark_text
 from qlop.model.observed.firewall import (
     FirewallQuestion,
@@ -19,11 +20,13 @@ from qlop.model.observed.firewall import (
     ServiceFirewall,
     access_of,
 )
+from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import EVERYTHING, Acknowledge, BreakGlass, Suspend
 from qlop.model.plan.access import group_rule
 from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.verdict import Hold
 from qlop.planner.access_rules import security_group
 from qlop.planner.audit.audit import checked
 from tests import builders as b
@@ -181,3 +184,43 @@ def test_fuse_counts_neither_stopped_guests_nor_new_sources() -> None:
 
     assert look.audited(three).on_objects
     assert look.audited(site(*map(web, range(1, 5)), have=NO_WARDS)).on_objects
+
+
+OFF = web(power=Power.STOPPED)
+
+
+def never_ran(source: PlanInput, vmid: VmId = OFF.vmid) -> PlanInput:
+    known = KnownGuest(
+        vmid=vmid, kind=OFF.kind, name="web", node=OFF.node, replica=(b.WEB, 1), has_run=False
+    )
+    return replace(source, history=replace(source.history, last_known={vmid: known}))
+
+
+@pytest.mark.parametrize(
+    "source", [site(OFF, rules=OPEN), replace(site(OFF), observed=b.observed(OFF))]
+)
+def test_only_a_new_guest_waits_for_its_rule(source: PlanInput) -> None:
+    assert look.answer(look.audited(never_ran(source))) is Hold.DEPENDENCY
+    assert look.refusals(never_ran(source), look.audited(source)) == ["unfiltered"]
+
+
+@pytest.mark.parametrize("source", [site(OFF), site(OFF, have=REPORTED, rules=OPEN)])
+def test_new_guest_starts_with_its_rule_or_before_rules_are_enforced(source: PlanInput) -> None:
+    assert look.actions(look.audited(never_ran(source))) == (look.START,)
+
+
+def test_old_guest_runs_until_its_successor_has_the_rule() -> None:
+    old = b.guest(config=b.config(b.mark(build="old", next_build=BUILD)))
+    config = b.config(b.mark(vmid=10001, generation=1, build=BUILD))
+    new = b.guest(10001, power=Power.STOPPED, config=config)
+    source = replace(site(old, new, rules=OPEN), desired=site(old).desired)
+
+    assert look.answer(look.audited(source)) == ("shutdown", "start")
+    assert look.answer(look.audited(never_ran(source, new.vmid))) is Hold.DEPENDENCY
+
+
+def test_prediction_continues_after_the_rule_of_a_new_guest() -> None:
+    future = look_ahead(site(), look.audited(site()), ())
+
+    assert future.observed is not None
+    assert future.observed.guests[b.WEB_VMID].power is Power.RUNNING

@@ -11,7 +11,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import assert_never
 
-from qlop.controller.traffic.predicted_rules import with_rules
+from qlop.controller.traffic.predicted_rules import with_new_guest, with_rules
 from qlop.model.action.action import (
     AssignPool,
     BackUpGuest,
@@ -89,6 +89,8 @@ def after(observed: Observed, planned: Planned, at: datetime) -> Observed:
     """Return the cluster after ``planned`` has succeeded at ``at``. Running guests are healthy."""
     if isinstance(planned, PlannedObject):
         return _with_object(observed, planned)
+    if isinstance(planned.action, Creation):
+        observed = with_new_guest(observed, planned.service, planned.action.vmid)
     try:
         return _after(_with_run(observed, planned, at), planned, planned.action, at)
     except FormatError:

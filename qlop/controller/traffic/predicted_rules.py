@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from qlop.model.action.action import ObjectAction, RemoveObject
+from qlop.model.ids import ServiceName, VmId
 from qlop.model.observed.cluster_object import COMMENT, ObservedObject
 from qlop.model.observed.firewall import GuestFirewall, Version, group_name, version_in
 from qlop.model.observed.reading import Known
@@ -29,4 +30,17 @@ def with_rules(observed: Observed, action: ObjectAction, change: AccessChange) -
         )
         found = replace(found, group=group, rules=content.rules, sets=content.sets)
     reading = replace(observed.firewalls[service], found=Known(found))
+    return replace(observed, firewalls={**observed.firewalls, service: reading})
+
+
+def with_new_guest(observed: Observed, service: ServiceName, vmid: VmId) -> Observed:
+    """Return the cluster with the empty firewall of a new guest, if its start waits for a rule."""
+    reading = observed.firewalls.get(service)
+    if reading is None or not isinstance(reading.found, Known):
+        return observed
+    found = reading.found.value
+    if not (found.version or Version()).is_enforced:
+        return observed
+    found = replace(found, guests={**found.guests, vmid: GuestFirewall()})
+    reading = replace(reading, found=Known(found))
     return replace(observed, firewalls={**observed.firewalls, service: reading})

@@ -2,17 +2,17 @@
 
 from collections.abc import Collection, Iterator
 
-from qlop.model.action.action import RemoveObject
+from qlop.model.action.action import RemoveObject, StartGuest
 from qlop.model.active_orders import in_force
-from qlop.model.desired.traffic.access import OWN_NETWORK
+from qlop.model.desired.traffic.access import OWN_NETWORK, AccessMode
 from qlop.model.finding import Finding
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ClusterName, GuestName, ServiceName, VmId
 from qlop.model.observed.cluster_object import is_ours
 from qlop.model.observed.firewall import group_name
 from qlop.model.orders import Rename
-from qlop.model.plan.access import AccessChange, GroupContent, includes
-from qlop.model.plan.plan import PlanInput, PlannedObject
+from qlop.model.plan.access import AccessChange, GroupContent, group_rule, includes
+from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
 from qlop.planner.audit import lost_access
 from qlop.planner.audit.finding import refused
 from qlop.planner.audit.managed_guests import known_config
@@ -43,6 +43,22 @@ def check_access(
     if (is_removal or lost_access.rules_cut_off(change)) and not has_consent:
         yield refused(planned, "consent", "lacks a required approval")
     yield from _check_service(source, planned, change)
+
+
+def check_first_starts(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield the starts of new guests that may lack the enforced rules of their service."""
+    for planned in (one for one in plan.on_guests if isinstance(one.action, StartGuest)):
+        service = source.desired.services.get(planned.service)
+        known = source.history.last_known.get(planned.action.vmid)
+        mode = service.access.mode if service and service.access else None
+        if mode is not AccessMode.ENFORCE or known is None or known.has_run:
+            continue
+        found = lost_access.known_firewall(source, planned.service)
+        if found and found.version and not found.version.is_enforced:
+            continue
+        own = found.guests.get(known.vmid) if found else None
+        if not (own and own.is_on and group_rule(group_name(planned.service)) in own.rules[:1]):
+            yield refused(planned, "unfiltered", "starts a new guest before its firewall rule")
 
 
 def _check_service(

@@ -25,6 +25,7 @@ from qlop.model.observed.state import GuestConfig
 from qlop.model.observed.verification import Verification
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, Precondition
 from qlop.model.plan.verdict import Act, Held, Hold, SubjectVerdict
+from qlop.planner.audit.access import check_first_starts
 from qlop.planner.audit.addresses import check_addresses
 from qlop.planner.audit.balancers import check_balancers
 from qlop.planner.audit.budgets import check_budgets, check_rollbacks
@@ -74,6 +75,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *_check_destruction(source, plan),
         *_check_removals(source, plan),
         *check_objects(source, plan),
+        *check_first_starts(source, plan),
         *check_files(source, plan),
         *check_runs(source, plan),
         *check_deleted_copies(source, plan),
