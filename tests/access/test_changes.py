@@ -218,17 +218,17 @@ async def test_group_stays_while_a_guest_is_unknown(tmp_path: Path) -> None:
         assert not planner.plan(replace(source, observed=observed)).actions
 
 
-async def test_new_guest_is_never_open(tmp_path: Path) -> None:
+async def test_new_guest_starts_after_its_rule(tmp_path: Path) -> None:
     async with running(tmp_path) as clinic:
         await clinic.enforce()
-        await clinic.by_hand("POST", "/nodes/pve1/qemu/10000/status/stop")
+        await clinic.by_hand("POST", "/nodes/pve3/qemu/10000/status/stop")
         await clinic.order("suspend web 1m", wait_s=20)
-        await clinic.by_hand("DELETE", "/nodes/pve1/qemu/10000")
+        await clinic.by_hand("DELETE", "/nodes/pve3/qemu/10000")
         await clinic.wait()
         before = len(clinic.results)
         await clinic.order("recreate web 1h")
         verbs = [
-            str(one).split("/")[-2] for result in clinic.results[before:] for one in result.started
+            one.split("/")[-2] for result in clinic.results[before:] for one in result.started
         ]
 
         assert (verbs[-2:], clinic.clients()) == (["edit", "start"], {WARD})

@@ -1,6 +1,7 @@
 """The planner and the audit agree on the changes of access that must wait."""
 
 from dataclasses import replace
+from itertools import pairwise
 
 import pytest
 from qlop.controller.lookahead import look_ahead
@@ -11,7 +12,7 @@ from qlop.model.desired.traffic.balancer import Balancer, Route
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_file import DesiredFile, FileLocation, ports_line, with_mark
 from qlop.model.history.records import History
-from qlop.model.ids import GuestName, VmId
+from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.observed.cluster_object import COMMENT, ObservedObject, mark_text
 from qlop.model.observed.firewall import (
     FirewallQuestion,
@@ -21,9 +22,9 @@ from qlop.model.observed.firewall import (
     access_of,
 )
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import EVERYTHING, Acknowledge, BreakGlass, Suspend
+from qlop.model.orders import EVERYTHING, Acknowledge, BreakGlass, Rename, Suspend
 from qlop.model.plan.access import group_rule
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import Hold
@@ -94,7 +95,8 @@ def publishing(source: PlanInput, listen: int) -> PlanInput:
     location = FileLocation(vmid=b.WEB_VMID, node=b.PVE1, path=file.path)
     files = {location: read(with_mark(replace(file, content=ports_line(80, 8080))))}
     desired = replace(source.desired, services={b.WEB: service})
-    return replace(source, desired=desired, observed=replace(source.observed, guest_files=files))
+    observed = replace(source.observed, guest_files=files, load_balancers={b.WEB_VMID: Absent()})
+    return replace(source, desired=desired, observed=observed)
 
 
 @pytest.mark.parametrize(
@@ -224,3 +226,16 @@ def test_prediction_continues_after_the_rule_of_a_new_guest() -> None:
 
     assert future.observed is not None
     assert future.observed.guests[b.WEB_VMID].power is Power.RUNNING
+
+
+@pytest.mark.parametrize("names", [("old", "web"), ("web", "other", "web")])
+def test_audit_follows_the_last_rename_of_a_service(names: tuple[ServiceName, ...]) -> None:
+    mark = b.mark(names[0], build=BUILD)
+    source = site(b.guest(config=b.config(mark)), rules=OPEN)
+    for old, new in pairwise(names):
+        order = Rename(
+            **look.ORDER | {"id": old}, old=old, new=new, guests={mark.vmid: mark.hardware_id}
+        )
+        source = look.ordered(source, order)
+
+    assert look.audited(source).on_objects

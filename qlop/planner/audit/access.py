@@ -86,10 +86,10 @@ def _guests_of(
 ) -> Iterator[VmId]:
     """Yield the managed guests of a service, also if their marks still have its former name."""
     renamed = {
-        (vmid, order.old): order.new
+        vmid: {(order.old, hardware_id): order.new}
         for order in in_force(source.orders, source.now).renames
         if isinstance(order, Rename)
-        for vmid in order.guests
+        for vmid, hardware_id in order.guests.items()
     }
     clones = {one.vmid for one in source.history.reservations.values() if not one.has_hardware_id}
     for vmid, guest in source.observed.guests.items():
@@ -97,7 +97,8 @@ def _guests_of(
         if config is None or (mark := config.mark) is None or mark.cluster not in names:
             continue
         is_same = mark.vmid == vmid and (mark.hardware_id == config.hardware_id or vmid in clones)
-        if is_same and renamed.get((vmid, mark.service), mark.service) == service:
+        name = renamed.get(vmid, {}).get((mark.service, mark.hardware_id), mark.service)
+        if is_same and name == service:
             yield vmid
 
 
