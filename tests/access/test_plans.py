@@ -4,8 +4,8 @@ from dataclasses import replace
 from itertools import pairwise
 
 import pytest
-from qlop.controller.lookahead import look_ahead
 
+from qlop.controller.prediction.lookahead import look_ahead
 from qlop.model.desired.source_name import source_name
 from qlop.model.desired.traffic.access import Access, AccessMode, Allowed, Network
 from qlop.model.desired.traffic.balancer import Balancer, Route
