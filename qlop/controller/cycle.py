@@ -18,7 +18,7 @@ from qlop.model.backup_status import BackupStatus
 from qlop.model.desired.rollout import RollbackMode
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Finding, Severity, titled_warning
 from qlop.model.guest.health import Condition
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History, Outcome
@@ -354,6 +354,7 @@ class CycleRunner:
             drains=plan.drains,
             node_failures=self.failure_check.current(source),
             balance=plan.balance,
+            rebalanced=plan.rebalanced,
             windows=status.windows(source.desired, source.now),
             unhealthy=status.reported_unhealthy(
                 source, subjects, last.status.unhealthy if last is not None else frozenset()
@@ -455,10 +456,10 @@ def _failed_tests(source: PlanInput) -> Iterator[Finding]:
     for name, want in sorted(source.desired.guests.items()):
         results = source.history.restore_tests.get((want.service, want.index), ())
         if results and results[-1].result is TestResult.FAILED:
-            yield Finding(
-                severity=Severity.WARNING,
-                code=RESTORE_TEST_FAILED,
-                message=f"The last restore test of {name} has failed: {results[-1].message}. Check"
+            yield titled_warning(
+                RESTORE_TEST_FAILED,
+                title=f"The last restore test of {name} has failed",
+                detail=f"{results[-1].message}. Check"
                 f" its backups, then run `qlop restore-test {name}`",
             )
 

@@ -208,7 +208,7 @@ class Maintenance:
             return False
         for action in view.asks:
             guests = {
-                (one.vmid, one.mode) for one in drain.guests if approval_id(action) in one.remedy
+                (one.vmid, one.mode) for one in drain.guests if one.approval == approval_id(action)
             }
             if guests and guests <= planned:
                 now, name = self.clock.now(), OrderId(self.ids.cycle_id())

@@ -47,8 +47,23 @@ class Finding:
     """The service concerned. Empty if there is none, or more than one."""
     action: ActionId | None = None
     """The action that the audit refuses. None if the finding is not about a single action."""
+    title: str = ""
+    detail: str = ""
+    """Both parts of the message of a ``titled_warning``, empty for other findings."""
 
     @property
     def text(self) -> str:
         """Return the message, with the service in front."""
         return f"{self.service}: {self.message}" if self.service else self.message
+
+
+def titled_warning(code: str, *, title: str, detail: str, hint: str = "") -> Finding:
+    """Return a warning with a title for notifications. Only the detail may change over time."""
+    return Finding(
+        severity=Severity.WARNING,
+        code=code,
+        message=f"{title}: {detail}",
+        hint=hint,
+        title=title,
+        detail=detail,
+    )

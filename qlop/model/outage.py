@@ -6,7 +6,6 @@ from datetime import datetime
 from enum import Enum
 
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import NO_GUEST_ANSWERS
 from qlop.model.ids import NodeName
 from qlop.model.plan.drain import DrainState
 from qlop.model.plan.verdict import Hold, held_in
@@ -136,7 +135,7 @@ def _of_guest(guest: SubjectStatus, status: Status, offline: list[NodeName]) -> 
             return None
         cause, state = Cause.NOT_RUNNING, "is not running"
     elif guest.name in status.unhealthy and guest.health is not None:
-        if guest.health.message == NO_GUEST_ANSWERS:
+        if guest.health.no_guest_answers:
             return None
         cause, state = Cause.UNHEALTHY, "is unhealthy"
         detail, since = guest.health.message, guest.health.since

@@ -10,7 +10,7 @@ from qlop.model.desired.maintenance_window import Opening
 from qlop.model.dump_status import DumpStatus
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.guest.health import NO_GUEST_ANSWERS, Condition, Health
+from qlop.model.guest.health import Condition, Health
 from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import CycleId, GuestName, NodeName, ObjectId, Revision, ServiceName, VmId
 from qlop.model.observed.gateway import GatewayStatus
@@ -152,6 +152,8 @@ class Status:
     node_failures: tuple[NodeFailure, ...] = ()
     """What would happen if each node failed. Empty if this is unknown."""
     balance: str = ""
+    rebalanced: GuestName | None = None
+    """The guest that moves to balance the nodes."""
     gateways: tuple[GatewayStatus, ...] = ()
     dumps: tuple[DumpStatus, ...] = ()
     backups: tuple[BackupStatus, ...] = ()
@@ -179,7 +181,7 @@ class Status:
     def is_unreachable(self) -> bool:
         """Return whether no guest answers its health checks."""
         return any(
-            subject.health is not None and subject.health.message == NO_GUEST_ANSWERS
+            subject.health is not None and subject.health.no_guest_answers
             for subject in self.subjects
         )
 

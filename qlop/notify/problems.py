@@ -170,12 +170,11 @@ def _outages(status: Status) -> Iterator[Problem]:
 def _gateways(status: Status) -> Iterator[Problem]:
     for gateway in status.gateways:
         for found in findings_of(gateway, status.at):
-            title, _, reason = found.message.partition(": ")
             yield Problem(
                 key=f"{found.code}/{gateway.guest}",
                 topic=Topic.OUTAGES,
-                title=f"{title}.",
-                details=(reason, found.hint),
+                title=f"{found.title}.",
+                details=(found.detail, found.hint),
                 subject=gateway.guest,
                 proof=Proof.GATEWAY,
             )
@@ -272,12 +271,18 @@ def _dumps(status: Status) -> Iterator[Problem]:
 def _warnings(status: Status) -> Iterator[Problem]:
     for found in status.findings:
         if found.code == RESTORE_TEST_FAILED:
-            title, _, reason = found.message.partition(": ")
-            yield Problem(key=title, topic=Topic.BACKUPS, title=f"{title}.", details=(reason,))
-        elif found.code == LOAD_TEST_FAILED:
-            title, _, reason = found.message.partition(": ")
             yield Problem(
-                key=title, topic=Topic.HOLDS, title=f"{title}.", details=(reason, found.hint)
+                key=found.title,
+                topic=Topic.BACKUPS,
+                title=f"{found.title}.",
+                details=(found.detail,),
+            )
+        elif found.code == LOAD_TEST_FAILED:
+            yield Problem(
+                key=found.title,
+                topic=Topic.HOLDS,
+                title=f"{found.title}.",
+                details=(found.detail, found.hint),
             )
         elif found.code in _WARNINGS:
             title, details = _WARNINGS[found.code], (found.message, found.hint)

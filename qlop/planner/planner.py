@@ -105,7 +105,13 @@ def plan(source: PlanInput) -> Plan:
     software.set_verdicts()
     guest_files.set_verdicts(builder, differing_files)
     builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
-    return replace(_built(builder), load_tests=tests, drains=drains, balance=balance)
+    return replace(
+        _built(builder),
+        load_tests=tests,
+        drains=drains,
+        balance=balance,
+        rebalanced=builder.rebalanced,
+    )
 
 
 def _plan_guests(builder: PlanBuilder) -> None:

@@ -27,7 +27,6 @@ from qlop.planner.ownership import ownership
 from qlop.planner.ownership.ownership import config_of, needs_hardware_id
 from qlop.planner.preconditions import availability, in_flight
 from qlop.planner.removal import backup_check, removal_delay, waiting_for_deletion
-from qlop.planner.removal.waiting_for_deletion import REMOVED
 from qlop.planner.replacement import predecessor
 
 SHUTDOWN_TIMEOUT = timedelta(seconds=180)
@@ -48,6 +47,7 @@ class _Orphan:
     guest: ObservedGuest
     have: GuestConfig
     why: str
+    was_replaced: bool
     may_start: bool
 
 
@@ -104,7 +104,7 @@ def _plan_orphan(
         return []
     if replacing is None and not guest.template:
         builder.removed.add(name)
-    why = REMOVED if replacing is None else predecessor.text(builder, guest)
+    why = "removed from the manifests" if replacing is None else predecessor.text(builder, guest)
     held = _hold(builder, name, guest, why)
     if held is not None:
         builder.set_verdict(name, guest.vmid, held)
@@ -115,6 +115,7 @@ def _plan_orphan(
         guest=guest,
         have=config_of(guest),
         why=why,
+        was_replaced=replacing is not None,
         may_start=builder.ownership.owned.get(replica) is guest,
     )
     shutdown = predecessor.shut_down(builder, name, replacing, guest) if replacing else None
@@ -165,14 +166,20 @@ def _deletion(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
             builder, orphan.name, orphan.replica, guest, orphan.have
         )
         builder.journal_notes.append(tombstone)
-        return Proposal(held=waiting_for_deletion.grace_hold(builder, tombstone, None, orphan.why))
+        return Proposal(
+            held=waiting_for_deletion.grace_hold(
+                builder, tombstone, None, orphan.why, was_replaced=orphan.was_replaced
+            )
+        )
     backup: ObservedBackup | Held | None = None
     if pruning.backup is BackupNeed.REQUIRED:
         listed = builder.source.observed.backups.get(guest.vmid)
         backup = backup_check.judge(tombstone, guest.kind, orphan.have, listed)
     if waiting_for_deletion.kept_until(builder.source, tombstone) > builder.source.now:
         return Proposal(
-            held=waiting_for_deletion.grace_hold(builder, tombstone, backup, orphan.why)
+            held=waiting_for_deletion.grace_hold(
+                builder, tombstone, backup, orphan.why, was_replaced=orphan.was_replaced
+            )
         )
     if isinstance(backup, Held):
         return Proposal(held=backup)
@@ -267,7 +274,7 @@ def _hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest, why: str)
 
 def _kept(orphan: _Orphan) -> Proposal:
     remedy = "Restore its manifest, destroy it by hand, or set policy.prune."
-    if orphan.why != REMOVED:
+    if orphan.was_replaced:
         remedy = "Destroy it by hand when it is no longer needed, or set policy.prune."
     return Proposal(
         held=Held(

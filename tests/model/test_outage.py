@@ -16,7 +16,9 @@ RUNNING = replace(subject(DB, 100, Converged()), is_in_service=True)
 STOPPED = replace(RUNNING, power=Power.STOPPED)
 ABSENT = replace(RUNNING, power=None, node=None, vmid=None)
 FAILING = replace(RUNNING, health=Health(condition=Condition.UNHEALTHY, since=NOW, message="tcp"))
-SILENT = Health(condition=Condition.UNKNOWN, since=NOW, message=NO_GUEST_ANSWERS)
+SILENT = Health(
+    condition=Condition.UNKNOWN, since=NOW, message=NO_GUEST_ANSWERS, no_guest_answers=True
+)
 
 
 def having(guest: SubjectStatus) -> Status:

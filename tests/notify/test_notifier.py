@@ -10,7 +10,7 @@ import pytest
 from qlop.controller.background import in_background
 from qlop.model.backup_status import BackupState, BackupStatus
 from qlop.model.dump_status import DumpStatus
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Severity, titled_warning
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.restore_tests import RESTORE_TEST_FAILED
@@ -41,7 +41,8 @@ def held(reason: Hold, message: str = "why") -> Status:
 
 
 def finding(code: str, severity: Severity = Severity.WARNING) -> Status:
-    return replace(GOOD, findings=(Finding(severity=severity, code=code, message="Bad: why"),))
+    found = titled_warning(code, title="Bad", detail="why")
+    return replace(GOOD, findings=(replace(found, severity=severity),))
 
 
 GOOD, BAD = having(RUNNING), having(STOPPED)

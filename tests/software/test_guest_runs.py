@@ -10,7 +10,7 @@ from pvesim.cluster import Cluster
 from pvesim.guests import files
 from qlop.executor.software.guest_runs import GuestRunner
 from qlop.journal import run_output
-from qlop.model.guest.run import INTERRUPTED, RunKind, RunState
+from qlop.model.guest.run import RunKind, RunState
 from qlop.model.history.folds.run_fold import place_of
 from qlop.pve.calls.run_scripts import HOME, RECORDS
 from qlop.pve.software.run_records import RunReader, parse_records
@@ -56,7 +56,7 @@ async def test_run_without_its_process_has_failed() -> None:
 
     run = (await runner.reader.runs(place_of(b.intended())))[RunKind.PROVISION]
 
-    assert (run.state, run.error) == (RunState.FAILED, INTERRUPTED)
+    assert (run.state, run.was_interrupted) == (RunState.FAILED, True)
 
 
 def test_hostile_records_reach_no_script_and_no_terminal() -> None:

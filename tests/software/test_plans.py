@@ -15,7 +15,7 @@ from qlop.model.desired.maintenance_window import CalendarWindow
 from qlop.model.desired.software.provision import DesiredProvision, DriftMode, OsUpdates
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.run import INTERRUPTED, GuestRun, GuestRuns, RunKind, RunState
+from qlop.model.guest.run import GuestRun, GuestRuns, RunKind, RunState
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.folds.run_fold import run_id
 from qlop.model.history.records import (
@@ -199,19 +199,19 @@ def test_failed_run_is_undone(
 
 
 @pytest.mark.parametrize(
-    ("changes", "error", "expected"),
+    ("result", "expected"),
     [
-        (0, "E: Failed to fetch", ()),
-        (4, "E: dpkg", ("rollback",)),
-        (0, INTERRUPTED, ("rollback",)),
+        ({"changes": 0, "error": "E: Failed to fetch"}, ()),
+        ({"changes": 4, "error": "E: dpkg"}, ("rollback",)),
+        ({"changes": 0, "was_interrupted": True}, ("rollback",)),
     ],
 )
 def test_disks_are_rolled_back_only_if_the_update_may_have_installed_something(
-    changes: int, error: str, expected: tuple[str, ...]
+    result: dict[str, Any], expected: tuple[str, ...]
 ) -> None:
     updates = OsUpdates(windows=window(0), rolls_back=True)
 
-    plan = plan_after_failure({"os_updates": updates}, 0, changes=changes, error=error)
+    plan = plan_after_failure({"os_updates": updates}, 0, **result)
 
     assert look.verbs(plan) == expected
 

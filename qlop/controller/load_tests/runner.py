@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import NoReturn
 
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Finding, titled_warning
 from qlop.model.history.load_tests import LOAD_TEST_FAILED, LoadTested, verdict_on
 from qlop.model.history.records import History
 from qlop.model.history.restore_tests import TestResult
@@ -90,9 +90,9 @@ def failed_tests(source: PlanInput) -> Iterator[Finding]:
         service = source.desired.services.get(name)
         verdict = verdict_on(service.tested_revision, records) if service is not None else None
         if verdict is not None and verdict.result is not TestResult.PASSED:
-            yield Finding(
-                severity=Severity.WARNING,
-                code=LOAD_TEST_FAILED,
-                message=f"The load test of {name} {verdict.failure}",
+            yield titled_warning(
+                LOAD_TEST_FAILED,
+                title=f"The load test of {name} {verdict.failure_kind}",
+                detail=verdict.message,
                 hint=f"see `qlop load-test {name} --last`",
             )

@@ -226,6 +226,7 @@ def blind(
         windows=(),
         node_failures=(),
         balance="",
+        rebalanced=None,
         drains=tuple(NodeDrain(node=one.node, state=DrainState.UNKNOWN) for one in before.drains),
         cluster_ahead=timedelta(),
         skipped=0,

@@ -14,7 +14,7 @@ from qlop.model.guest.guest_copy import purpose_of
 from qlop.model.guest.health import NO_GUEST_ANSWERS
 from qlop.model.ids import GuestName
 from qlop.model.orders import BreakGlass, approval_id
-from qlop.model.plan.drain import NEXT_MOVE, DrainState
+from qlop.model.plan.drain import DrainState
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
@@ -241,7 +241,7 @@ def _is_planned_move(status: Status, name: str, verdict: Act) -> bool:
     """Return whether a guest only moves for a drain, or to balance the nodes."""
     verbs = {subject_and_verb(action)[1] for action in verdict.actions}
     return verbs <= {Verb.MIGRATE.value, Verb.SHUTDOWN.value} and (
-        status.balance.startswith(NEXT_MOVE)
+        status.rebalanced == name
         or any(guest.name == name for drain in status.drains for guest in drain.guests)
     )
 

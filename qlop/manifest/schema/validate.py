@@ -184,7 +184,7 @@ def _explain(model: type[ManifestModel], path: Path, detail: ErrorDetails) -> tu
     if expected is not None:
         given = detail["input"]
         message = f"expected {expected}, got {_kind(given)}"
-        return "wrong-type", message, _type_hint(expected, given)
+        return "wrong-type", message, _type_hint(kind, given)
     key, words = _LIMITS.get(kind, ("", ""))
     value = _show(detail["input"])
     message = f"{value} is not {words} {_show(context[key])}" if key else detail["msg"]
@@ -209,14 +209,14 @@ _EXPECTED: Mapping[str, str] = {
 }
 
 
-def _type_hint(expected: str, value: object) -> str:
+def _type_hint(kind: str, value: object) -> str:
     """Return how to write ``value`` so that it has the expected type, if this is clear."""
-    match expected, value:
-        case "text", int() | float():
+    match kind, value:
+        case "string_type", int() | float():
             return f'put it in quotes: "{_show(value)}"'
-        case "a whole number" | "a number", str() if value.replace(".", "", 1).strip().isdigit():
+        case "int_type" | "float_type", str() if value.replace(".", "", 1).strip().isdigit():
             return f"write {value.strip()} without quotes"
-        case "a list", _ if not isinstance(value, dict):
+        case "list_type", _ if not isinstance(value, dict):
             return f"write [{_show(value)}]"
         case _:
             return ""

@@ -4,7 +4,7 @@ A running guest may still not work. qlop repeats the *checks* of its manifest, a
 all checks are its *health*. If a guest can't be checked, its health is unknown, not bad.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import Enum
 from typing import assert_never
@@ -134,6 +134,8 @@ class Health:
     since: datetime
     message: str = ""
     checks: tuple[CheckState, ...] = ()
+    no_guest_answers: bool = field(default=False, repr=False)
+    """The health is unknown, because all guests are silent. The fault may be qlop's network."""
 
 
 def health_of(checks: tuple[CheckState, ...]) -> Health:

@@ -12,9 +12,6 @@ from enum import Enum
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import GuestName, NodeName, VmId
 
-INTERRUPTED = "it was interrupted, for example by a reboot or a full disk"
-"""The error of a run that has not recorded its end."""
-
 
 class RunKind(Enum):
     """What a run does."""
@@ -62,6 +59,8 @@ class GuestRun:
     """The number of tasks or packages that were changed, or would be changed."""
     needs_reboot: bool = False
     error: str = ""
+    was_interrupted: bool = False
+    """The process is gone, and has not recorded its end."""
 
     @property
     def good_digest(self) -> str:

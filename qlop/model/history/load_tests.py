@@ -65,8 +65,12 @@ class LoadTested:
     @property
     def failure(self) -> str:
         """Return the words that follow "The load test" if it has not passed."""
-        what = "has failed" if self.result is TestResult.FAILED else "could not be completed"
-        return f"{what}: {self.message}"
+        return f"{self.failure_kind}: {self.message}"
+
+    @property
+    def failure_kind(self) -> str:
+        """Return ``failure`` without its details."""
+        return "has failed" if self.result is TestResult.FAILED else "could not be completed"
 
 
 def verdict_on(revision: str, records: tuple[LoadTested, ...]) -> LoadTested | None:

@@ -22,7 +22,7 @@ RULES = "rules"
 """The option of an action with the digest of the rules that it writes."""
 
 UNDONE = "the change was undone, because it shut a declared path"
-"""The beginning of the message of a failed trial."""
+"""Never reword this: journals have it at the start of a message, as the sign of a failed trial."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

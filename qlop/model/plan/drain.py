@@ -8,8 +8,6 @@ from qlop.model.action.action import MigrationMode
 from qlop.model.ids import NodeName, VmId
 from qlop.model.plan.verdict import Hold
 
-NEXT_MOVE = "Next move: "
-"""The beginning of ``Plan.balance`` if the only action of the plan balances the nodes."""
 BY_MANIFEST = "spec.maintenance of the Cluster document"
 """The cause of a drain without an order."""
 
@@ -49,6 +47,8 @@ class GuestMove:
     message: str = ""
     remedy: str = ""
     hold: Hold | None = None
+    approval: str = ""
+    """The id for ``qlop approve``, if the move waits for an approval."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,6 +59,8 @@ class NodeDrain:
     state: DrainState
     cause: str = ""
     """Who ordered the drain, and why."""
+    is_declared: bool = False
+    """The Cluster document lists the node, so no order can end the drain."""
     moved: int = 0
     guests: tuple[GuestMove, ...] = ()
     expected_s: int = 0

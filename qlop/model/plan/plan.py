@@ -269,6 +269,8 @@ class Plan:
     drains: tuple[NodeDrain, ...] = ()
     balance: str = ""
     """What the rebalancing does, or why it does nothing. Empty if nobody asks for it."""
+    rebalanced: GuestName | None = None
+    """The guest that moves to balance the nodes."""
 
     @property
     def all_verdicts(self) -> tuple[SubjectVerdict, ...]:

@@ -1,6 +1,6 @@
 """Describe the verdict on each subject, with the reason if it is held."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from enum import Enum
 
@@ -114,6 +114,8 @@ class Held:
     until: datetime | None = None
     repeats_request: bool = False
     """The hold only repeats the request for an approval that the plan has for the same guest."""
+    approval: str = field(default="", repr=False)
+    """The id for ``qlop approve``, if a change or move of a guest waits for nothing else."""
 
 
 Verdict = Converged | Act | Held

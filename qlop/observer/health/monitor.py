@@ -247,7 +247,12 @@ class HealthMonitor:
         if len(asked) < SILENT_FROM or any(replies[vmid] != {Reply.SILENT} for vmid in asked):
             return found
         return {
-            vmid: replace(health, condition=Condition.UNKNOWN, message=NO_GUEST_ANSWERS)
+            vmid: replace(
+                health,
+                condition=Condition.UNKNOWN,
+                message=NO_GUEST_ANSWERS,
+                no_guest_answers=True,
+            )
             if vmid in asked and health.condition is Condition.UNHEALTHY
             else health
             for vmid, health in found.items()

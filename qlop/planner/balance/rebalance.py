@@ -13,7 +13,6 @@ from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
 from qlop.model.observed.reading import Known
-from qlop.model.plan.drain import NEXT_MOVE
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Converged
 from qlop.model.units import GIB
@@ -56,7 +55,8 @@ def plan_move(builder: PlanBuilder) -> str:
         reason = f"{node} has {_load(builder, node):.0%} of its memory assigned, {target} has {_load(builder, target):.0%}"
         step = plan_moves.migration_to(builder, move, target, reason)
         builder.add_actions(move.name, move.guest.vmid, move.replica, Proposal(steps=(step,)))
-        return f"{NEXT_MOVE}{move.name} to {target}, because {reason}."
+        builder.rebalanced = move.name
+        return f"Next move: {move.name} to {target}, because {reason}."
     return "Nothing to move: no allowed live migration gains enough (policy.rebalance)."
 
 

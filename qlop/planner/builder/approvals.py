@@ -51,10 +51,12 @@ def require(builder: PlanBuilder, planned: Planned, what: str, request: Held) ->
 
 def approval_hold(builder: PlanBuilder, planned: Planned, what: str) -> Held | None:
     """Ask for the approval of an action without a manifest. Return None if it is approved."""
+    key = approval_id(approval_key(planned.action))
     request = Held(
         reason=Hold.APPROVAL,
         message=f"Waiting for an approval {what}.",
-        remedy=f"See `qlop plan`, then run `qlop approve {approval_id(approval_key(planned.action))}`.",
+        remedy=f"See `qlop plan`, then run `qlop approve {key}`.",
+        approval=key,
     )
     return require(builder, planned, what, request)
 

@@ -100,6 +100,7 @@ class PlanBuilder:
         """Managed guests without a manifest, including replaced ones."""
         self.removed: set[GuestName] = set()
         """Guests that were removed from the manifests. ``policy.prune`` applies to them."""
+        self.rebalanced: GuestName | None = None
         self.possibly_disrupted: set[GuestName] = set()
         """Guests that must be stopped or rebooted if they are running, which is unknown."""
         in_flight = source.history.inflight.values()

@@ -245,11 +245,12 @@ def _approval_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedActio
     builder.awaiting_approval[planned.id] = planned
     failure = history.failures.get(planned.id)
     failed = f". The last attempt failed: {failure.message}" if failure is not None else ""
+    key = approval_id(approval_key(step.action))
     return Held(
         reason=Hold.APPROVAL,
         message=sentence(f"Waiting for an approval {_action_text(step)}{failed}"),
-        remedy="See `qlop plan`, then run `qlop approve"
-        f" {approval_id(approval_key(step.action))}`.",
+        remedy=f"See `qlop plan`, then run `qlop approve {key}`.",
+        approval=key,
         repeats_request=failure is None,
     )
 

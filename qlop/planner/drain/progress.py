@@ -35,7 +35,11 @@ def unknown(builder: PlanBuilder, held: Held) -> tuple[NodeDrain, ...]:
     away = {home.node for home in builder.source.history.drains.homes.values() if home.node}
     return tuple(
         NodeDrain(
-            node=node, state=DrainState.UNKNOWN, cause=_cause(builder, node), warning=held.message
+            node=node,
+            state=DrainState.UNKNOWN,
+            cause=_cause(builder, node),
+            is_declared=node in builder.source.desired.cluster.maintenance,
+            warning=held.message,
         )
         for node in sorted(builder.capacity.drained | away)
     )
@@ -74,6 +78,7 @@ def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeD
         node=node,
         state=state,
         cause=_cause(builder, node),
+        is_declared=node in builder.source.desired.cluster.maintenance,
         moved=len(own - {guest.vmid for guest in guests}),
         guests=guests,
         expected_s=expected_s(source, active),
@@ -138,6 +143,7 @@ def _guest(builder: PlanBuilder, move: Move) -> GuestMove:
         message=held.message if held is not None else "",
         remedy=held.remedy if held is not None and state is MoveState.BLOCKED else "",
         hold=held.reason if held is not None else None,
+        approval=held.approval if held is not None else "",
     )
 
 

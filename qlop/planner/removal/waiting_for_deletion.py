@@ -23,9 +23,6 @@ from qlop.planner.builder.proposal import removed_guest_name
 KEPT_AFTER_RESTORE = timedelta(days=7)
 """How long a guest is kept at least that was replaced by its backup."""
 
-REMOVED = "removed from the manifests"
-"""The usual reason why a guest is orphaned. The other is a replacement."""
-
 
 def last_known_name(builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId) -> GuestName:
     """Return the name that an orphaned guest had in the manifests.
@@ -90,7 +87,12 @@ def kept_until(source: PlanInput, tombstone: Tombstone) -> datetime:
 
 
 def grace_hold(
-    builder: PlanBuilder, tombstone: Tombstone, backup: ObservedBackup | Held | None, why: str
+    builder: PlanBuilder,
+    tombstone: Tombstone,
+    backup: ObservedBackup | Held | None,
+    why: str,
+    *,
+    was_replaced: bool,
 ) -> Held:
     """Return the hold of a guest in its grace period. ``backup`` is its backup, or the problem."""
     until = kept_until(builder.source, tombstone)
@@ -103,7 +105,7 @@ def grace_hold(
         message=f"The guest was {why}. It is stopped, and will be destroyed with its disks"
         f" after {until:%Y-%m-%d %H:%M} UTC.{missing}",
         remedy="To keep it: "
-        + ("restore its manifest, or run " if why == REMOVED else "")
+        + ("" if was_replaced else "restore its manifest, or run ")
         + f"`qlop undelete {tombstone.name}`.",
         until=until,
     )

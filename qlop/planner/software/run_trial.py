@@ -12,7 +12,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.run import INTERRUPTED, GuestRun, RunKind, RunState
+from qlop.model.guest.run import GuestRun, RunKind, RunState
 from qlop.model.history.folds.run_fold import EXPECTS_RUN
 from qlop.model.history.trial import RunOnTrial, Trial, TrialResult, TrialRole
 from qlop.model.observed.state import ObservedGuest
@@ -118,7 +118,7 @@ def _installed_nothing(builder: PlanBuilder, one: RunGuest, run: RunOnTrial) -> 
         record is not None
         and record.state is RunState.FAILED
         and not record.changes
-        and record.error != INTERRUPTED
+        and not record.was_interrupted
         and condition_of(builder, one.want)[0] is not Condition.UNHEALTHY
     )
 

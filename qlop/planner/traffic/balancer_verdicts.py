@@ -36,18 +36,19 @@ def _verdict(builder: PlanBuilder, balancer: BalancerGuest, route: Route) -> Ver
     states = []
     for want in (want for want in wants if want.power is Power.RUNNING):
         slot, condition = balancer.slots[replica_of(want)], readiness_of(builder, want)[0]
-        state = _state(slot)
-        if state == "down" and condition is Condition.HEALTHY and slot.age_s >= DISAGREEMENT_S:
+        has_joined = slot.server is not None and not slot.server.is_drained
+        is_down = has_joined and not slot.is_up
+        if is_down and condition is Condition.HEALTHY and slot.age_s >= DISAGREEMENT_S:
             return Held(
                 reason=Hold.LOAD_BALANCER,
                 message=f"{want.name} is healthy, but fails the check of {name} on port"
                 f" {route.check_port}.",
                 remedy="Check publish.port, and the network and the firewall between them.",
             )
-        if state in {"drained", "not joined"} and condition is Condition.UNKNOWN:
+        if not has_joined and condition is Condition.UNKNOWN:
             message = f"{want.name} joins when it is healthy."
             return Held(reason=Hold.ROLLOUT, message=message, remedy="No action needed.")
-        states.append(f"{want.name} {state}")
+        states.append(f"{want.name} {_state(slot)}")
     return _certificate_hold(builder, balancer, route) or Converged(note=", ".join(states))
 
 

@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
-from qlop.model.guest.run import INTERRUPTED, GuestRun, GuestRuns, RunKind, RunPlace, RunState
+from qlop.model.guest.run import GuestRun, GuestRuns, RunKind, RunPlace, RunState
 from qlop.model.masking import Masker
 from qlop.model.observed.reading import Absent, Known
 from qlop.ports import ErrorKind, GuestLogins, PortError, PveApi
@@ -15,6 +15,7 @@ from qlop.pve.parsers import parse_agent
 READ_S = 20.0
 RECORDS_CHARS_MAX = 8192
 """A guest has at most four records."""
+_INTERRUPTED = "it was interrupted, for example by a reboot or a full disk"
 ERROR_CHARS_MAX = 300
 
 _RECORD = re.compile(
@@ -105,7 +106,9 @@ class RunReader:
         if gone:  # The run may have ended between the two reads.
             runs = parse_records(await self.text(place, RECORDS))
         return {
-            kind: replace(run, state=RunState.FAILED, error=INTERRUPTED) if run in gone else run
+            kind: replace(run, state=RunState.FAILED, error=_INTERRUPTED, was_interrupted=True)
+            if run in gone
+            else run
             for kind, run in runs.items()
         }
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from datetime import datetime
 
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Finding, titled_warning
 from qlop.model.observed.gateway import GatewayKind, GatewayStatus
 from qlop.model.status import Status
 from qlop.model.units import counted
@@ -15,19 +15,19 @@ FAILING, UNWANTED_PEER = "gateway-failing", "vpn-peer-not-removed"
 
 
 def findings_of(gateway: GatewayStatus, now: datetime) -> Iterator[Finding]:
-    """Yield the warnings about a gateway. Each message has a constant part before its colon."""
+    """Yield the warnings about a gateway."""
     if gateway.problem:
-        yield Finding(
-            severity=Severity.WARNING,
-            code=FAILING,
-            message=f"The {gateway.kind.name} in guest {gateway.guest} has a problem: {gateway.problem}",
+        yield titled_warning(
+            FAILING,
+            title=f"The {gateway.kind.name} in guest {gateway.guest} has a problem",
+            detail=gateway.problem,
             hint=f"In this guest, run `journalctl -u qlop-{gateway.kind.value}`.",
         )
     if names := [peer.name for peer in gateway.unwanted_peers(now)]:
-        yield Finding(
-            severity=Severity.WARNING,
-            code=UNWANTED_PEER,
-            message=f"Removed or expired peers still have access to {gateway.guest}: {names_text(names)}",
+        yield titled_warning(
+            UNWANTED_PEER,
+            title=f"Removed or expired peers still have access to {gateway.guest}",
+            detail=names_text(names),
             hint=f"If this lasts longer than a minute, run `qlop explain {gateway.guest}`.",
         )
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import NO_GUEST_ANSWERS, Condition
+from qlop.model.guest.health import Condition
 from qlop.model.outage import HIDES_OTHERS, Cause, outages
 from qlop.model.plan.verdict import Act, Held, Hold, held_in
 from qlop.model.status import Status, SubjectStatus
@@ -35,7 +35,7 @@ def _down(status: Status) -> Series:
     if down is None:
         return
     for guest in status.subjects:
-        if guest.name in down or guest.health is None or guest.health.message != NO_GUEST_ANSWERS:
+        if guest.name in down or guest.health is None or not guest.health.no_guest_answers:
             yield (guest.name, guest.service), guest.name in down
 
 

@@ -61,6 +61,7 @@ def test_hold_names_the_command_to_approve_the_reboot() -> None:
     assert look.held(plan) == Held(
         reason=Hold.APPROVAL,
         repeats_request=True,
+        approval=short,
         message="Waiting for an approval to reboot the guest (impact: reboot): cores will take effect with a reboot.",
         remedy=f"See `qlop plan`, then run `qlop approve {short}`.",
     )

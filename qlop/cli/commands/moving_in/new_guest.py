@@ -37,7 +37,7 @@ from qlop.telemetry.clock import SystemClock
 SUSPENDED_FOR = timedelta(days=365)
 """Longer than any move. Each step renews it."""
 REASON = "qlop copy-server"
-"""The beginning of the reason of the suspensions that a copy gives."""
+"""Never reword this: stored suspensions of a copy are recognized by this start of their reason."""
 
 
 @dataclass(frozen=True, slots=True)

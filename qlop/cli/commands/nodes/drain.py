@@ -126,7 +126,7 @@ def undrain(
             as_json=as_json,
         )
         return 0
-    if last.cause == BY_MANIFEST:
+    if last.is_declared:
         raise CommandError(f"{node} is in {BY_MANIFEST}", "Remove it there to end the drain.")
     _show_end(last, f"These guests are not back on {node}. qlop keeps trying:", as_json=as_json)
     return options.HELD
