@@ -132,6 +132,7 @@ class Daemon:
         self._events: deque[Event] = deque(maxlen=EVENTS_KEPT)
         self._started_at = self._clock.now()
         self._waits_for = ""
+        self._is_past_file_lease = False
 
     async def run(self) -> None:
         """Run until a signal stops the daemon."""
@@ -150,6 +151,7 @@ class Daemon:
                 lambda: "" if cluster_access.acquire(lease, self._settings) else LEASE
             ):
                 return
+            self._is_past_file_lease = True
             try:
                 async with in_background(self._notifier.run()):
                     await self._run_with_cluster_lease()
@@ -309,7 +311,8 @@ class Daemon:
 
     async def give(self, orders: Sequence[Order]) -> None:
         """Store all ``orders`` and request a cycle."""
-        if self._waits_for not in {"", LEASE}:  # A daemon on another machine would not see them.
+        if self._waits_for and self._is_past_file_lease:
+            # The active daemon is on another machine, and would not see them.
             message = f"Give them to the active daemon. This one waits for {self._waits_for}"
             raise PortError(ErrorKind.CONFLICT, message)
         await asyncio.to_thread(self._book.extend, orders)
