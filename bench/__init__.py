@@ -1,1 +1,1 @@
-"""Benchmarks: what qlop costs, as figures and ratios of one run."""
+"""Measure the time and memory that qlop needs."""

@@ -59,7 +59,7 @@ def main() -> None:
 
 
 def _all() -> None:
-    """Run each part in a process of its own: memory and caches of one are not another's."""
+    """Run each part in a process of its own: they must not share memory or caches."""
     console = Console(width=WIDTH)
     results: dict[str, Any] = {"idle": [_part("idle", str(size)) for size in SIZES]}
     console.print(_rows("an idle cycle, against the same reads done bare", results["idle"]))

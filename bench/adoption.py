@@ -55,7 +55,7 @@ def measure() -> dict[str, Any]:
 
 
 def _run(*arguments: str) -> str:
-    """Run a command of qlop in this process; return what it said to people."""
+    """Run a command of qlop in this process, and return its output."""
     said = io.StringIO()
     with contextlib.redirect_stderr(said), contextlib.redirect_stdout(io.StringIO()):
         main.outcome(arguments)

@@ -29,7 +29,7 @@ class Running:
 def running(
     served: Served, guests: int, settings: Mapping[str, str] | None = None
 ) -> Iterator[Running]:
-    """Run the daemon on the cluster ``served``, in which ``worlds.desired(guests)`` is true.
+    """Run the daemon on the cluster ``served``, which matches ``worlds.desired(guests)``.
 
     ``settings`` are more variables for it.
     """

@@ -1,4 +1,4 @@
-"""Measure how soon the saving of a manifest is followed by the first mutation sent.
+"""Measure the time from saving a manifest to sending the first change.
 
 The daemon is a process of its own, as installed; so is the cluster.
 """
@@ -17,7 +17,7 @@ SAVES = 20
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Dispatch:
-    """Seconds from the rename that saves a manifest to PVE's word that it took the action."""
+    """Seconds from the rename that saves a manifest until PVE has accepted the action."""
 
     guests: int
     saves: int

@@ -1,4 +1,4 @@
-"""Measure how long it takes to create a hundred guests, against what can't be beaten.
+"""Measure how long it takes to create a hundred guests, compared with the lower bound.
 
 In simulated time, so the figure is the same on every machine.
 """
@@ -32,7 +32,7 @@ class Makespan:
     """How long it took, in seconds of simulated time.
 
     ``bound_s`` is what the clones of the busiest node take, one after the other, and the
-    rest of the last guest's life behind them.
+    remaining steps of the last guest.
     """
 
     guests: int
@@ -126,7 +126,7 @@ async def _measure(guests: int) -> Makespan:
 
 
 def _bound(cluster: Cluster) -> float:
-    """Return the least time in which the guests can come up where they came up.
+    """Return the least time in which the guests could start on their nodes.
 
     Clones on one local storage go one after the other. The guest that is cloned last on a
     node has still to be grown and started. All durations are those of the tasks that ran.

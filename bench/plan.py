@@ -1,4 +1,4 @@
-"""Measure `qlop plan` of a converged cluster: beside a running daemon, and by a look of its own."""
+"""Measure `qlop plan` of a converged cluster: beside a running daemon, and with ``--fresh``."""
 
 import json
 import subprocess

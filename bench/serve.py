@@ -1,4 +1,4 @@
-"""Serve a simulated cluster from a process of its own, so that its cost is not ours."""
+"""Serve a simulated cluster from a process of its own, so that its work is not measured."""
 
 import json
 import subprocess
@@ -43,7 +43,7 @@ class Served:
 
 @contextmanager
 def serving(guests: int) -> Iterator[Served]:
-    """Serve the cluster in which ``worlds.desired(guests)`` is true, in another process."""
+    """Serve the cluster which matches ``worlds.desired(guests)``, in another process."""
     with _serving("serve", str(guests)) as served:
         yield served
 
@@ -68,7 +68,7 @@ def _serving(*arguments: str) -> Iterator[Served]:
 
 
 def serve(guests: int, directory: Path) -> None:
-    """Serve the cluster in which all is as wanted, until standard input ends."""
+    """Serve the cluster that matches its manifests, until standard input ends."""
     serve_spec(worlds.converged_spec(guests), directory)
 
 

@@ -1,4 +1,4 @@
-"""Make desired states of any size, and simulated clusters that are already there."""
+"""Make desired states of any size, and simulated clusters that match them."""
 
 import asyncio
 from collections.abc import Iterator
@@ -22,11 +22,11 @@ from tests.simulated.api import InProcessApi
 
 REPLICAS = 3
 GUESTS_PER_NODE = 150
-"""More than most run: it keeps a fleet of 10,000 on 67 nodes."""
+"""More than usual, so that 10,000 guests fit on 67 nodes."""
 
 
 def node_count(guests: int) -> int:
-    """Return how many nodes a fleet of so many guests has."""
+    """Return the number of nodes for this many guests."""
     return max(3, -(-guests // GUESTS_PER_NODE))
 
 
@@ -53,7 +53,7 @@ def desired(guests: int) -> Desired:
 
 
 def converged_spec(guests: int) -> ClusterSpec:
-    """Return a cluster in which ``desired(guests)`` is true, by qlop's own plan for it."""
+    """Return a cluster that matches ``desired(guests)``, built from qlop's own plan."""
     wanted = desired(guests)
     plan = asyncio.run(_plan(wanted, guests))
     there = [
@@ -106,7 +106,7 @@ async def _plan(wanted: Desired, guests: int) -> Plan:
             now=clock.now(),
         )
     )
-    # Which VMIDs are free is known only after what the first plan asks for has been read.
+    # Free VMIDs are known only after the reads that the first plan asks for.
     observed = await observer.observe(replace(interest, questions=plan.questions))
     return planner.plan(
         PlanInput(desired=wanted, observed=observed, history=CONFIRMED, now=clock.now())

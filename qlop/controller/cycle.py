@@ -109,7 +109,7 @@ class CycleRunner:
     health_monitor: HealthMonitor | None = None
     """Without it, the health of all guests is unknown."""
     load_tests: LoadTestRunner | None = None
-    """Only the daemon has it."""
+    """None in commands: only the daemon has this part."""
     cluster_clock: ClusterClock | None = None
     """Without it, the clocks count as equal."""
     placements: Mapping[GuestName, NodeName] = field(default_factory=dict)

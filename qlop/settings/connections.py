@@ -83,7 +83,7 @@ class ProbeSshSettings(Section):
 
 
 class SimulatedNetworkSettings(Section):
-    """The way to simulated guests. `qlop demo` sets this, so that no check reaches a real machine."""
+    """How to reach simulated guests. `qlop demo` sets this, so that no check reaches a real machine."""
 
     socket: Path
     """Unix socket of the simulator, for health checks and probes."""

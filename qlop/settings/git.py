@@ -155,7 +155,7 @@ class FleetSettings(Section):
     name: FleetName
     """Name of this cluster in the [fleet](fleet.md), in lower case."""
     after: Annotated[tuple[FleetName, ...], BeforeValidator(split_list)] = ()
-    """Clusters of the ring before. A commit is used only after it has passed in all of them."""
+    """Clusters of the previous ring. A commit is used only after it has passed in all of them."""
     soak: Span = timedelta(minutes=15)
     """How long a commit must work in this cluster before it has passed."""
     reports_url: GitUrl

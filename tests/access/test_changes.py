@@ -1,4 +1,4 @@
-"""The daemon changes firewall rules only as approved, and never shuts a declared path for good."""
+"""The daemon changes firewall rules only as approved, and never leaves a declared path shut."""
 
 from dataclasses import replace
 from pathlib import Path

@@ -44,7 +44,7 @@ def loaded(text: str) -> Loaded:
         ("10.0.30.0/24", "0.0.0.0/0", "contains all addresses"),
         ("10.0.40.5/24", "dhcp", "service desk has no fixed address"),
         ("name: qlop", "name: admin", "would lock qlop out"),
-        ("name: office", "name: desk", "desk is a network and a service"),
+        ("name: office", "name: desk", "desk is the name of both a network and a service"),
         ("guest: desk", "guest: dsk", "dsk is not a VM in the manifests"),
     ],
 )
@@ -75,7 +75,9 @@ def test_long_names_fit_into_pve_and_stay_different() -> None:
         pytest.param(Reply.GOOD, Reply.GOOD, None, id="connection-ends-the-proof"),
     ],
 )
-def test_date_of_the_proof(inside: Reply, outside: Reply, blocked_at: datetime | None) -> None:
+def test_proof_keeps_the_date_when_the_internet_was_last_blocked(
+    inside: Reply, outside: Reply, blocked_at: datetime | None
+) -> None:
     own = ProbePath(place=Place(name="qlop"), address="10.0.0.1", port=80, is_declared=True)
     public = replace(own, place=Place(name="internet"), address="203.0.113.5", is_declared=False)
     status = replace(UNPROBED, paths=(own, public), blocked_at=EARLIER)

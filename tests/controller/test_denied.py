@@ -19,7 +19,7 @@ ACL = re.compile(
 )
 
 
-def test_a_town_is_built_with_the_least_that_the_page_grants() -> None:
+def test_guests_are_created_with_the_documented_privileges() -> None:
     async def story() -> None:
         simulation = Simulation(
             wanted(*FOUR_GUESTS), spec=granted(hospital(), LEAST), token=CREDENTIAL
@@ -32,7 +32,7 @@ def test_a_town_is_built_with_the_least_that_the_page_grants() -> None:
     run(story())
 
 
-def test_the_start_order_of_a_vm_waits_for_the_right_that_its_hold_names() -> None:
+def test_start_order_of_a_vm_waits_for_the_privilege_that_its_hold_names() -> None:
     async def story() -> None:
         desired = wanted(vm("first", options=FIRST))
         simulation = Simulation(desired, spec=granted(hospital(), LEAST), token=CREDENTIAL)

@@ -86,7 +86,7 @@ IN_GUESTS = frozenset(
         Verb.WRITE_FILE,
     }
 )
-"""These are no calls that change PVE. ``tests/executor/test_restart_unit.py`` and the stories
+"""These actions do not change PVE. ``tests/executor/test_restart_unit.py`` and the stories
 ``file-written-once`` and ``playbook-runs-once`` test their faults."""
 
 

@@ -1,4 +1,4 @@
-"""A cluster uses only commits that have passed in the ring before it."""
+"""A cluster uses only commits that have passed in the previous ring."""
 
 import asyncio
 import shutil

@@ -42,7 +42,7 @@ def test_finding_has_no_text_that_could_identify_a_patient() -> None:
     assert waf.parse(record(942100, 949110)) == (finding, {(942100, "/", "")})
 
 
-def test_request_below_the_score_is_no_finding() -> None:
+def test_request_below_the_score_is_not_a_finding() -> None:
     assert waf.parse(record(920350)) is None
 
 

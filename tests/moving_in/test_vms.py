@@ -125,7 +125,7 @@ async def test_eight_vms_are_copied_at_a_time() -> None:
     assert site.most_down == 8
 
 
-async def test_copy_and_undo_continue_after_a_kill_behind_each_call() -> None:
+async def test_copy_and_undo_continue_if_killed_after_each_call() -> None:
     site = TwoClusters(old_vm(301))
     planned = await site.planned()
 
@@ -155,7 +155,7 @@ async def test_call_with_a_lost_answer_is_not_repeated() -> None:
 
 
 @pytest.mark.parametrize("task", ["qmshutdown", "vzdump", "qmrestore", "qmstart"])
-async def test_failure_starts_the_old_vm_and_spares_the_next(task: str) -> None:
+async def test_failure_starts_the_old_vm_and_leaves_the_next_running(task: str) -> None:
     site = TwoClusters(old_vm(301), old_vm(302))
     site.do(
         site.here if task in {"qmrestore", "qmstart"} else site.other,

@@ -1,4 +1,4 @@
-"""The page tells the truth when qlop does not work, and shows hostile text as text."""
+"""The page shows when qlop does not work, and shows hostile text as text."""
 
 from dataclasses import replace
 from datetime import timedelta

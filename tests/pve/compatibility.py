@@ -142,7 +142,7 @@ def errors_in(call: PveCall, schema: Schema) -> list[str]:
         if spec is None:
             found.append(f"{name} is unknown")
         elif not _fits(value, spec):
-            found.append(f"{name}={value!r} has the wrong type")
+            found.append(f"{name} has the wrong type")
     return found
 
 

@@ -78,7 +78,7 @@ def test_invalid_parameters_of_a_call_are_found() -> None:
 
     assert compatibility.errors_in(call, schema) == [
         "node is missing",
-        "lines=9 has the wrong type",
+        "lines has the wrong type",
         "colour is unknown",
     ]
 

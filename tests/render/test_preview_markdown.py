@@ -45,7 +45,7 @@ def test_unknown_impact_is_not_shown_as_none() -> None:
     assert "**The impact is unknown:** the cluster has no quorum." in text
 
 
-def test_text_of_strangers_is_shown_as_it_is() -> None:
+def test_untrusted_text_is_shown_literally() -> None:
     assert escaped("a|b\n<img> @ani [x](y)") == "a\\|b \\<img\\> @\u200bani \\[x\\](y)"
     assert folded("Details", "```\n@ani")[2:] == [
         "````text", "```", "@ani", "````", "", "</details>",

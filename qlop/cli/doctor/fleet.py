@@ -1,4 +1,4 @@
-"""Check that this cluster and those of the ring before it send their reports."""
+"""Check that this cluster and those of the previous ring send their reports."""
 
 import tempfile
 from datetime import UTC, datetime

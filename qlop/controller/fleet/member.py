@@ -1,4 +1,4 @@
-"""Report the state of this cluster, and allow only commits that the ring before has passed."""
+"""Report the state of this cluster, and allow only commits that the previous ring has passed."""
 
 import asyncio
 from dataclasses import replace
@@ -47,7 +47,7 @@ class FleetMember:
         watch.allowed = self.allowed if settings.fleet.after else None
 
     def allowed(self) -> frozenset[str]:
-        """Return the commits that may be used. The own one counts, in case the local copy is lost."""
+        """Return the commits that may be used. The current one counts, in case the local copy is lost."""
         before = map(self._report_of, self._fleet.after)
         now = self._watch.clock.now()
         passed = [
@@ -58,7 +58,7 @@ class FleetMember:
         return frozenset.intersection(*passed or [frozenset()]) | {used, self._promoted}
 
     def promote(self, commit: str) -> str:
-        """Allow the waiting commit without the ring before, and return its id.
+        """Allow the waiting commit without the previous ring, and return its id.
 
         Raises:
             PortError: if ``commit`` is not the beginning of its id.
@@ -125,7 +125,7 @@ class FleetMember:
             await asyncio.sleep(pause.total_seconds())
 
     async def exchange(self) -> None:
-        """Read all reports, and publish the own one if it has news or is due."""
+        """Read all reports, and publish this cluster's report if it has changed or is due."""
         before, problem = self.allowed(), ""
         try:
             reports = self._without_replays(await self._git.read())

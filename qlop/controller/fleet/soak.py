@@ -23,7 +23,7 @@ class Soak:
     _good_since: tuple[str, datetime] | None = None
     """A revision, and since when it works. Each pause moves this time forward."""
     _paused_at: datetime | None = None
-    """Since when something is not ready. A new start would let regular backups block a long soak."""
+    """The start of a pause. If pauses reset the time, regular backups could block a long soak."""
 
     def judge(self, status: Status) -> str:
         """Note the status of a cycle. Return why its commit has not passed, empty if it has."""

@@ -30,7 +30,7 @@ class GitWatch:
     on_problem: Callable[[], None] = lambda: None
     """Called when a problem begins, changes or ends."""
     allowed: Callable[[], frozenset[str]] | None = None
-    """Returns the commits that the ring before has passed. None allows all."""
+    """Returns the commits that the previous ring has passed. None allows all."""
     waiting: str = ""
     """The newest commit, if it is not allowed yet."""
     problem: Finding | None = None

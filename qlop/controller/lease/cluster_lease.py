@@ -91,7 +91,7 @@ class ClusterLease:
         self.note: Callable[[], Awaitable[str]] | None = None
         """Returns what a successor must know, for the end of each text."""
         self.missing: Callable[[str], str] = lambda _: ""
-        """Returns why this qlop can't succeed the writer of a text, empty if it can."""
+        """Returns why this qlop can't take over from the writer of a text, empty if it can."""
 
     def is_held_by(self, process: str) -> bool:
         """Return whether this other process wrote the text that was read last."""

@@ -39,7 +39,7 @@ class QuorateApi:
                 raise PortError(ErrorKind.TRANSIENT, obstacle)
             else:
                 return await endpoint.call(call)
-        message = f"no node in api.endpoints can pass this change on: {'; '.join(reasons)}"
+        message = f"no node in api.endpoints can forward this change: {'; '.join(reasons)}"
         raise PortError(ErrorKind.TRANSIENT, message)
 
     async def _objection(self, endpoint: PveApi, call: PveCall) -> str:

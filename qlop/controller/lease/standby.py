@@ -124,7 +124,7 @@ class Standby:
         text = self._lease.abandoned_text()
         if text is None or not self._missing(text):
             state = self._lease.obstacle() or "this daemon is active"
-            raise PortError(ErrorKind.CONFLICT, f"No takeover needs to be forced now: {state}.")
+            raise PortError(ErrorKind.CONFLICT, f"A forced takeover is not needed now: {state}.")
         reason = "a standby took over without all records and orders"
         number, until = OrderId(SystemIds().cycle_id()), now + FORCED_FREEZE
         freeze = Freeze(id=number, at=now, by=by, reason=reason, until=until)

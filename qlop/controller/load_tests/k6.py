@@ -25,7 +25,7 @@ USAGE_EVERY_S = 10
 USAGE_FROM_S = 20
 """Earlier figures include time before the test."""
 FAILURES_MAX = 5
-"""After so many failed calls in a row, the result is given up."""
+"""After this many failed calls in a row, qlop stops waiting for the result."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

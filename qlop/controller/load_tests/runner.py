@@ -71,7 +71,7 @@ class LoadTestRunner:
             return self._stalled
         state = self._planned.due.get(running.record.service)
         return self._stalled or (
-            state.message if state is not None else "It is not wanted any more."
+            state.message if state is not None else "The test is no longer needed."
         )
 
     def _record(self, record: LoadTested) -> LoadTested | None:

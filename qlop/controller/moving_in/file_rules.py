@@ -24,7 +24,7 @@ _OF_THE_MACHINE = (
     "/etc/sysconfig/network*", "/var/lib/dhcp", "/var/lib/NetworkManager",
     "/etc/systemd/system/**NetworkManager*", "/etc/systemd/system/**networking.service",
     "/etc/systemd/system/**systemd-networkd*",
-    # Identity, and the ways into the guest
+    # Identity, and access to the guest
     "/etc/hostname", "/etc/machine-id", "/var/lib/dbus/machine-id", "/var/lib/systemd/random-seed",
     "/var/log/journal", "/var/log/lastlog", "/etc/cloud", "/var/lib/cloud", "/etc/ssh",
     "/root/.ssh/authorized_keys",

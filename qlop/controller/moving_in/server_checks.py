@@ -74,7 +74,7 @@ def addresses(request: Request, old: Facts, new: Facts) -> Addresses:
     moved = next((one for one in old.addresses if str(one.address.ip) == old.reached_at), None)
     if moved is None or moved.is_from_dhcp:
         raise CopyError(
-            f"{old.reached_at} is not a fixed IPv4 address. Give the source one. {instead}"
+            f"{old.reached_at} is not a fixed IPv4 address. Give the source a fixed address. {instead}"
         )
     network, spare = moved.address.network, IPv4Address(request.spare_address)
     beside = next((one for one in new.addresses if one.address.network == network), None)

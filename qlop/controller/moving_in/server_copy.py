@@ -96,7 +96,7 @@ class ServerCopy:
     async def undo(self) -> None:
         """Put the source into service again. The files of the guest stay as they are."""
         await self.connections.close()
-        source = await self._source()  # Without the source, the guest is the better server.
+        source = await self._source()  # Keep the guest if the source is unreachable.
         if (await source.facts()).copy_id not in {"", self.record.id}:
             raise CopyError(
                 f"{source.name} was switched to another guest, so its units are not started."

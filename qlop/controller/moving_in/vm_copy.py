@@ -21,7 +21,7 @@ from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse, parse_site
 
 AT_ONCE = 8
-"""So many VMs may be down at the same time."""
+"""The number of VMs that may be down at the same time."""
 
 
 async def observe(api: PveApi, clock: Clock) -> Observed:
@@ -153,7 +153,7 @@ class VmCopies:
         return any(not task.exit_status or parse.is_success(task.exit_status) for task in starts)
 
     async def _undo(self, record: VmRecord) -> None:
-        await self._old(record).config()  # Without the source, the copy is the better VM.
+        await self._old(record).config()  # Keep the copy if the source can't be read.
         copy = (
             None
             if record.step in {VmStep.SHUT_DOWN, VmStep.BACK_UP}
@@ -178,7 +178,7 @@ class VmCopies:
             )
         if not identity_of(guest.config.value) or guest.lock == "create":
             self.say(
-                f"VM {record.vmid} on {guest.node} is the rest of a failed restore. Delete it in PVE."
+                f"VM {record.vmid} on {guest.node} was left by a failed restore. Delete it in PVE."
             )
             return None
         if {*record.identity}.isdisjoint(identity_of(guest.config.value)):

@@ -72,7 +72,7 @@ def _obstacles(
 ) -> Iterator[str]:
     guest = other.guests.get(vmid)
     if guest is None or guest.kind is not GuestKind.VM or guest.template:
-        yield "The other cluster has no such VM that the token may see. Containers and templates are not copied."
+        yield "The VM was not found in the other cluster, or the token may not see it. Containers and templates are not copied."
     elif (
         not isinstance(guest.config, Known)
         or guest.lock
@@ -91,7 +91,7 @@ def _obstacles(
 def _own_obstacles(guest: ObservedGuest) -> Iterator[str]:
     config = config_of(guest)
     if guest.ha_state or config.mark is not None:
-        yield "PVE HA or another qlop manages the VM, and would start it again. End that first."
+        yield "PVE HA or another qlop manages the VM, and would start it again. Remove it from PVE HA, or run `qlop release` there."
     if not identity_of(config):
         yield "The VM has no UUID. Set one under Options, SMBIOS settings."
     for slot in BackupContent(kind=guest.kind, config=config).left_out:

@@ -13,7 +13,7 @@ PAUSE = timedelta(seconds=10)
 
 
 async def run(engine: CycleRunner, prober: PathProber, on_proof: Callable[[], None]) -> None:
-    """Probe one service after another, until this is cancelled. Only the leading qlop probes."""
+    """Probe one service after another, until this is cancelled. Only the active qlop probes."""
     while engine.executor is not None:
         await engine.clock.sleep(PAUSE)
         for status in _due(engine):

@@ -38,7 +38,7 @@ async def prove(prober: PathProber, clock: Clock, status: AccessStatus) -> Acces
 
 
 def judge(status: AccessStatus, answers: Answers, now: datetime) -> AccessProbed:
-    """Return what the answers prove. Silence counts only if another place could connect."""
+    """Return what the answers prove. Silence counts only if another probe could connect."""
     listening = {
         (path.address, path.port) for path, answer in answers.items() if answer.reply is Reply.GOOD
     }
@@ -55,7 +55,7 @@ def judge(status: AccessStatus, answers: Answers, now: datetime) -> AccessProbed
         if answer.reply is Reply.UNASKED:
             unproven.append(f"{path.title}: {answer.text}")
         elif not is_up:
-            unproven.append(f"{path.title}: no place can connect, so the service may be down")
+            unproven.append(f"{path.title}: no probe can connect, so the service may be down")
         elif not is_open and path.place.name == OWN_NETWORK:
             unproven.append(f"{path.title}: no connection; qlop may have no route to this network")
         else:

@@ -103,7 +103,7 @@ class AccessTrials:
         await writer.undo()
         titles = ", ".join(path.title for path in dead[:5])
         if await self._shut_after_effect(dead) == dead:
-            message = f"the change was undone, but these paths are still shut, so they have another fault: {titles}"
+            message = f"the change was undone, but these paths are still shut, so the new rules are not the cause: {titles}"
             raise PortError(ErrorKind.TRANSIENT, message)
         raise PortError(ErrorKind.INVALID, f"{UNDONE}: {titles}")
 

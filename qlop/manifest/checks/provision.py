@@ -66,7 +66,7 @@ def _check_keys(origins: ValueOrigins, spec: ServiceSpec, part: Provision) -> It
 def _check_paths(
     origins: ValueOrigins, part: Provision, files: Mapping[str, SourceFile]
 ) -> Iterator[Finding]:
-    otherwise = "the path begins in the directory of the manifests"
+    otherwise = "the path is relative to the directory of the manifests"
     programs: dict[Path, str] = {(*_AT, "script"): part.script} if part.script else {}
     programs |= {(*_AT, "playbooks", i): path for i, path in enumerate(part.playbooks or ())}
     for at, path in programs.items():

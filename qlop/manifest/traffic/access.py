@@ -145,7 +145,10 @@ def _check(lowered: Lowered, access: Access, site: Site, networks: Networks) -> 
     sources = {one.source for one in (*access.allowed, *_implied(lowered, networks))}
     for source in sorted((sources - {OWN_NETWORK}) & networks.keys() & site.services.keys()):
         yield origins.error(
-            path, "duplicate", f"{source} is a network and a service", "rename the network"
+            path,
+            "duplicate",
+            f"{source} is the name of both a network and a service",
+            "rename the network",
         )
     for source in sorted({one.source for one in access.allowed} - networks.keys()):
         other = site.services.get(source)
@@ -157,7 +160,7 @@ def _check(lowered: Lowered, access: Access, site: Site, networks: Networks) -> 
                 path, "unknown-network", f"{source} is not a network or a service", hint
             )
         elif other is not None and other.guests and not _addresses(source, site, networks):
-            hint = "give it one, or write the name of its network"
+            hint = "give the service a fixed address, or write the name of its network"
             yield origins.error(path, "missing", f"service {source} has no fixed address", hint)
     if access.mode is AccessMode.ENFORCE and OWN_NETWORK not in networks:
         yield origins.error(

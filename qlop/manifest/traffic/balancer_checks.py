@@ -63,7 +63,10 @@ def _address_problem(text: str, addresses: Sequence[str]) -> tuple[str, str] | N
         return "one guest needs no shared address", "remove address, or write replicas: 2"
     is_near = all(ip_address(one) in shared.network for one in addresses)
     if not is_near or shared.ip in {shared.network[0], shared.network[-1]}:
-        return f"{text} is not a host in the network of {addresses[0]}", "use a free address there"
+        return (
+            f"{text} is not a host in the network of {addresses[0]}",
+            "use a free address in that network",
+        )
     return None
 
 

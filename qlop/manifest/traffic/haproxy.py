@@ -178,7 +178,9 @@ def _client_tables(services: Sequence[Published]) -> Iterator[Iterator[str]]:
 
 def _choice(one: Published) -> Iterator[str]:
     name, condition = one.route.service, _is_host(one)
-    if not one.spec.waf:  # With a firewall, reads take the way of the writes, which leads to it.
+    if (
+        not one.spec.waf
+    ):  # With a firewall, reads use the backend for writes, which leads to nginx.
         yield f"use_backend {name} if METH_GET {condition}"  # METH_GET includes HEAD.
     yield f"use_backend {name}.writes if {condition}"
 

@@ -128,6 +128,6 @@ def _check_peers(origins: ValueOrigins, spec: VpnSpec) -> Iterator[Finding]:
         if peer.until is not None and not peer.until.startswith("20"):
             message, hint = (
                 "the year must be 2000 to 2099",
-                "for access without an end, remove until",
+                "for permanent access, remove until",
             )
             yield origins.error(("peers", at, "until"), "out-of-range", message, hint)

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from qlop.model.desired.commit import Commit
 
 REPORT_EVERY = timedelta(minutes=5)
-"""A report without news is repeated, to show that its daemon is alive."""
+"""An unchanged report is repeated, to show that its daemon is alive."""
 OUTDATED_AFTER = 3 * REPORT_EVERY
 COMMIT_WAITING = "commit-waiting"
 REPORTS_FAILED = "fleet-reports-failed"
@@ -19,7 +19,7 @@ class ClusterReport:
 
     at: datetime
     after: tuple[str, ...] = ()
-    """The clusters of the ring before."""
+    """The clusters of the previous ring."""
     commit: Commit | None = None
     passed: Mapping[str, str] = field(default_factory=dict)
     """The last commits that have passed here, each with its revision."""

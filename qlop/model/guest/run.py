@@ -32,7 +32,7 @@ class RunState(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunPlace:
-    """A guest and the way into it: SSH to ``address``, or the guest agent if that is empty."""
+    """A guest and its connection: SSH to ``address``, or the guest agent if that is empty."""
 
     name: GuestName
     vmid: VmId

@@ -59,7 +59,7 @@ class GatewayReport:
     events: tuple[GatewayEvent, ...] = ()
     peers: tuple[SeenPeer, ...] = ()
     is_waiting: bool = False
-    """The VPN was off for some time, and admits nobody until qlop confirms its peers."""
+    """The VPN was off for some time, and accepts no peers until qlop confirms its peers."""
     modes: Mapping[str, str] = field(default_factory=dict)
     """The mode of the firewall for each service."""
     causes: tuple[Cause, ...] = ()

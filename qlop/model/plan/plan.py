@@ -64,7 +64,7 @@ class PlanInput:
     cluster_ahead: timedelta = timedelta()
     """How far the cluster's clock is ahead of ``now``. 0 if the clocks agree."""
     runs_load_tests: bool = False
-    """Only the daemon does. Commands just hold the changes that wait for a test."""
+    """Only the daemon runs load tests. Commands hold the changes that wait for a test."""
     reads: ManifestReads = SINGLE_READ
     has_node_ssh: bool = False
     """Whether qlop can switch the maintenance mode of PVE HA."""

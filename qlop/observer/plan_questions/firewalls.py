@@ -16,7 +16,7 @@ RETRY = timedelta(seconds=20)
 WAIT_S = 3.0
 """How long an observation waits. Slower reads continue, and a later observation has their results."""
 FIRST_WAIT_S = 15.0
-"""The same without any earlier result. A command has no later observation."""
+"""The wait if there is no earlier result. A command has no later observation."""
 PARALLEL = 2
 
 

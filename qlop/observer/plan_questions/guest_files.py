@@ -47,7 +47,7 @@ class GuestFileReader:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(DEADLINE_S):
                 for file in due:
-                    if file == due[0]:  # A guest that takes all the time is not first again.
+                    if file == due[0]:  # A slow guest must not always be read first.
                         self._keep(file, Unknown(f"no answer in {DEADLINE_S:.0f} s"), now)
                     self._keep(file, await self._read(file), now)
 

@@ -49,7 +49,7 @@ class GuestRunReader:
     async def _read(self, place: RunPlace, now: datetime, *, is_first: bool) -> None:
         _, before = self._read_at.get(place.vmid, (now, SOON / 2))
         pause = min(before * 2, RETRY)
-        # A guest that takes all the time is not first again.
+        # A slow guest must not always be read first.
         found: Known[GuestRuns] | Unknown = Unknown(f"no answer in {DEADLINE_S:.0f} s")
         if is_first:
             self._read_at[place.vmid], self.found = (now, pause), {**self.found, place.vmid: found}

@@ -55,7 +55,7 @@ def with_addresses(
 
 
 def risk_of(source: PlanInput, service: DesiredService, found: ObservedFile) -> str:
-    """Return whom new ports in ``publish`` would remove from a list, empty if nobody."""
+    """Return the sources that new ports in ``publish`` would remove from a list, or empty text."""
     for route in service.balancer.routes if service.balancer is not None else ():
         if found.ports is not None and found.marked_path == route.allow_file:
             old = _approved(source, replace(route, listen=found.ports[0], port=found.ports[1]))

@@ -10,7 +10,7 @@ from qlop.model.observed.firewall import GuestFirewall, Rule, ServiceFirewall, V
 from qlop.model.plan.access import GroupContent, group_rule, includes
 
 SOURCE_CHARS = 26
-"""So much of a source's name fits into the name of an IP set."""
+"""This many characters of a source's name fit into the name of an IP set."""
 
 PASSING_OPTIONS = {"policy_in": "ACCEPT", "macfilter": "0", "radv": "1"}
 """With PVE's defaults, a guest's firewall would drop more than the group says."""

@@ -1,4 +1,4 @@
-"""Check that firewall changes concern only managed guests, and that they keep qlop's way in."""
+"""Check that firewall changes concern only managed guests, and do not lock qlop out."""
 
 from collections.abc import Collection, Iterator
 

@@ -90,7 +90,7 @@ def watch(
             )
         )
     judge(builder, want, trial, TrialResult.GOOD, "")
-    return verifying("The guest stayed healthy after its change. The watch is over.")
+    return verifying("The guest stayed healthy after its change. The guest is no longer watched.")
 
 
 def _undo(

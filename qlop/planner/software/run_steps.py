@@ -54,7 +54,7 @@ class RunGuest:
 
     @property
     def place(self) -> RunPlace:
-        """Return the way into the guest."""
+        """Return how to connect to the guest."""
         guest, provision = self.guest, self.service.provision
         place = RunPlace(name=self.want.name, vmid=guest.vmid, kind=guest.kind, node=guest.node)
         if guest.kind is GuestKind.VM and not (provision and provision.over_ssh):

@@ -45,7 +45,9 @@ def plan_trial(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -
     if not is_watched:
         result = TrialResult.LOST if trial.bad or trial.failed else TrialResult.GOOD
         trials.judge(builder, want, trial, result, "the manifest no longer asks for a rollback")
-        return trials.verifying("The manifest no longer asks for a rollback. The watch is over.")
+        return trials.verifying(
+            "The manifest no longer asks for a rollback. The guest is no longer watched."
+        )
     if one.is_busy and not _is_late(builder, one, trial.run):
         return trials.verifying("The run is still in progress.")
     if trial.bad is not None:
@@ -60,7 +62,9 @@ def _watch(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) -
         trials.judge(
             builder, one.want, trial, TrialResult.RESTORED, "the guest does not have the run"
         )
-        return trials.verifying("The guest has no record of the run. The watch is over.")
+        return trials.verifying(
+            "The guest has no record of the run. The guest is no longer watched."
+        )
     if record is not None and record.state is RunState.FAILED:
         trials.judge(builder, one.want, trial, TrialResult.BAD, record.error)
         return trials.verifying(sentence(f"The run has failed: {record.error}"))

@@ -1,1 +1,1 @@
-"""The traffic to services: who reaches them, and on which way."""
+"""Traffic to services: load balancers, firewall rules, VPN."""

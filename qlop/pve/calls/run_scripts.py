@@ -114,7 +114,7 @@ rm -rf "$1" {raw}
 
 
 def update_job(kind: RunKind) -> str:
-    """Return the script that counts the updates of packages, and installs them if it is no check."""
+    """Return the script that counts the updates of packages, and installs them unless it only checks."""
     keep = "-o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold"
     install = f"{_APT} {keep} {_UPGRADE} || exit 1" if kind is RunKind.UPDATE else ""
     return f"""umask 022

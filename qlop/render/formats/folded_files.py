@@ -11,7 +11,7 @@ FILES_SHOWN_MAX = 5
 
 
 def fold_files(objects: Sequence[ObjectStatus]) -> Sequence[ObjectStatus]:
-    """Return the objects, with a count instead of the files about which there is nothing to say."""
+    """Return the objects, with a count instead of converged files without a note."""
     quiet = [item for item in objects if _is_quiet_file(item)]
     if len(quiet) <= FILES_SHOWN_MAX:
         return objects

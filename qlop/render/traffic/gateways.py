@@ -60,7 +60,7 @@ def _state(gateway: GatewayStatus) -> Span:
         return Span("no report yet", Tone.WARN)
     if report.is_waiting:
         return Span(
-            "admits nobody until qlop confirms its peers, for at most 6 minutes", Tone.WARN
+            "accepts no peers until qlop confirms its peers, for at most 6 minutes", Tone.WARN
         )
     if gateway.kind is GatewayKind.VPN:
         number = sum(peer.has_access for peer in report.peers)

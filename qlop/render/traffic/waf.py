@@ -38,7 +38,7 @@ def lines(gateways: Sequence[GatewayStatus], zone: str) -> Iterator[Line]:
     cells = (tuple(Span(str(value)) for value in row) for row in rows)
     yield from table([tuple(Span(text, Tone.DIM) for text in head), *cells])
     yield line()
-    yield line("If a row is normal work, add its rule, path and field to `waf.exceptions`.")
+    yield line("If a row is a false alarm, add its rule, path and field to `waf.exceptions`.")
 
 
 def document(gateways: Sequence[GatewayStatus]) -> Plain:

@@ -49,7 +49,7 @@ GAUGES = (
     ),
     single(
         "commit_waiting",
-        "1 while the newest commit has not passed in the ring before this cluster.",
+        "1 while the newest commit has not passed in the previous ring.",
         lambda status: any(finding.code == COMMIT_WAITING for finding in status.findings),
     ),
     single(

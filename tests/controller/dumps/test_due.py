@@ -51,7 +51,7 @@ def taken(at: datetime, problem: str | None = "") -> StoredDump:
                      id="a-new-dump-comes-before-an-old-test"),
     ],
 )  # fmt: skip
-def test_what_is_due(dumps: list[StoredDump], minutes: int, expected: Due) -> None:
+def test_due_work_is_chosen(dumps: list[StoredDump], minutes: int, expected: Due) -> None:
     assert due(NIGHTLY, dumps, SCHEDULED + timedelta(minutes=minutes)) is expected
 
 

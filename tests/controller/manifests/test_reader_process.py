@@ -141,7 +141,7 @@ def test_last_valid_revision_stays_active_if_a_read_takes_too_long(root: Path) -
 def test_first_read_ends_when_the_daemon_stops(root: Path) -> None:
     async def story(manifests: ManifestProcess) -> None:
         waiting = asyncio.create_task(manifests.refresh())
-        while manifests.pid is None:  # noqa: ASYNC110  # nothing tells of a start
+        while manifests.pid is None:  # noqa: ASYNC110  # no task shows a start
             await asyncio.sleep(0.01)
         os.kill(manifests.pid, signal.SIGSTOP)
 

@@ -1,4 +1,4 @@
-"""No evidence, no destruction: with an incomplete observation, nothing is changed for good."""
+"""No evidence, no destruction: with an incomplete observation, no permanent change is made."""
 
 from dataclasses import replace
 

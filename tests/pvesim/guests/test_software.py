@@ -49,7 +49,7 @@ def _counted(lab: Lab) -> tuple[list[int], list[int]]:
 
 
 @pytest.mark.parametrize("named", ["http 8080", "simrs", "simrs.service"])
-def test_restarting_the_unit_cures_a_hung_application(lab: Lab, named: str) -> None:
+def test_restarting_the_unit_repairs_a_hung_application(lab: Lab, named: str) -> None:
     lab.by_hand(f"guest 101 hang-app {named}")
     hung = _serves(lab), _run(lab, "systemctl is-active simrs"), _serves(lab, port=80)
 

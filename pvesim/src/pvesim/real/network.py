@@ -71,7 +71,7 @@ class Network:
         return connection
 
     def add_machine(self, name: str, address: str) -> Machine:
-        """Boot a machine that is no guest, with an address such as ``10.10.60.5/24``."""
+        """Boot a machine that is not a guest, with an address such as ``10.10.60.5/24``."""
         card = Card(port=f"machine{next(self._numbers)}", address=IPv4Interface(address))
         machine = self.boot(name, self.disks.create(), [card])
         machine.sh("true")

@@ -82,7 +82,7 @@ def _follow(socket: Path, name: str, order: str) -> tuple[DaemonReply, _Report]:
             return reply, report
         if report.order != order or report.next is None:
             if shown or time.monotonic() > deadline:
-                raise CommandError("The daemon is not working on this order. See `qlop status`.")
+                raise CommandError("The daemon is not running this test. See `qlop status`.")
         elif report.next.reason is not Hold.LOAD_TEST:
             raise CommandError(
                 f"The test can't continue now. {report.next.message} {report.next.remedy}"

@@ -81,12 +81,17 @@ class CopyOptions:
         bool, typer.Option("--keep-address", help="Move no address. You change DNS yourself.")
     ] = False
     small: Annotated[
-        str, typer.Option("--small", metavar="SIZE", help="The rounds end at this difference.")
+        str,
+        typer.Option(
+            "--small", metavar="SIZE", help="Repeat the copy until a round sends less than this."
+        ),
     ] = "100MiB"
     watch: Annotated[
         str,
         typer.Option(
-            "--watch", metavar="SPAN", help="How long a failed health check undoes the switch."
+            "--watch",
+            metavar="SPAN",
+            help="How long to watch the guest. A failed check undoes the switch.",
         ),
     ] = "2m"
     undo: Annotated[bool, typer.Option("--undo", help="Put the source into service again.")] = (
@@ -194,7 +199,7 @@ def state_text(record: ServerRecord | None) -> str:
             f"The source is in service. Users may have written data to guest {name}.\n"
             "Save that data. Then copy again with --discard-changes."
         )
-    return "The source is in service. The switch needs a run with --switch."
+    return "The source is in service. To switch to the guest, repeat the command with --switch."
 
 
 def say(text: str) -> None:
@@ -233,7 +238,7 @@ class _Run:
             await self.connections.close()
 
     def _record(self) -> ServerRecord | None:
-        """Return the record. If the copy was given up, people may have used the guest since."""
+        """Return the record. If the copy was cancelled, people may have used the guest since."""
         record = self.file.read()
         if record is None and self.chosen.undo:
             raise CopyError(
@@ -243,7 +248,7 @@ class _Run:
         if record is None or record.step is not Step.COPY_FILES or record.is_used:
             return record
         if not new_guest.suspensions(self.service, self.given):
-            say(f"This copy was given up: it no longer suspends service {self.service}.")
+            say(f"This copy was cancelled: it no longer suspends service {self.service}.")
             record = replace(record, is_used=True)
             if not self.chosen.dry_run:
                 self.file.save(record)
@@ -285,7 +290,7 @@ class _Run:
         say(
             f"Copy {', '.join(dict.fromkeys((*request.paths, *record.mounts)))} from {request.host} into guest {target.name}."
         )
-        say(f"The switch stops: {', '.join((*record.schedulers, *record.units))}.")
+        say(f"The switch stops these units: {', '.join((*record.schedulers, *record.units))}.")
         for database in record.databases:
             say(f"The switch dumps and stops {database.unit}.")
         if (moving := record.addresses) is not None:

@@ -37,7 +37,7 @@ from qlop.trail.writer import Trail
 
 Url = Annotated[str, typer.Argument(help="The other PVE: https://HOST:8006.")]
 Vms = Annotated[
-    list[str], typer.Argument(help="VMIDs there. OLD:NEW gives the copy another VMID.")
+    list[str], typer.Argument(help="VMIDs in the other PVE. OLD:NEW gives the copy another VMID.")
 ]
 
 
@@ -46,11 +46,15 @@ class VmOptions:
     """The options of the command."""
 
     token_id: Annotated[str, typer.Option("--token-id", help="API token of the other PVE.")]
-    token_file: Annotated[Path, typer.Option("--token-file", help="File with its secret.")]
+    token_file: Annotated[
+        Path, typer.Option("--token-file", help="File with the secret of this token.")
+    ]
     via: Annotated[
         str,
         typer.Option(
-            "--via", metavar="STORAGE", help="A backup storage that both have, with the same name."
+            "--via",
+            metavar="STORAGE",
+            help="A backup storage with the same name in both clusters.",
         ),
     ]
     storage: Annotated[str, typer.Option("--storage", help="Storage for the new disks.")]

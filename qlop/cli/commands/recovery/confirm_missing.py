@@ -25,7 +25,7 @@ from qlop.planner.existence.deleted_guests import DeletedGuest
 from qlop.render.formats.line import Line, Span, Tone, line, table
 
 CONFIRMED_FOR = timedelta(hours=1)
-"""How long the daemon may take to read the order. The journal then records it for good."""
+"""How long the daemon may take to read the order. The journal then keeps it permanently."""
 
 WORD = "confirmed"
 

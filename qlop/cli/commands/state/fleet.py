@@ -1,4 +1,4 @@
-"""``qlop fleet``: show all clusters, or let a commit skip the rings before this cluster."""
+"""``qlop fleet``: show all clusters, or let a commit skip the previous rings."""
 
 from typing import Annotated
 
@@ -35,7 +35,7 @@ def promote(
     config: options.Config = None,
     overrides: options.Overrides = None,
 ) -> int:
-    """Use the waiting commit in this cluster now, although it has not passed the ring before.
+    """Use the waiting commit in this cluster now, although it has not passed the previous ring.
 
     This includes all commits before it. Signatures, approvals, windows and fuses still apply.
     """

@@ -46,7 +46,7 @@ def access(
             one.name for one in result.source.desired.services.values() if one.access
         )
         raise CommandError(
-            f"{name} is not a service with allowFrom. These are: {known or 'none'}."
+            f"{name} is not a service with allowFrom. Services with allowFrom: {known or 'none'}."
         )
     with contextlib.closing(ProxmoxerApi(settings.api)) as api:
         undeclared = asyncio.run(

@@ -77,7 +77,7 @@ def new_peer(
     root = options.manifests_of(directory, config, None)
     chosen, _, name = name.rpartition("/")
     if not re.fullmatch(r"[a-z](?:[a-z0-9-]{0,38}[a-z0-9])?", name):
-        raise typer.BadParameter("the name of a peer has up to 40 small letters, digits and -")
+        raise typer.BadParameter("the name of a peer has up to 40 lowercase letters, digits and -")
     if public_key is not None and not re.fullmatch(KEY_PATTERN, public_key):
         raise typer.BadParameter("a public key has 44 characters, and the last one is =")
     chosen, vpn, _files = _read(root, chosen)

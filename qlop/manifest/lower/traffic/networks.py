@@ -28,7 +28,7 @@ def check_networks(entry: Entry, spec: ClusterSpec) -> Iterator[Finding]:
         seen.add(name)
         if name == INTERNET and (network.addresses or (probe and probe.guest)):
             message, hint = (
-                "internet is outside, and has all addresses",
+                "network internet can't have addresses or a guest as its probe",
                 "write only probe: {ssh: HOST}",
             )
             yield error(entry.document, path, "contradiction", message, hint)

@@ -55,7 +55,8 @@ class Provision(ManifestModel):
         None, description="The time between two such checks; 6h by default, at least 10m."
     )
     via: Literal["agent", "ssh"] | None = Field(
-        None, description="The way into the guest: by default `agent`, for containers `ssh`."
+        None,
+        description="How qlop connects to the guest: by default `agent`, for containers `ssh`.",
     )
 
 

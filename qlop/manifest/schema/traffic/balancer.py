@@ -41,7 +41,8 @@ class Publish(ManifestModel):
         None, description="Send each client address to the same guest, as long as that one works."
     )
     timeout: field_types.Seconds | None = Field(
-        None, description="How long a guest may be silent: by default `5m`, `8h` for `tcp`."
+        None,
+        description="How long to wait for data from a guest: by default `5m`, `8h` for `tcp`.",
     )
     drain_timeout: field_types.Seconds | None = Field(
         None, description="How long a change waits for running requests; `1m` by default."
@@ -53,7 +54,7 @@ class Publish(ManifestModel):
 
 
 class AcmeDns(ManifestModel):
-    """Prove the names with DNS records, so that the CA does not have to reach the balancer."""
+    """Validate host names with DNS records, so that the CA does not have to reach the balancer."""
 
     provider: Annotated[str, Matching(r"[a-z0-9-]{1,30}", "DNS provider of lego")] = Field(
         description="A provider from `lego dnshelp`, such as `rfc2136`."

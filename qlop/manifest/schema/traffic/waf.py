@@ -24,7 +24,7 @@ FieldName = Annotated[str, field_types.Matching(r"^[A-Za-z0-9_.-]{1,100}$", "nam
 
 
 class WafException(ManifestModel):
-    """Rules that don't apply to some requests, because they refuse normal work."""
+    """Rules that don't apply to some requests, because they cause false alarms."""
 
     rules: list[Annotated[int, AfterValidator(_rule)]] | None = Field(
         None, min_length=1, max_length=20, description="Numbers of the rules; all by default."

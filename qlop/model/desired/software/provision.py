@@ -12,7 +12,7 @@ FOLDER = "provision/"
 """The folder of playbooks, scripts and their files, among the manifests."""
 
 UPDATE_TIMEOUT = timedelta(hours=2)
-"""Generous, because an interrupted installation leaves broken packages."""
+"""The limit is high, because an interrupted installation leaves broken packages."""
 
 
 class DriftMode(Enum):

@@ -54,7 +54,7 @@ def fingerprint_of(intended: Intended) -> str:
 
 
 def place_of(intended: Intended) -> RunPlace:
-    """Return the guest of a run, and the way into it."""
+    """Return the guest of a run, and how to connect to it."""
     return RunPlace(
         name=intended.subject,
         vmid=intended.vmid,
