@@ -14,7 +14,7 @@ from pathlib import Path
 from bench import worlds
 from bench.serve import Served
 
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -72,7 +72,7 @@ def write_manifests(root: Path, guests: int) -> None:
 
 def await_event(log: Path, offset: int, event: str) -> float:
     """Return when the first such event after ``offset`` happened, by the daemon's clock."""
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while time.monotonic() < deadline:
         with log.open("rb") as stream:
             stream.seek(offset)

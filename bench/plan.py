@@ -50,7 +50,7 @@ def measure() -> dict[str, Any]:
 
 
 def _await_converged(socket: Path) -> None:
-    deadline = time.monotonic() + daemon.PATIENCE_S
+    deadline = time.monotonic() + daemon.TIMEOUT_S
     while time.monotonic() < deadline:
         match daemon_client.ask(socket, "status"):
             case daemon_client.DaemonReply(document={"ready": int() as ready}) if ready == GUESTS:

@@ -376,7 +376,7 @@ class PathProber(Protocol):
     """Tries connections from several places."""
 
     async def probe(self, path: ProbePath) -> Answer:
-        """Return whether a connection is accepted. ``UNASKED``: the place could not try."""
+        """Return whether a connection is accepted. ``NOT_SENT``: the place could not try."""
         ...
 
     def own_address(self, target: str) -> str:

@@ -22,10 +22,10 @@ POLL = timedelta(seconds=1)
 READ_POLL = timedelta(seconds=5)
 BLOCKED_MAX = timedelta(minutes=3)
 """Guests that are blocked for so long need a person."""
-PATIENCE = timedelta(minutes=20)
+TIMEOUT = timedelta(minutes=20)
 """How long a node may take to reboot, or a guest to become healthy."""
 SLOWER_MAX = 5
-"""Migrations may take so many times their expected time, in addition to ``PATIENCE``."""
+"""Migrations may take so many times their expected time, in addition to ``TIMEOUT``."""
 
 
 class DeviationError(Exception):
@@ -174,7 +174,7 @@ class Maintenance:
         """Wait for the end of the drain or of the return, and approve the planned restarts."""
         approved: set[ActionId] = set()
         shown, blocked_for = None, timedelta()
-        limit = PATIENCE * (1 + len(step.restarted)) + SLOWER_MAX * timedelta(
+        limit = TIMEOUT * (1 + len(step.restarted)) + SLOWER_MAX * timedelta(
             seconds=step.expected_s
         )
         for _ in range(limit // POLL):
@@ -219,7 +219,7 @@ class Maintenance:
                             at=now,
                             by=self.by,
                             reason=self.reason,
-                            until=now + PATIENCE,
+                            until=now + TIMEOUT,
                             action=action,
                         )
                     ]
@@ -247,7 +247,7 @@ class Maintenance:
         await self._await(problem)
 
     async def _await(self, problem: Callable[[], Awaitable[str]]) -> None:
-        deadline = self.clock.now() + PATIENCE
+        deadline = self.clock.now() + TIMEOUT
         while text := await problem():
             if self.clock.now() > deadline:
                 raise DeviationError(text)
@@ -269,7 +269,7 @@ class Maintenance:
     def _revoke(self, order: OrderId) -> Revoke:
         now, name = self.clock.now(), OrderId(self.ids.cycle_id())
         return Revoke(
-            id=name, at=now, by=self.by, reason=self.reason, until=now + PATIENCE, order=order
+            id=name, at=now, by=self.by, reason=self.reason, until=now + TIMEOUT, order=order
         )
 
 

@@ -20,7 +20,7 @@ Store = Callable[[AsyncIterator[bytes]], Coroutine[Any, Any, None]]
 Feed = Callable[[Write], Awaitable[None]]
 """Writes a stream to its end."""
 
-PATIENCE_S: Final = 600.0
+IDLE_TIMEOUT_S: Final = 600.0
 """A server that sends nothing for this time counts as hanging."""
 LONGEST_S: Final = 24 * 3600.0
 """The longest time for a dump or a restore."""
@@ -95,11 +95,11 @@ class DatabaseServer(Protocol):
 
 
 async def store_output(
-    shell: GuestShell, command: Sequence[str], store: Store, patience_s: float
+    shell: GuestShell, command: Sequence[str], store: Store, idle_timeout_s: float
 ) -> None:
     """Store the compressed output of ``command``, which has to succeed."""
     async with shell.start([*_COMPRESSED, *command], timeout_s=LONGEST_S) as process:
-        await store(output_of(process, patience_s))
+        await store(output_of(process, idle_timeout_s))
         await check_end(process, command[0])
 
 
@@ -122,26 +122,26 @@ async def feed_input(shell: GuestShell, command: Sequence[str], feed: Feed) -> N
 
 
 async def output_of(
-    process: GuestProcess, patience_s: float, first: bytes = b""
+    process: GuestProcess, idle_timeout_s: float, first: bytes = b""
 ) -> AsyncIterator[bytes]:
     """Yield ``first`` and then the output of ``process``."""
-    part = first or await next_part(process, patience_s)
+    part = first or await next_part(process, idle_timeout_s)
     while part:
         yield part
-        part = await next_part(process, patience_s)
+        part = await next_part(process, idle_timeout_s)
 
 
-async def next_part(process: GuestProcess, patience_s: float) -> bytes:
+async def next_part(process: GuestProcess, idle_timeout_s: float) -> bytes:
     """Return the next part of the output of ``process``.
 
     Raises:
         DumpError: if none comes in time.
     """
     try:
-        async with asyncio.timeout(patience_s):
+        async with asyncio.timeout(idle_timeout_s):
             return await process.read()
     except TimeoutError:
-        message = f"The database server hangs: it has sent nothing for {patience_s:.0f} s."
+        message = f"The database server hangs: it has sent nothing for {idle_timeout_s:.0f} s."
         raise DumpError(message) from None
 
 

@@ -20,7 +20,7 @@ from qlop.ports import ErrorKind, FileReader, FileStorage, FileWriter, PortError
 Arguments = ParamSpec("Arguments")
 Found = TypeVar("Found")
 
-PATIENCE_S: Final = 120.0
+IDLE_TIMEOUT_S: Final = 120.0
 """A busy disk of a NAS can take a minute to wake up."""
 PART_BYTES: Final = 1024 * 1024
 _FSTAB: Final = Path("/etc/fstab")
@@ -29,10 +29,10 @@ _FSTAB: Final = Path("/etc/fstab")
 class Directory(FileStorage):
     """Files in a directory, which must exist."""
 
-    def __init__(self, root: Path, *, patience_s: float = PATIENCE_S) -> None:
+    def __init__(self, root: Path, *, idle_timeout_s: float = IDLE_TIMEOUT_S) -> None:
         """Create the object. The first call reads the directory."""
         self._root = root
-        self._patience_s = patience_s
+        self._idle_timeout_s = idle_timeout_s
 
     @property
     @override
@@ -88,7 +88,7 @@ class Directory(FileStorage):
         **kwargs: Arguments.kwargs,
     ) -> Found:
         try:
-            async with asyncio.timeout(self._patience_s):
+            async with asyncio.timeout(self._idle_timeout_s):
                 return await asyncio.to_thread(function, *args, **kwargs)
         except TimeoutError:
             raise PortError(ErrorKind.TRANSIENT, f"{self.title} does not respond") from None

@@ -14,8 +14,8 @@ from typing_extensions import override
 
 from qlop.dumps import sql_session
 from qlop.dumps.database_server import (
+    IDLE_TIMEOUT_S,
     LONGEST_S,
-    PATIENCE_S,
     DatabaseServer,
     DumpedDatabase,
     Feed,
@@ -89,7 +89,7 @@ class Mariadb(DatabaseServer):
     """MariaDB in a guest, by the programs and the account of the SSH user there."""
 
     shell: GuestShell
-    patience_s: float = PATIENCE_S
+    idle_timeout_s: float = IDLE_TIMEOUT_S
 
     @override
     async def version(self) -> str:
@@ -120,12 +120,12 @@ class Mariadb(DatabaseServer):
             async with self.shell.start(compressed(command), timeout_s=LONGEST_S) as process:
                 # The first block is complete after 128 KiB or at the end of the dump. Its snapshot
                 # exists by then.
-                first = await next_part(process, self.patience_s)
+                first = await next_part(process, self.idle_timeout_s)
                 await after.rows(_SNAPSHOT)
                 meanwhile = await _changes(after) - at_first
                 counts, _ = await together(
                     _counts(before, after, exact),
-                    store(output_of(process, self.patience_s, first)),
+                    store(output_of(process, self.idle_timeout_s, first)),
                 )
                 await check_end(process, command[0])
             plain_after = await after.count(plain)
@@ -141,7 +141,7 @@ class Mariadb(DatabaseServer):
     @override
     async def dump_accounts(self, store: Store) -> None:
         command = ("mariadb-dump", "--system=users", "--insert-ignore")
-        await store_output(self.shell, command, store, self.patience_s)
+        await store_output(self.shell, command, store, self.idle_timeout_s)
 
     @override
     async def load_accounts(self, feed: Feed) -> None:
@@ -198,7 +198,7 @@ class Mariadb(DatabaseServer):
             "--default-character-set=utf8mb4", f"--database={database}",
         )  # fmt: skip
         async with sql_session.connected(
-            self.shell, command, _SETTINGS, patience_s=self.patience_s, timeout_s=LONGEST_S
+            self.shell, command, _SETTINGS, idle_timeout_s=self.idle_timeout_s, timeout_s=LONGEST_S
         ) as session:
             yield session
 

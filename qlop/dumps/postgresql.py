@@ -13,8 +13,8 @@ from typing_extensions import override
 
 from qlop.dumps import sql_session
 from qlop.dumps.database_server import (
+    IDLE_TIMEOUT_S,
     LONGEST_S,
-    PATIENCE_S,
     DatabaseServer,
     DumpedDatabase,
     Feed,
@@ -66,7 +66,7 @@ class Postgresql(DatabaseServer):
     """PostgreSQL in a guest, by the programs and the account of the SSH user there."""
 
     shell: GuestShell
-    patience_s: float = PATIENCE_S
+    idle_timeout_s: float = IDLE_TIMEOUT_S
 
     @override
     async def version(self) -> str:
@@ -93,7 +93,7 @@ class Postgresql(DatabaseServer):
                 "pg_dump", "--no-password", "--format=custom", "--compress=0", f"--snapshot={snapshot}",
                 f"--lock-wait-timeout={_LOCK_WAIT}", f"--dbname={_connection(database)}",
             )  # fmt: skip
-            dumping = store_output(self.shell, command, store, self.patience_s)
+            dumping = store_output(self.shell, command, store, self.idle_timeout_s)
             rows, _ = await together(self._count(session), dumping)
         return DumpedDatabase(
             rows={table: (count, count) for table, count in rows.items()}, properties=properties
@@ -107,7 +107,7 @@ class Postgresql(DatabaseServer):
             self.shell,
             ("bash", "-c", _ACCOUNTS_SCRIPT, "pg_dumpall", role),
             store,
-            self.patience_s,
+            self.idle_timeout_s,
         )
 
     @override
@@ -167,7 +167,7 @@ class Postgresql(DatabaseServer):
             "--field-separator=\t", "--set=ON_ERROR_STOP=1", f"--dbname={_connection(database)}",
         )  # fmt: skip
         async with sql_session.connected(
-            self.shell, command, _SETTINGS, patience_s=self.patience_s, timeout_s=LONGEST_S
+            self.shell, command, _SETTINGS, idle_timeout_s=self.idle_timeout_s, timeout_s=LONGEST_S
         ) as session:
             yield session
 

@@ -63,21 +63,23 @@ async def connected(
     command: Sequence[str],
     settings: Sequence[str],
     *,
-    patience_s: float,
+    idle_timeout_s: float,
     timeout_s: float,
 ) -> AsyncIterator[SqlSession]:
     """Connect with the client ``command``, and run the statements ``settings``.
 
     Raises:
-        DumpError: if the server refuses, or does not answer within ``patience_s``.
+        DumpError: if the server refuses, or does not answer within ``idle_timeout_s``.
     """
     async with shell.start(command, timeout_s=timeout_s) as process:
         session = SqlSession(process, command[0])
         try:
-            async with asyncio.timeout(patience_s):
+            async with asyncio.timeout(idle_timeout_s):
                 await session.rows(*settings)
         except TimeoutError:
-            message = f"The database server does not answer {command[0]} in {patience_s:.0f} s."
+            message = (
+                f"The database server does not answer {command[0]} in {idle_timeout_s:.0f} s."
+            )
             raise DumpError(message) from None
         yield session
 

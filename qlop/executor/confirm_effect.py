@@ -30,18 +30,18 @@ from qlop.pve.parsers.parse_resources import vmid_in
 from qlop.pve.parsers.payload import FormatError, rows_of
 from qlop.pve.parsers.upid import parse_upid
 
-PATIENCE = timedelta(seconds=60)
+TIMEOUT = timedelta(seconds=60)
 """An effect that is not visible a minute after its task will not appear later. A configuration is
 readable on all nodes within 0.2 s, and the list of guests is up to 10 s old."""
 
-REBOOT_PATIENCE = timedelta(minutes=2)
+REBOOT_TIMEOUT = timedelta(minutes=2)
 """The start after a reboot is another task. With much memory, a VM takes long to start."""
 
 SKEW = timedelta(minutes=1)
 """How much the clock of a node may be behind the clock of qlop. If they differ more, a backup may
 count as missing."""
 
-HA_PATIENCE = timedelta(minutes=30)
+HA_TIMEOUT = timedelta(minutes=30)
 """The HA manager starts its own task up to 20 s later. That task may be a migration."""
 
 _NEW_PROCESS = frozenset({Verb.REBOOT, Verb.RESTART})
@@ -69,7 +69,7 @@ async def wait_for_effect(
 
     None means that nothing is missing. After errors the guest is read again.
     """
-    patience_s = _patience(intended.verb, upid).total_seconds()
+    timeout_s = _timeout(intended.verb, upid).total_seconds()
     pause_s, waited_s = POLL_FIRST_S, 0.0
     while True:
         error_kind = ErrorKind.TRANSIENT
@@ -81,19 +81,19 @@ async def wait_for_effect(
                 error_kind = ErrorKind.AMBIGUOUS
         if not text:
             return None
-        if waited_s >= patience_s:
+        if waited_s >= timeout_s:
             return MissingEffect(message=text, error=error_kind)
         await clock.sleep(timedelta(seconds=pause_s))
         waited_s += pause_s
         pause_s = min(pause_s * 2, POLL_MAX_S)
 
 
-def _patience(verb: Verb, upid: Upid | None) -> timedelta:
+def _timeout(verb: Verb, upid: Upid | None) -> timedelta:
     parts = parse_upid(upid) if upid is not None else None
     # The tasks `hastart`, `hastop` and `hamigrate` only send a request (PVE/API2/Qemu.pm).
     if parts is not None and parts.verb.startswith("ha"):
-        return HA_PATIENCE
-    return REBOOT_PATIENCE if verb in _NEW_PROCESS else PATIENCE
+        return HA_TIMEOUT
+    return REBOOT_TIMEOUT if verb in _NEW_PROCESS else TIMEOUT
 
 
 async def _missing(  # noqa: C901 - one case for each effect

@@ -10,7 +10,7 @@ from qlop.pve.parsers.payload import FormatError, rows_of
 
 SEND_TIMEOUT_S = 60.0
 POLL = timedelta(seconds=3)
-PATIENCE = timedelta(minutes=5)
+TIMEOUT = timedelta(minutes=5)
 """The mode begins after about 20 s. It ends when the node has its lock again, up to 2 min later."""
 
 
@@ -32,7 +32,7 @@ async def wait_for_effect(api: PveApi, clock: Clock, action: EditObject) -> None
     Raises:
         PortError: if it does not show it in time.
     """
-    for _ in range(PATIENCE // POLL):
+    for _ in range(TIMEOUT // POLL):
         try:
             rows = rows_of(await api.call(read_calls.resources()))
         except (PortError, FormatError):

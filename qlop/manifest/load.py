@@ -15,7 +15,7 @@ from qlop.manifest.schema.documents import Cluster, ClusterSpec, zone_of
 from qlop.manifest.schema.validate import Entry, check_document
 from qlop.manifest.traffic import access, kinds
 from qlop.manifest.traffic.balancer_checks import check_references
-from qlop.manifest.traffic.equipment import Site
+from qlop.manifest.traffic.service_files import Site
 from qlop.manifest.yaml.document import digest_of, parse_file
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.desired.state import Desired, DesiredCluster
@@ -100,7 +100,7 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
     memory = _with_files_for_guests(tree, memory)
     plain = _services(entries, cluster, spec, memory, secrets)
     site = Site(cluster=spec, entries=entries, services=plain, secrets=secrets)
-    services = access.with_addresses(replace(site, services=kinds.equip(site)))
+    services = access.with_addresses(replace(site, services=kinds.add_generated_files(site)))
     findings.extend(access.check_probes(site))
     if sum(len(lowered.guests) for lowered in services.values()) > MAX_GUESTS:
         findings.append(_too_much(f"more than {MAX_GUESTS} guests in all manifests"))

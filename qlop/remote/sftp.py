@@ -15,7 +15,7 @@ from qlop.remote.login import Login
 
 Found = TypeVar("Found")
 
-PATIENCE_S: Final = 120.0
+IDLE_TIMEOUT_S: Final = 120.0
 """A busy disk of a NAS can take a minute to wake up."""
 PART_BYTES: Final = 1024 * 1024
 _OWN_DOTS: Final = frozenset({".", ".."})
@@ -116,7 +116,7 @@ class SftpFolder(FileStorage):
 
     async def _call(self, awaitable: Awaitable[Found]) -> Found:
         try:
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(IDLE_TIMEOUT_S):
                 return await awaitable
         except TimeoutError:
             raise PortError(ErrorKind.TRANSIENT, f"{self.title} does not respond") from None

@@ -21,7 +21,7 @@ async def probe(
 ) -> Answer:
     """Return whether ``server`` can connect to ``target``. Its own faults never count as silence."""
     if settings is None:
-        return Answer(reply=Reply.UNASKED, text="the setting probe_ssh is missing")
+        return Answer(reply=Reply.NOT_SENT, text="the setting probe_ssh is missing")
     account = login.Login(
         host=server[0],
         port=server[1],
@@ -35,10 +35,10 @@ async def probe(
                 # A lost SSH connection is silent, too. Any answer shows that it still works.
                 await asyncio.wait_for(_ping(connection), login.CONNECT_TIMEOUT_S)
     except PortError as error:
-        return Answer(reply=Reply.UNASKED, text=str(error))
+        return Answer(reply=Reply.NOT_SENT, text=str(error))
     except (asyncssh.Error, OSError) as error:
         return Answer(
-            reply=Reply.UNASKED,
+            reply=Reply.NOT_SENT,
             text=f"{server[0]} does not forward the connection: {login.brief(error)}",
         )
     return GOOD if is_open else Answer(reply=Reply.SILENT, text="no connection")

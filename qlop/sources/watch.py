@@ -11,7 +11,7 @@ from qlop.sources import files
 
 QUIET_MS = 20
 """Changes are reported when nothing was written for this time."""
-CROWD_MS = 500
+DEBOUNCE_MS = 500
 """While files change continuously (a checkout), changes are reported at least this often."""
 LOOK_S = 1.0
 """How often to check that the path still belongs to the watched directory.
@@ -47,7 +47,7 @@ async def _changes_of(root: Path, identity: _Identity) -> AsyncIterator[None]:
     async for batch in awatch(
         ours.root,
         watch_filter=ours,
-        debounce=CROWD_MS,
+        debounce=DEBOUNCE_MS,
         step=QUIET_MS,
         rust_timeout=int(LOOK_S * 1000),
         yield_on_timeout=True,

@@ -8,16 +8,16 @@ from qlop.ports import PortError
 from qlop.render.formats.line import printable
 from qlop.web.view import View
 
-PATIENCE = 3
+MISSED_INTERVALS_MAX = 3
 """After this number of intervals without a cycle, the daemon is not alive. After this number
 without a successful cycle, it is not ready."""
-PATIENCE_MIN = timedelta(seconds=45)
+TIMEOUT_MIN = timedelta(seconds=45)
 """The minimum for short intervals, because one observation may take this time."""
 
 
 def stale_after(view: View) -> timedelta:
     """Return the age after which a status is outdated."""
-    return max(PATIENCE * view.interval, PATIENCE_MIN)
+    return max(MISSED_INTERVALS_MAX * view.interval, TIMEOUT_MIN)
 
 
 def why_not_alive(view: View) -> str:

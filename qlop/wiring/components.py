@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from qlop.controller.fleet.member import FleetMember
 
 
-SEND_PATIENCE = timedelta(seconds=6)
+SEND_TIMEOUT = timedelta(seconds=6)
 """How long a stopping daemon waits for answers to its last calls. The whole stop takes less than
 ten seconds, so that systemd does not kill the daemon."""
 
@@ -119,7 +119,7 @@ class Components:
                 await self.loop.run()
                 if self.executor is not None:
                     self.executor.stop()
-                    await self.executor.await_sent(SEND_PATIENCE)
+                    await self.executor.await_sent(SEND_TIMEOUT)
                 raise _Stopped  # noqa: TRY301 - it leaves only the task group
         except* _Stopped:
             pass

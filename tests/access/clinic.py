@@ -22,7 +22,7 @@ from tests.simulated.api import InProcessApi
 from tests.simulated.prober import OWN_ADDRESS, SimProber
 from tests.virtual_time import VirtualClock, now_s
 
-WEB, WARD, OFFICE, STRANGER = "10.0.20.11", "10.0.30.5", "10.0.40.5", "192.0.2.9"
+WEB, WARD, OFFICE, OUTSIDER = "10.0.20.11", "10.0.30.5", "10.0.40.5", "192.0.2.9"
 GUESTS = {"web": WEB, "ward": WARD, "desk": OFFICE}
 GUEST = "/nodes/pve1/qemu/10000/firewall"
 GROUP = "/cluster/firewall/groups/qlop-web"
@@ -141,7 +141,7 @@ class Clinic:
             return {"qlop is locked out"}
         return {
             one
-            for one in (WARD, OFFICE, STRANGER)
+            for one in (WARD, OFFICE, OUTSIDER)
             if incoming.connect(world, world.guests[10000], one, WEB, port)
         }
 

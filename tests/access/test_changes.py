@@ -10,11 +10,11 @@ from qlop.model.plan.plan import PlannedObject
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from qlop.ports import ErrorKind, PortError
-from tests.access.clinic import GROUP, GUEST, OFFICE, STRANGER, WARD, manifests, running
+from tests.access.clinic import GROUP, GUEST, OFFICE, OUTSIDER, WARD, manifests, running
 
 pytestmark = pytest.mark.slow  # each test runs a daemon for some simulated minutes
 
-ALL = {WARD, OFFICE, STRANGER}
+ALL = {WARD, OFFICE, OUTSIDER}
 WRONG_WARDS = manifests("[wards]", wards="10.0.3.0/24")
 
 
@@ -107,7 +107,7 @@ async def test_changes_by_hand_are_corrected_unless_qlop_is_told_to_wait(tmp_pat
     async with running(tmp_path) as clinic:
         await clinic.enforce()
         for method, path, params in (
-            ("POST", "/cluster/firewall/ipset/qlop-web_v2_wards", {"cidr": STRANGER}),
+            ("POST", "/cluster/firewall/ipset/qlop-web_v2_wards", {"cidr": OUTSIDER}),
             ("POST", GROUP, {"type": "in", "action": "ACCEPT", "enable": "1"}),
             ("DELETE", "/cluster/firewall/ipset/qlop-web_v4_wards", {"force": "1"}),
             ("DELETE", f"{GUEST}/rules/0", {}),

@@ -104,4 +104,4 @@ def test_ssh_server_that_forbids_forwarding_proves_nothing(tmp_path: Path) -> No
 
         assert reply("restrict,port-forwarding", 22) is Reply.GOOD
         assert reply("restrict,port-forwarding", 81) is Reply.SILENT
-        assert reply("restrict", 81) is Reply.UNASKED
+        assert reply("restrict", 81) is Reply.NOT_SENT

@@ -71,7 +71,7 @@ def test_long_names_fit_into_pve_and_stay_different() -> None:
     [
         pytest.param(Reply.GOOD, Reply.SILENT, NOW, id="proved"),
         pytest.param(Reply.SILENT, Reply.SILENT, EARLIER, id="dead-service-proves-nothing"),
-        pytest.param(Reply.GOOD, Reply.UNASKED, EARLIER, id="dead-probe-proves-nothing"),
+        pytest.param(Reply.GOOD, Reply.NOT_SENT, EARLIER, id="dead-probe-proves-nothing"),
         pytest.param(Reply.GOOD, Reply.GOOD, None, id="connection-ends-the-proof"),
     ],
 )

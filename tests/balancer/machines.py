@@ -24,7 +24,7 @@ from qlop.pve.calls import file_script
 from qlop.pve.traffic import haproxy_socket
 
 WEB = ServiceName("web")
-PATIENCE_S = 60
+TIMEOUT_S = 60
 _NAME, _VMID, _VM, _NODE = GuestName("lb"), VmId(100), GuestKind.VM, NodeName("pve1")
 
 
@@ -97,7 +97,7 @@ class Application:
             request.close_connection = True
             return
         if path == "/slow":
-            self.finish.wait(PATIENCE_S)
+            self.finish.wait(TIMEOUT_S)
         body = str(request.headers.get_all("X-Forwarded-For") if path == "/client" else index)
         status = 500 if path == "/healthz" and index in self.sick else 200
         request.wfile.write(
@@ -140,7 +140,7 @@ def ask(address: str, *requests: str) -> list[str]:
     """Send requests such as ``GET /`` on one connection. Return each body, or else the status."""
     answers = []
     headers = {"Host": "WEB.example:80", "X-Forwarded-For": "forged"}
-    with contextlib.closing(http.client.HTTPConnection(address, timeout=PATIENCE_S)) as client:
+    with contextlib.closing(http.client.HTTPConnection(address, timeout=TIMEOUT_S)) as client:
         for method, path in map(str.split, requests):
             client.request(method, path, headers=headers)
             answer = client.getresponse()

@@ -21,7 +21,7 @@ pytestmark = [
     ),
 ]
 
-CARRIERS = {"https": OverHttps, "in-process": InProcess}
+TRANSPORTS = {"https": OverHttps, "in-process": InProcess}
 
 REQUIRED = {"status": 99.0, "texts": 97.0, "config": 97.0, "outcome": 99.0}
 """Minimum share in percent for answers about guests. Below it the simulator is not useful."""
@@ -36,12 +36,12 @@ OWN_FLOORS = ("node maintenance", "firewall")
 
 @pytest.mark.slow  # plays 3,900 exchanges: half a minute
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("carrier", CARRIERS)
+@pytest.mark.parametrize("carrier", TRANSPORTS)
 def test_answers_agree_with_recordings(carrier: str) -> None:
     """This is one test, because each worker would play the recordings again."""
     names = [story.name for story in recordings.STORIES if story.name not in OWN_FLOORS]
 
-    report = play_all(CARRIERS[carrier], names)
+    report = play_all(TRANSPORTS[carrier], names)
 
     sys.stdout.write(report.text())
     for question, floor in GUEST_FLOORS.items():

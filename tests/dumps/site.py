@@ -45,7 +45,7 @@ class Guest:
     server: Server
 
     def using(
-        self, work: Callable[[DatabaseServer], Awaitable[Found]], *, patience_s: float = 60
+        self, work: Callable[[DatabaseServer], Awaitable[Found]], *, idle_timeout_s: float = 60
     ) -> Found:
         """Do something with its database server, over SSH."""
 
@@ -53,8 +53,8 @@ class Guest:
             shell = SshGuestShell(self.node.login("lis-db"))
             try:
                 if self.server.engine == "postgresql":
-                    return await work(Postgresql(shell, patience_s))
-                return await work(Mariadb(shell, patience_s))
+                    return await work(Postgresql(shell, idle_timeout_s))
+                return await work(Mariadb(shell, idle_timeout_s))
             finally:
                 await shell.close()
 
@@ -68,7 +68,7 @@ class Pair:
     source: Guest
     test: Guest
 
-    def take(self, root: Path, *databases: str, patience_s: float = 60) -> StoredDump:
+    def take(self, root: Path, *databases: str, idle_timeout_s: float = 60) -> StoredDump:
         """Take a dump, and return what its folder says of it."""
         request = Request(
             guest="lis-db",
@@ -77,7 +77,9 @@ class Pair:
             recipients=RECIPIENTS,
         )
         folder = folder_in(root)
-        self.source.using(lambda server: take(request, server, folder), patience_s=patience_s)
+        self.source.using(
+            lambda server: take(request, server, folder), idle_timeout_s=idle_timeout_s
+        )
         return dumps_in(root)[-1]
 
     def verify(self, root: Path, dump: StoredDump, key: str = TEST_KEY) -> str:

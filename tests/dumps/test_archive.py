@@ -213,7 +213,7 @@ from qlop.dumps.directory import Directory
 from qlop.ports import PortError
 
 async def read():
-    root = Directory(pathlib.Path(sys.argv[1]), patience_s=0.2)
+    root = Directory(pathlib.Path(sys.argv[1]), idle_timeout_s=0.2)
     try:
         await DumpFolder(root, "hospital/lis", lambda: datetime.datetime.now(datetime.UTC)).read()
     except PortError as error:

@@ -275,7 +275,7 @@ def test_wrong_password_leaves_no_dump(pair: Pair, tmp_path: Path) -> None:
 
 def test_hanging_server_leaves_no_dump(pair: Pair, tmp_path: Path) -> None:
     with pair.source.server.hanging(), pytest.raises(DumpError, match="does not answer"):
-        pair.take(tmp_path, patience_s=1)
+        pair.take(tmp_path, idle_timeout_s=1)
 
     assert dumps_in(tmp_path) == ()
 

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from types import TracebackType
 from typing import Self
 
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 _COLOR = re.compile(r"\x1b\[[\d;]*m")
 
 
@@ -54,7 +54,7 @@ class PseudoTerminal:
 
     def wait_for(self, text: str) -> str:
         """Return everything that was shown since the last call, up to ``text``."""
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + TIMEOUT_S
         while text not in self.text[self._seen :]:
             assert time.monotonic() < deadline, f"{text!r} is missing in: {self.text}"
             assert self._read(), f"the command has ended without {text!r}: {self.text}"
@@ -64,7 +64,7 @@ class PseudoTerminal:
 
     def paste(self, text: str) -> None:
         """Type ``text`` once the terminal no longer shows what is typed."""
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + TIMEOUT_S
         while termios.tcgetattr(self._leader)[3] & termios.ECHO:
             assert time.monotonic() < deadline, "the terminal still shows what is typed"
             select.select([], [], [], 0.01)
@@ -76,10 +76,10 @@ class PseudoTerminal:
 
     def exit_code(self) -> int:
         """Wait for the end, and return the exit code."""
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + TIMEOUT_S
         while self._read():
             assert time.monotonic() < deadline, f"the command does not end: {self.text}"
-        return self.process.wait(PATIENCE_S)
+        return self.process.wait(TIMEOUT_S)
 
     def _read(self) -> bool:
         """Read what is shown. Return false at the end."""

@@ -43,7 +43,7 @@ SECRET = "11111111-2222-3333-4444-555555555555"
 """The secret of the API token. It must not appear in any log, page, journal or plan."""
 
 LATE_S = 3600.0
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 """Long enough for a busy machine. Only something that hangs takes longer."""
 POLL_S = 0.03
 
@@ -351,13 +351,13 @@ class Daemon:
     def kill(self) -> None:
         """Kill the daemon."""
         self.process.send_signal(signal.SIGKILL)
-        self.process.wait(PATIENCE_S)
+        self.process.wait(TIMEOUT_S)
 
     def terminate(self) -> float:
         """Stop the daemon, and return how many seconds that took."""
         started = time.monotonic()
         self.process.send_signal(signal.SIGTERM)
-        assert self.process.wait(PATIENCE_S) == 0, self.log()
+        assert self.process.wait(TIMEOUT_S) == 0, self.log()
         return time.monotonic() - started
 
 
@@ -404,7 +404,7 @@ def free_port() -> int:
 def wait_until(
     condition: Callable[[], object],
     *,
-    within_s: float = PATIENCE_S,
+    within_s: float = TIMEOUT_S,
     why: Callable[[], object] = str,
 ) -> None:
     """Wait until ``condition`` is true.

@@ -15,8 +15,8 @@ from pvesim.cluster import Cluster
 from pvesim.http import tls
 from pvesim.http.server import SimServer
 from tests.e2e.served import (
-    PATIENCE_S,
     PREAMBLE,
+    TIMEOUT_S,
     Daemon,
     Site,
     managed_vm,
@@ -273,7 +273,7 @@ def test_invalid_journal_is_refused_and_not_changed(site: Site, content: bytes, 
     site.journal.write_bytes(content)
 
     with run_daemon(site) as daemon:
-        assert daemon.process.wait(PATIENCE_S) == 1
+        assert daemon.process.wait(TIMEOUT_S) == 1
     log = daemon.log()
     assert word in log
     assert "It was not changed" in log

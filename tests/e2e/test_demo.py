@@ -23,7 +23,7 @@ pytestmark = [
 ]
 
 
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 
 
 def daemons(home: Path) -> list[str]:
@@ -92,14 +92,14 @@ def test_signal_stops_the_demo_and_its_daemon(tmp_path: Path, number: signal.Sig
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,
     )
-    until_s = time.monotonic() + PATIENCE_S
+    until_s = time.monotonic() + TIMEOUT_S
     while not (started := daemons(home)) and time.monotonic() < until_s:
         threading.Event().wait(0.1)
 
     demo.send_signal(number)
 
     assert started
-    assert demo.wait(PATIENCE_S) == 0
+    assert demo.wait(TIMEOUT_S) == 0
     assert daemons(home) == []
 
 
@@ -113,7 +113,7 @@ def test_edited_manifests_are_kept_when_the_demo_ends(tmp_path: Path, *, edited:
         stderr=subprocess.PIPE,
         text=True,
     )
-    until_s = time.monotonic() + PATIENCE_S
+    until_s = time.monotonic() + TIMEOUT_S
     while not daemons(tmp_path) and time.monotonic() < until_s:
         threading.Event().wait(0.1)
     (home,) = tmp_path.glob("qlop-demo-*")
@@ -122,7 +122,7 @@ def test_edited_manifests_are_kept_when_the_demo_ends(tmp_path: Path, *, edited:
         (manifests / "cluster.yaml").write_text("# mine")
 
     demo.terminate()
-    _, errors = demo.communicate(timeout=PATIENCE_S)
+    _, errors = demo.communicate(timeout=TIMEOUT_S)
 
     assert (f"Your edited manifests are kept in {manifests}" in errors.replace("\n", "")) is edited
     assert list(home.glob("*")) == ([manifests] if edited else [])

@@ -12,8 +12,8 @@ from pvesim.core.faults import Effect, Fault
 from pvesim.http.server import SimServer
 from qlop.model.history.folds.fold import fold
 from tests.e2e.served import (
-    PATIENCE_S,
     PREAMBLE,
+    TIMEOUT_S,
     Daemon,
     Site,
     free_port,
@@ -139,7 +139,7 @@ def test_action_is_not_repeated_after_the_disk_was_full(site: Site) -> None:
 def test_daemon_ends_with_a_message_if_the_disk_is_full_at_the_start(site: Site) -> None:
     site.journal.parent.mkdir()
     with run_daemon(site, QLOP_JOURNAL="/dev/full/journal.sqlite3") as daemon:
-        assert daemon.process.wait(PATIENCE_S) == 1
+        assert daemon.process.wait(TIMEOUT_S) == 1
     assert "/dev/full" in daemon.log()
     assert site.cluster.changes == []
 

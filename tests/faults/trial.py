@@ -45,7 +45,7 @@ UNDONE_BY_POWER_CUT = frozenset({Verb.START, Verb.RESUME, Verb.REBOOT, Verb.SHUT
 """Actions that a power failure undoes or makes unnecessary."""
 
 
-ANSWERLESS = frozenset({Effect.PIPE, Effect.HALF, Effect.LOSE})
+WITHOUT_ANSWER = frozenset({Effect.PIPE, Effect.HALF, Effect.LOSE})
 """Faults in which the call is carried out, but its answer is lost."""
 
 
@@ -249,7 +249,7 @@ def wrong_count(prepared: PreparedCase, faults: Sequence[Fault]) -> list[str]:
     if Effect.NODE_DOWN in effects:
         least = 0
         most = 2 if prepared.case.verb in UNDONE_BY_POWER_CUT else 1
-    if prepared.case.verb is Verb.REGENERATE and effects & ANSWERLESS:
+    if prepared.case.verb is Verb.REGENERATE and effects & WITHOUT_ANSWER:
         # PVE does not show whether the drive was updated, so qlop repeats the call.
         most += sum(fault.hits for fault in faults)
     if prepared.case.orders:

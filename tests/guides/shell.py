@@ -12,7 +12,7 @@ from pathlib import Path
 
 from tests.guides import not_run
 
-PATIENCE_S = 240
+TIMEOUT_S = 240
 _CHANGES_SYSTEM = re.compile(r"(adduser|useradd|usermod|dpkg|apt|apt-get|sudo) ")
 _SYSTEM_PATH = re.compile(r"(?<![\w./:}-])/(?:etc|home|mnt|opt|root|srv|var|usr/local)/")
 
@@ -72,7 +72,7 @@ class Shell:
             start_new_session=True,
         ) as process:
             try:
-                output, _ = process.communicate(timeout=PATIENCE_S)
+                output, _ = process.communicate(timeout=TIMEOUT_S)
             finally:
                 os.close(keyboard)
                 os.close(terminal)

@@ -20,7 +20,7 @@ from typing_extensions import override
 
 from qlop.cli.demo import demo_monitoring
 from qlop.cli.demo.demo_monitoring import Changes, Monitoring
-from tests.e2e.served import PATIENCE_S, wait_until
+from tests.e2e.served import TIMEOUT_S, wait_until
 
 
 @dataclass(slots=True, kw_only=True)
@@ -67,7 +67,7 @@ def query(prometheus: str, expression: str) -> list[dict[str, Any]]:
     """Return the series of a query. There are none while Prometheus starts."""
     url = f"{prometheus}/api/v1/query?{urllib.parse.urlencode({'query': expression})}"
     try:
-        with urllib.request.urlopen(url, timeout=PATIENCE_S) as answer:
+        with urllib.request.urlopen(url, timeout=TIMEOUT_S) as answer:
             return list(json.load(answer)["data"]["result"])
     except urllib.error.HTTPError as error:
         with error:
@@ -104,7 +104,7 @@ class Servers:
         """Wait until such an alert was sent, and return it."""
         wait_until(
             lambda: self.sent(status, alert, **labels),
-            within_s=2 * PATIENCE_S,
+            within_s=2 * TIMEOUT_S,
             why=lambda: self.query("ALERTS or up"),
         )
         return self.sent(status, alert, **labels)[-1]

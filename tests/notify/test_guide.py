@@ -120,7 +120,7 @@ def test_news_survives_a_hanging_mail_server_and_a_restart(
         )
 
         with socket.create_server(("127.0.0.1", port)) as hanging, run_daemon(site) as daemon:
-            hanging.settimeout(served.PATIENCE_S)
+            hanging.settimeout(served.TIMEOUT_S)
             with hanging.accept()[0]:
                 wait_until(lambda: "notification sent" in daemon.log(), why=daemon.log)
                 shown += everything_shown(site, daemon)

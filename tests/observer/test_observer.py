@@ -9,7 +9,7 @@ from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
-from qlop.observer.cluster.guest_reader import UNSURE_MAX
+from qlop.observer.cluster.guest_reader import REREADS_MAX
 from qlop.ports import Json
 from tests.observer.fake_cluster import (
     EPOCH,
@@ -78,16 +78,16 @@ async def test_idle_observation_needs_four_calls_for_any_number_of_guests(guests
 
 async def test_guest_that_may_change_without_a_sign_is_read_every_time() -> None:
     """Their number is limited, because each one needs calls."""
-    cluster = Cluster(guests=UNSURE_MAX + 4)
+    cluster = Cluster(guests=REREADS_MAX + 4)
     reader, _ = await observed_once(cluster)
 
     await reader.observe(replace(NO_EXTRAS, reread=frozenset({VmId(101)})))
     asked = cluster.counted()
     assert (asked[path(101, "pending")], path(100, "pending") in asked) == (1, False)
 
-    all_guests = frozenset(VmId(100 + number) for number in range(UNSURE_MAX + 4))
+    all_guests = frozenset(VmId(100 + number) for number in range(REREADS_MAX + 4))
     await reader.observe(replace(NO_EXTRAS, reread=all_guests))
-    assert sum(one.endswith("/pending") for one in cluster.counted()) == UNSURE_MAX
+    assert sum(one.endswith("/pending") for one in cluster.counted()) == REREADS_MAX
 
 
 async def test_configuration_that_a_plan_needs_is_read_again() -> None:

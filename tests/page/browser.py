@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 from playwright.sync_api import Browser, ConsoleMessage, Page, Request, expect, sync_playwright
 
-PATIENCE_MS = 90_000
+TIMEOUT_MS = 90_000
 DESKTOP: dict[str, Any] = {"viewport": {"width": 1280, "height": 900}}
 PHONE: dict[str, Any] = {
     "viewport": {"width": 390, "height": 844},
@@ -33,7 +33,7 @@ def chromium() -> Iterator[Browser]:
     """Run the browser, without its sandbox, which works neither for root nor in a chroot."""
     program = shutil.which("chromium")
     assert program is not None, "Chromium is missing: apt-get install chromium"
-    expect.set_options(timeout=PATIENCE_MS)
+    expect.set_options(timeout=TIMEOUT_MS)
     with sync_playwright() as driver:
         yield driver.chromium.launch(executable_path=program, args=_ARGUMENTS)
 
@@ -74,7 +74,7 @@ def visiting(browser: Browser, url: str, **options: Any) -> Iterator[Visit]:
     """Open a page. Fail afterwards if it has logged an error, or asked another server."""
     usual = {**DESKTOP, "locale": "en-US", "timezone_id": "America/Lima"}  # not the site's zone
     with contextlib.closing(browser.new_context(**{**usual, **options})) as context:
-        context.set_default_timeout(PATIENCE_MS)
+        context.set_default_timeout(TIMEOUT_MS)
         visit = Visit(context.new_page(), urlsplit(url).netloc)
 
         def logged(message: ConsoleMessage) -> None:

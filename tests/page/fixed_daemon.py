@@ -17,7 +17,7 @@ from qlop.web import server
 from qlop.web.listening import Port, listening
 from qlop.web.tokens import Tokens
 from qlop.web.view import Control, View
-from tests.e2e.served import PATIENCE_S
+from tests.e2e.served import TIMEOUT_S
 from tests.render import worlds
 from tests.web.views import VIEW
 
@@ -51,7 +51,7 @@ def serving(control: Control, tokens: Path = Path("/nowhere")) -> Iterator[str]:
     with ThreadPoolExecutor() as pool:
         served = pool.submit(asyncio.run, serve())
         try:
-            yield f"http://127.0.0.1:{port.result(PATIENCE_S)}/"
+            yield f"http://127.0.0.1:{port.result(TIMEOUT_S)}/"
         finally:
             end.set_result(None)
             served.result()

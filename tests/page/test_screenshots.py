@@ -26,7 +26,7 @@ def images(tmp_path: Path) -> Path:
     return Path(os.environ.get("QLOP_TEST_SCREENSHOTS", tmp_path))
 
 
-def photograph(visit: Visit, file: Path, *, height: int = 4000) -> None:
+def save_screenshot(visit: Visit, file: Path, *, height: int = 4000) -> None:
     visit.page.mouse.move(0, 0)
     visit.page.screenshot(
         path=file, full_page=True, clip={"x": 0, "y": 0, "width": 1280, "height": height}
@@ -43,18 +43,18 @@ def test_page_follows_a_day_without_a_reload(
         expect(title).to_have_text("Nothing is down")
         expect(page.get_by_role("cell", name="Running")).to_have_count(12)
         expect(page.get_by_role("cell", name="4 hours ago")).to_have_count(12)
-        photograph(visit, images / "page-light.png")
+        save_screenshot(visit, images / "page-light.png")
 
         declare(hospital.site, simrs=6)
         expect(page.get_by_role("button", name="Approve: simrs")).to_be_visible()
         page.get_by_role("button", name="Dark colors").click()
-        photograph(visit, images / "page-dark.png", height=1000)
+        save_screenshot(visit, images / "page-dark.png", height=1000)
         page.get_by_role("button", name="Dark colors").click()
 
         page.get_by_role("link", name="simrs", exact=True).click()
         expect(page.locator("canvas")).to_have_count(3)
         expect(page.get_by_role("region", name="Last changes")).to_contain_text("succeeded")
-        photograph(visit, images / "page-guest.png")
+        save_screenshot(visit, images / "page-guest.png")
 
         hospital.site.do("node pve3 down")
         hospital.site.do(f"guest {VMIDS['pharmacy']} hang")
@@ -63,7 +63,7 @@ def test_page_follows_a_day_without_a_reload(
         expect(page.locator(".summary").get_by_role("heading", level=2)).to_have_text(
             ["Node pve3 is offline", "pharmacy fails its health checks"]
         )
-        photograph(visit, images / "page-node-down.png", height=1000)
+        save_screenshot(visit, images / "page-node-down.png", height=1000)
         status = hospital.site.qlop("status").stdout
         assert "Down: Node pve3 is offline. Its guests: assets, bpjs-bridge, laboratory" in status
         assert "Down: Guest pharmacy is unhealthy. agent: " in status
@@ -71,10 +71,10 @@ def test_page_follows_a_day_without_a_reload(
         with visiting(browser, hospital.url, **PHONE, locale="id-ID") as phone:
             phone.sign_in(hospital.reader)
             expect(phone.page).to_have_title("1 node offline, 4 guest terganggu · hospital")
-            photograph(phone, images / "page-phone.png", height=844)
+            save_screenshot(phone, images / "page-phone.png", height=844)
             phone.page.get_by_role("link", name="simrs", exact=True).tap()
             expect(phone.page.locator("canvas")).to_have_count(3)
-            photograph(phone, tmp_path / "phone-guest.png")
+            save_screenshot(phone, tmp_path / "phone-guest.png")
 
         visit.may_fail_to_load = True
         hospital.daemon.kill()
@@ -82,7 +82,7 @@ def test_page_follows_a_day_without_a_reload(
         expect(page.get_by_role("cell", name="Unknown", exact=True)).to_have_count(12)
         expect(page.get_by_text("Online", exact=True)).to_have_count(0)
         expect(page.get_by_role("button", name="Approve: simrs")).to_be_disabled()
-        photograph(visit, tmp_path / "gone.png")
+        save_screenshot(visit, tmp_path / "gone.png")
 
 
 def test_large_cluster_is_searched_with_small_updates(browser: Browser, images: Path) -> None:
@@ -91,7 +91,7 @@ def test_large_cluster_is_searched_with_small_updates(browser: Browser, images: 
         expect(page.get_by_role("heading", level=1)).to_have_text(
             "1 node is offline, 150 guests are down"
         )
-        photograph(visit, images / "page-3000-guests.png", height=1800)
+        save_screenshot(visit, images / "page-3000-guests.png", height=1800)
         assert len(page.request.get(f"{url}page/overview").body()) < 50_000
 
         page.get_by_role("button", name="Next").click()
@@ -128,6 +128,6 @@ def test_page_shows_all_clusters_by_ring(browser: Browser, images: Path) -> None
         states = ["lab Something is", "hospital Nothing is", "bantul Needs", "sleman Unknown"]
         expect(rows).to_contain_text([*states, "wates Unknown"])
         expect(rows.get_by_role("link")).to_have_text(["hospital"])
-        photograph(visit, images / "page-fleet.png")
+        save_screenshot(visit, images / "page-fleet.png")
         visit.page.set_viewport_size(PHONE["viewport"])
         visit.check_accessibility()

@@ -22,7 +22,7 @@ REPLICAS = ("simrs-1", "simrs-2", "simrs-3")
 BALANCED = f"http://{ADDRESS}"
 DIRECT = "http://10.10.20.11:8080"
 _APPLICATION = ROOT / "desired-state" / "provision" / "web"
-_PATIENCE_S = 240.0
+_TIMEOUT_S = 240.0
 _TIMING = Timing(
     start_s=0.2,
     stop_s=0.1,
@@ -105,7 +105,7 @@ class Experiment:
         _declare(self.real, cores=3)
         wait_until(
             lambda: before.isdisjoint(map(self.real.guests.machine, REPLICAS)),
-            within_s=_PATIENCE_S,
+            within_s=_TIMEOUT_S,
             why=self._status,
         )
         self.settle()
@@ -163,7 +163,7 @@ class Experiment:
             active = 'haproxy_backend_active_servers{proxy="simrs"}'
             return self.daemon.is_converged() and self.metric(active) == len(REPLICAS)
 
-        wait_until(is_settled, within_s=_PATIENCE_S, why=self._status)
+        wait_until(is_settled, within_s=_TIMEOUT_S, why=self._status)
 
     def _status(self) -> str:
         return self.real.site.qlop("status").stdout

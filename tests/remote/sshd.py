@@ -16,7 +16,7 @@ from qlop.remote.login import Login
 from qlop.settings.connections import SshSettings
 
 SSHD = shutil.which("sshd", path="/usr/sbin:/usr/local/sbin:/usr/bin")
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 VERSION = '{\n"starttime": 1,\n"vmlist": 7\n}\n'
 VMLIST = (
     '{\n"version": 7,\n"ids": {\n"100": { "node": "pve1", "type": "qemu", "version": 3 }}\n\n}\n'
@@ -68,7 +68,7 @@ class Node:
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
         )
-        until_s = time.monotonic() + PATIENCE_S
+        until_s = time.monotonic() + TIMEOUT_S
         while self.process.poll() is None and time.monotonic() < until_s:
             with (
                 contextlib.suppress(OSError),

@@ -165,8 +165,8 @@ def _claim(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
 def _not_ours(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     assert seen.source is not None
     builder = PlanBuilder(seen.source)
-    assert not claims.why_ours(builder, VmId(int(what)))
-    return [*claims.disowning(builder, VmId(int(what)), sign)]
+    assert not claims.why_managed(builder, VmId(int(what)))
+    return [*claims.not_ours_orders(builder, VmId(int(what)), sign)]
 
 
 def _rename(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
@@ -176,17 +176,17 @@ def _rename(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     old, new = map(ServiceName, what.split("="))
     guests = rename.guests_of(builder, old)
     assert not rename.why_not_renamed(builder, old, new, guests)
-    return [Rename(**_for_good(sign), old=old, new=new, guests=guests)]
+    return [Rename(**_without_end(sign), old=old, new=new, guests=guests)]
 
 
 def _rename_cluster(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     assert seen.source is not None
     old, new = map(ClusterName, what.split("="))
     guests = rename.guests_of_cluster(PlanBuilder(seen.source), old)
-    return [RenameCluster(**_for_good(sign), old=old, new=new, guests=guests)]
+    return [RenameCluster(**_without_end(sign), old=old, new=new, guests=guests)]
 
 
-def _for_good(sign: Sign) -> Head:
+def _without_end(sign: Sign) -> Head:
     head = sign()
     head["until"] = NO_END
     return head
@@ -217,7 +217,7 @@ def _drain(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     assert seen.plan is not None
     node, _, more = what.partition("+")
     unmanaged = unmanaged_on(NodeName(node), seen.source, seen.plan) if more else {}
-    return [Drain(**_for_good(sign), node=NodeName(node), unmanaged=unmanaged)]
+    return [Drain(**_without_end(sign), node=NodeName(node), unmanaged=unmanaged)]
 
 
 def _undrain(sign: Sign, what: str, seen: CycleResult) -> list[Order]:

@@ -15,7 +15,7 @@ pytestmark = [
     pytest.mark.slow,  # waits for notifications of the kernel
     pytest.mark.timeout(180),
 ]
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 AGAIN_S = 1.0
 """After this time, a change that was too early to be noticed is repeated."""
 
@@ -28,7 +28,7 @@ class Changes:
 
     async def wait(self, change: Callable[[], object] = tuple) -> None:
         """Wait until a change is noticed. Until then, make ``change`` again and again."""
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + TIMEOUT_S
         while True:
             try:
                 await asyncio.wait_for(self.noticed.get(), AGAIN_S)

@@ -102,14 +102,14 @@ class Cluster:
         try:
             self._check_reachable(contacted)
             if request.waited_s == 0:
-                injection.strike_before(self.world, api_call)
+                injection.inject_before(self.world, api_call)
                 self._check_reachable(contacted)
             response = self.respond(request)
         except ApiError as error:
             response = error.response()
         if response.blocked:
             return response
-        return injection.strike_after(self.world, response, api_call)
+        return injection.inject_after(self.world, response, api_call)
 
     def respond(self, request: SimRequest) -> SimResponse:
         """Answer ``request`` now, without the effects of active faults."""

@@ -35,7 +35,7 @@ async def check(api: PveApi, settings: Settings, desired: Desired | None) -> lis
 async def _probe(settings: Settings, name: str, network: Network) -> CheckResult:
     server, itself = (network.ssh_host, network.ssh_port), ("127.0.0.1", network.ssh_port)
     answer = await ssh_probe.probe(settings.probe_ssh, server, itself, TIMEOUT_S)
-    if answer.reply is Reply.UNASKED:
+    if answer.reply is Reply.NOT_SENT:
         return warning(
             f"The probe of network {name} can't run: {answer.text}", "See docs/access.md."
         )

@@ -24,7 +24,7 @@ DEADLINE_S = 120.0
 COMMAND_DEADLINE_S = 60.0
 """The time limit of a read for a command, while a person waits."""
 
-PATIENCE_S = 1.0
+TIMEOUT_S = 1.0
 """How long a cycle waits for a read. Then it continues with the last valid revision."""
 
 RESTART_PAUSE_S = 5.0
@@ -109,15 +109,15 @@ class ManifestProcess:
         if worker.deadline is None:
             self._set_deadline(worker)
         if not is_late:
-            await self._wait(worker, self._deadline_s if is_first else PATIENCE_S)
+            await self._wait(worker, self._deadline_s if is_first else TIMEOUT_S)
         return self._kept.in_force
 
-    async def _wait(self, worker: _Worker, patience_s: float) -> None:
+    async def _wait(self, worker: _Worker, timeout_s: float) -> None:
         """Wait until all requests so far are answered, or until the process has ended."""
         number = worker.requests
         self._waiting += 1
         try:
-            async with asyncio.timeout(patience_s):
+            async with asyncio.timeout(timeout_s):
                 while worker is self._worker and worker.answered < number:
                     await self._arrived.wait()
         except TimeoutError:

@@ -15,7 +15,7 @@ from qlop.controller.moving_in.machine import Machine
 from qlop.controller.moving_in.server_record import Database
 from qlop.dumps import restore
 from qlop.dumps.database_server import (
-    PATIENCE_S,
+    IDLE_TIMEOUT_S,
     DatabaseServer,
     Feed,
     Purpose,
@@ -84,7 +84,7 @@ async def copy(
     if isinstance(old, Postgresql):
         # Unlike ``dump_accounts``, this includes the password of the administrator.
         dumping = ("pg_dumpall", "--no-password", "--globals-only")
-        await store_output(old.shell, dumping, _into(new.load_accounts), PATIENCE_S)
+        await store_output(old.shell, dumping, _into(new.load_accounts), IDLE_TIMEOUT_S)
     for name in await old.databases():
         dumped = await old.dump(name, _into(await _loader(old, new, name)))
         found = await new.count(name)

@@ -52,7 +52,7 @@ def judge(status: AccessStatus, answers: Answers, now: datetime) -> AccessProbed
             if path.place.name == INTERNET
             else (path.address, path.port) in listening
         )
-        if answer.reply is Reply.UNASKED:
+        if answer.reply is Reply.NOT_SENT:
             unproven.append(f"{path.title}: {answer.text}")
         elif not is_up:
             unproven.append(f"{path.title}: no probe can connect, so the service may be down")

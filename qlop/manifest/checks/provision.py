@@ -38,13 +38,13 @@ def check_software(
         yield from _check_paths(origins, part, files)
         yield from _check_sizes(origins, files_of(part, files), over_ssh=over_ssh)
         yield from _check_variables(origins, part)
-        yield from _check_way(origins, spec, _AT, over_ssh=over_ssh)
+        yield from _check_connection(origins, spec, _AT, over_ssh=over_ssh)
     elif part is not None and part.playbooks is None:
         message = "provision has neither playbooks nor a script, so nothing runs"
         yield origins.warning(_AT, "no-effect", message, "if this is intended: playbooks: []")
     if updates is not None and updates.enabled is not False:
         yield from _check_updates(origins, updates, cluster)
-        yield from _check_way(origins, spec, ("osUpdates",), over_ssh=over_ssh)
+        yield from _check_connection(origins, spec, ("osUpdates",), over_ssh=over_ssh)
 
 
 def _check_keys(origins: ValueOrigins, spec: ServiceSpec, part: Provision) -> Iterator[Finding]:
@@ -112,7 +112,7 @@ def _check_variables(origins: ValueOrigins, part: Provision) -> Iterator[Finding
             yield origins.error(at, "secret-in-manifest", message, hint)
 
 
-def _check_way(
+def _check_connection(
     origins: ValueOrigins, spec: ServiceSpec, at: Path, *, over_ssh: bool
 ) -> Iterator[Finding]:
     if over_ssh:

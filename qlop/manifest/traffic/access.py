@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from qlop.manifest.lower.traffic.networks import lower_networks
 from qlop.manifest.lower_service import Lowered
-from qlop.manifest.traffic.equipment import Site, origins_of, with_findings
 from qlop.manifest.traffic.published import HTTP_PORT, HTTPS_PORT
+from qlop.manifest.traffic.service_files import Site, origins_of, with_findings
 from qlop.model.desired.traffic.access import (
     EVERY_ADDRESS,
     INTERNET,

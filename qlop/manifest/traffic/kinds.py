@@ -7,7 +7,7 @@ from qlop.manifest.inherit import merge
 from qlop.manifest.lower_service import Lowered
 from qlop.manifest.schema.validate import Entry
 from qlop.manifest.traffic import load_balancer, vpn
-from qlop.manifest.traffic.equipment import Site, with_findings
+from qlop.manifest.traffic.service_files import Site, with_findings
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.finding import Finding
 
@@ -18,13 +18,15 @@ class Kind:
 
     defaults: Callable[[Entry], Mapping[str, Yaml]]
     """Return settings for the guests. They override profiles, but not ``spec.guest``."""
-    equip: Callable[[Entry, Lowered, Site], Lowered]
+    add_generated_files: Callable[[Entry, Lowered, Site], Lowered]
     """Return the service with its files, or with findings."""
 
 
 KINDS: Mapping[str, Kind] = {
-    "Vpn": Kind(defaults=lambda _: {"onBoot": True}, equip=vpn.equip),
-    "LoadBalancer": Kind(defaults=load_balancer.defaults, equip=load_balancer.equip),
+    "Vpn": Kind(defaults=lambda _: {"onBoot": True}, add_generated_files=vpn.add_generated_files),
+    "LoadBalancer": Kind(
+        defaults=load_balancer.defaults, add_generated_files=load_balancer.add_generated_files
+    ),
 }
 
 _REQUIRED: Mapping[str, Yaml] = {"type": "vm", "agent": {"enabled": True}}
@@ -36,14 +38,14 @@ def service_entries(entries: Iterable[Entry]) -> list[Entry]:
     return [replace(one, kind="Service", guest=_guest(one)) for one in first.values()]
 
 
-def equip(site: Site) -> dict[str, Lowered]:
+def add_generated_files(site: Site) -> dict[str, Lowered]:
     """Return all services, with their generated files."""
     services = dict(site.services)
     for entry in site.entries:
         lowered = services.get(entry.name) if entry.kind in KINDS else None
         if lowered and lowered.guests and lowered.origins.entry.document is entry.document:
             checked = with_findings(lowered, _check_guest(entry, lowered))
-            services[entry.name] = KINDS[entry.kind].equip(entry, checked, site)
+            services[entry.name] = KINDS[entry.kind].add_generated_files(entry, checked, site)
     return services
 
 

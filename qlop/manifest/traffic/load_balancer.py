@@ -9,14 +9,14 @@ from qlop.manifest.schema.validate import Entry
 from qlop.manifest.traffic import (
     balancer_checks,
     certificates,
-    equipment,
     generated,
     haproxy,
     keepalived,
     published,
+    service_files,
     waf_files,
 )
-from qlop.manifest.traffic.equipment import Site
+from qlop.manifest.traffic.service_files import Site
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.traffic.balancer import STATUS_PORT, Balancer
@@ -32,17 +32,19 @@ def defaults(_: Entry) -> Mapping[str, Yaml]:
     }
 
 
-def equip(entry: Entry, lowered: Lowered, site: Site) -> Lowered:
+def add_generated_files(entry: Entry, lowered: Lowered, site: Site) -> Lowered:
     """Return the service of a load balancer with its files, or with findings."""
     settings = {key: value for key, value in entry.spec.items() if key != "guest"}
     spec = BalancerSettings.model_validate(settings)
     services = published.published_by(entry.name, site)
     findings = [
-        *balancer_checks.check_balancer(equipment.origins_of(entry), spec, lowered, site.secrets),
+        *balancer_checks.check_balancer(
+            service_files.origins_of(entry), spec, lowered, site.secrets
+        ),
         *balancer_checks.check_published(spec, services, site.secrets),
     ]
     if findings:
-        return equipment.with_findings(lowered, findings)
+        return service_files.with_findings(lowered, findings)
     addresses = [static_address(guest) for guest in lowered.guests]
     challenged = addresses if spec.acme is not None and spec.acme.dns is None else []
     packages, units = ["haproxy", "socat", "openssl", "iproute2"], ["haproxy"]
@@ -66,7 +68,7 @@ def equip(entry: Entry, lowered: Lowered, site: Site) -> Lowered:
         routes=tuple(one.route for one in services),
     )
     modes = tuple((name, part.mode) for name, part in wafs.items())
-    return equipment.with_files(
+    return service_files.with_files(
         replace(lowered, service=replace(lowered.service, balancer=balancer, waf_modes=modes)),
         (generated.packages("balancer", packages), *files, generated.enabled("balancer", units)),
     )

@@ -4,7 +4,7 @@ from dataclasses import dataclass, replace
 
 from qlop.manifest.lower_service import Lowered
 from qlop.manifest.schema.traffic.balancer import Publish
-from qlop.manifest.traffic.equipment import Site
+from qlop.manifest.traffic.service_files import Site
 from qlop.model.desired.traffic.balancer import Route
 from qlop.model.guest.health import HttpCheck
 

@@ -13,8 +13,8 @@ from qlop.manifest.lower_service import Lowered
 from qlop.manifest.schema.documents import VpnSpec, zone_of
 from qlop.manifest.schema.traffic.vpn import VpnPeer
 from qlop.manifest.schema.validate import Entry
-from qlop.manifest.traffic import equipment, vpn_files
-from qlop.manifest.traffic.equipment import Site
+from qlop.manifest.traffic import service_files, vpn_files
+from qlop.manifest.traffic.service_files import Site
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.traffic.vpn import Vpn
 from qlop.model.finding import Finding
@@ -24,9 +24,9 @@ _PREFIX_MAX = 30
 """The smallest network with addresses for the gateway and one peer."""
 
 
-def equip(entry: Entry, lowered: Lowered, site: Site) -> Lowered:
+def add_generated_files(entry: Entry, lowered: Lowered, site: Site) -> Lowered:
     """Return the service of the gateway with its files, or with errors."""
-    spec, origins = VpnSpec.model_validate(entry.spec), equipment.origins_of(entry)
+    spec, origins = VpnSpec.model_validate(entry.spec), service_files.origins_of(entry)
     errors = [
         *check_use(origins, ("key",), spec.key, site.secrets),
         *_check_guest(lowered),
@@ -34,7 +34,7 @@ def equip(entry: Entry, lowered: Lowered, site: Site) -> Lowered:
         *([*_check_subnet(origins, spec, site)] or _check_peers(origins, spec)),
     ]
     if errors:
-        return equipment.with_findings(lowered, errors)
+        return service_files.with_findings(lowered, errors)
     vpn = Vpn(
         endpoint=spec.endpoint,
         port=spec.port,
@@ -47,7 +47,7 @@ def equip(entry: Entry, lowered: Lowered, site: Site) -> Lowered:
     )
     digest = sha256(lowered.digest + repr(vpn).encode()).digest()
     lowered = replace(lowered, service=replace(lowered.service, vpn=vpn), digest=digest)
-    return equipment.with_files(lowered, vpn_files.files(vpn, spec.key, site.secrets))
+    return service_files.with_files(lowered, vpn_files.files(vpn, spec.key, site.secrets))
 
 
 def _peer(part: VpnPeer, site: Site) -> Peer:

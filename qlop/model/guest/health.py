@@ -88,7 +88,7 @@ class Reply(Enum):
     GOOD = "good"
     WRONG = "wrong"
     SILENT = "silent"
-    UNASKED = "unasked"
+    NOT_SENT = "not-sent"
     """The request could not be sent, so the state of the guest is unknown."""
 
 

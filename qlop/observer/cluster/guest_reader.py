@@ -28,7 +28,7 @@ from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_config, parse_resources
 
 T = TypeVar("T")
-UNSURE_MAX = 16
+REREADS_MAX = 16
 """The number of guests that one observation reads without a sign of a change. The others wait for
 ``refresh_forever``."""
 FAILURES_MAX = 3
@@ -133,7 +133,7 @@ class GuestReader:
         fresh = [seen for seen in due if not seen.underway and not seen.failed]
         jobs += [_job(seen, partial(self._read, seen)) for seen in fresh]
         jobs += self._retrying([seen for seen in due if seen.failed])
-        unsure = self._reachable(sorted(interest.reread - self.memory.due))[:UNSURE_MAX]
+        unsure = self._reachable(sorted(interest.reread - self.memory.due))[:REREADS_MAX]
         jobs += [
             _job(seen, partial(self.read_config, seen)) for seen in unsure if not seen.underway
         ]

@@ -78,7 +78,7 @@ class CheckRunner:
         try:
             values = {secret: self._secrets.reveal(secret) for secret in used}
         except PortError as error:
-            return Answer(reply=Reply.UNASKED, text=str(error))
+            return Answer(reply=Reply.NOT_SENT, text=str(error))
         headers = tuple(
             (name, value if isinstance(value, str) else values[value])
             for name, value in check.headers
@@ -123,7 +123,7 @@ class CheckRunner:
             except PortError as error:
                 return _answer_of(error)
             except TimeoutError:
-                return Answer(reply=Reply.UNASKED, text="PVE does not answer")
+                return Answer(reply=Reply.NOT_SENT, text="PVE does not answer")
 
     async def _find_address(self, checked: CheckedGuest) -> str | Answer:
         call = read_calls.guest_interfaces(checked.kind, checked.node, checked.vmid)
@@ -133,7 +133,7 @@ class CheckRunner:
         match parse_addresses(checked.kind, reply.value):
             case Unknown(reason=reason):
                 return Answer(
-                    reply=Reply.UNASKED, text=f"the address of the guest is unknown: {reason}"
+                    reply=Reply.NOT_SENT, text=f"the address of the guest is unknown: {reason}"
                 )
             case Known(value=()):
                 return Answer(reply=Reply.SILENT, text="the guest has no address yet")
@@ -144,6 +144,6 @@ class CheckRunner:
 
 
 def _answer_of(error: PortError) -> Answer:
-    reply = Reply.SILENT if error.kind in _ABOUT_GUEST else Reply.UNASKED
+    reply = Reply.SILENT if error.kind in _ABOUT_GUEST else Reply.NOT_SENT
     denied = "the API token lacks a privilege: " if error.kind is ErrorKind.DENIED else ""
     return Answer(reply=reply, text=f"{denied}{error}")

@@ -51,7 +51,7 @@ def begin(
 def fold(check: Check, before: CheckProgress, answer: Answer, now: datetime) -> CheckProgress:
     """Return the state of a check after one more answer."""
     is_unknown = before.condition is Condition.UNKNOWN
-    if answer.reply is Reply.UNASKED:
+    if answer.reply is Reply.NOT_SENT:
         # The last answer stays valid for as long as a check needs to fail.
         valid_for = check.failures * (check.interval + check.timeout)
         if is_unknown or now - before.answered_at > valid_for:

@@ -47,7 +47,7 @@ class GuestProber(Prober):
             ended = await self._run(("/bin/sh", "-c", _SCRIPT, "sh", self._gateway, *words), check)
         except PortError as error:
             text = f"guest {self._runner[1]} can't run the check: {error}"
-            return Answer(reply=Reply.UNASKED, text=text)
+            return Answer(reply=Reply.NOT_SENT, text=text)
         if ended is None:
             return Answer(reply=Reply.SILENT, text=f"{address}:{check.port} does not answer")
         return answer_of(address, check, ended)
@@ -60,10 +60,10 @@ class GuestProber(Prober):
             )
         except PortError as error:
             return Answer(
-                reply=Reply.UNASKED, text=f"guest {self._runner[1]} can't run curl: {error}"
+                reply=Reply.NOT_SENT, text=f"guest {self._runner[1]} can't run curl: {error}"
             )
         if ended is None:
-            return Answer(reply=Reply.UNASKED, text=f"guest {self._runner[1]} answers too slowly")
+            return Answer(reply=Reply.NOT_SENT, text=f"guest {self._runner[1]} answers too slowly")
         return answer_of(address, check, ended)
 
     async def _run(self, command: tuple[str, ...], check: NetworkCheck) -> CommandResult | None:
@@ -129,7 +129,7 @@ def answer_of(address: str, check: NetworkCheck, ended: CommandResult) -> Answer
     try:
         is_connected, code = float(connected) > 0, int(status)
     except ValueError:
-        return Answer(reply=Reply.UNASKED, text=reason)
+        return Answer(reply=Reply.NOT_SENT, text=reason)
     if not is_connected:
         return Answer(reply=Reply.SILENT, text=f"{address}:{check.port}: {reason}")
     if not isinstance(check, HttpCheck):

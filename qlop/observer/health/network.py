@@ -42,7 +42,7 @@ class NetworkProber(Prober):
     async def _get(self, address: str, check: HttpCheck) -> Answer:
         where, request = f"{address}:{check.port}", _request(address, check)
         if request is None:
-            return Answer(reply=Reply.UNASKED, text="a header contains a control character")
+            return Answer(reply=Reply.NOT_SENT, text="a header contains a control character")
         tls = self._context(check) if check.scheme == "https" else None
         try:
             reader, writer = await self._open(address, check.port, tls, check.host or address)

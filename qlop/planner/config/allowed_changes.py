@@ -21,11 +21,11 @@ from qlop.planner.config import (
     config_actions,
     config_diff,
     disk_growth,
-    live_growth,
     node_check,
     password,
     root_only,
     select_fields,
+    vm_hotplug,
 )
 from qlop.planner.ownership.ownership import needs_hardware_id
 
@@ -92,7 +92,7 @@ def _difference(
     diff = config_diff.config_diff(want, guest, have)
     node_check.hold_back_disks(diff, want, guest, have, builder.source.observed)
     node_check.hold_back(diff, want, guest, builder.capacity)
-    live_growth.hold_back(diff, guest, have, builder.capacity)
+    vm_hotplug.hold_back(diff, guest, have, builder.capacity)
     disk_growth.hold_back(builder, diff, want, guest)
     root_only.hold_back(diff, want, guest, have)
     return diff

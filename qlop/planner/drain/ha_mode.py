@@ -21,7 +21,7 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.drain.move import Move, blocked, is_starting, waiting
 from qlop.planner.gates import budgets, dependency
 
-PATIENCE = timedelta(minutes=5)
+TIMEOUT = timedelta(minutes=5)
 """PVE HA begins its migrations within a minute, unless something prevents them."""
 
 
@@ -76,7 +76,7 @@ def _left_to_ha(builder: PlanBuilder, about: Subject) -> Held:
     history = builder.source.history.drains
     noted = [home.at for home in history.homes.values() if home.node == about.name]
     since = history.ha_modes.get(about.object_id) or max(noted, default=builder.source.now)
-    if about.name not in builder.capacity.drained or builder.source.now < since + PATIENCE:
+    if about.name not in builder.capacity.drained or builder.source.now < since + TIMEOUT:
         return waiting("PVE HA moves the guest.")
     return blocked(
         "The node is in maintenance mode, but PVE HA has not moved the guest yet.",

@@ -13,7 +13,7 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.proposal import Proposal, precondition_of
-from qlop.planner.config import live_growth, undeclared_pending
+from qlop.planner.config import undeclared_pending, vm_hotplug
 
 _RECOVERED_HA_STATES = frozenset(
     {
@@ -107,7 +107,7 @@ def reboot_step(
         reason=reason,
         impact=Impact.DISCONNECT if changes else Impact.REBOOT,
         changes=changes,
-        hints=live_growth.reboot_hints(want, have, pending),
+        hints=vm_hotplug.reboot_hints(want, have, pending),
         precondition=precondition_of(have, Power.RUNNING),
     )
 

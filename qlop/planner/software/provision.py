@@ -50,7 +50,7 @@ def plan_run(
 ) -> Proposal:
     """Return the run of a guest, or why it waits. ``failure`` is that of its last attempt."""
     last, want = one.runs.get(RunKind.PROVISION), one.want
-    doubt = "" if failure else _doubt(builder, one, provision)
+    doubt = "" if failure else _reason_to_ask(builder, one, provision)
     fallback = last.good_digest if last is not None else ""
     step = run_step(
         one, RunKind.PROVISION, doubt or reason, basis=provision.digest, fallback=fallback
@@ -101,7 +101,7 @@ def plan_check(builder: PlanBuilder, one: RunGuest, provision: DesiredProvision)
     return Proposal(steps=(step,), held=held)
 
 
-def _doubt(builder: PlanBuilder, one: RunGuest, provision: DesiredProvision) -> str:
+def _reason_to_ask(builder: PlanBuilder, one: RunGuest, provision: DesiredProvision) -> str:
     """Return why only a person can decide about a run, empty if the manifest decides.
 
     A playbook may overwrite what people have set up. It may also be the reason for a restore.

@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from qlop.cli.support.ownership import run_adoption
-from qlop.cli.support.ownership.run_adoption import PATIENCE_S, MarkOrder
+from qlop.cli.support.ownership.run_adoption import TIMEOUT_S, MarkOrder
 from qlop.controller.cycle import CycleResult
 from qlop.model.action.action import Verb
 from qlop.model.history.records import EXPECTS_OWNER, OURS, UNMANAGED, JournalRecord, Outcome
@@ -59,7 +59,7 @@ async def test_adoption_ends_after_a_minute_without_progress() -> None:
 
     assert outcome.done == set(VMIDS[:2])
     assert outcome.last is not None
-    assert script.cycles == 3 + PATIENCE_S / 10 + 1
+    assert script.cycles == 3 + TIMEOUT_S / 10 + 1
 
 
 async def test_progress_of_a_daemon_is_read_from_its_journal() -> None:

@@ -22,7 +22,7 @@ pytestmark = [
     pytest.mark.slow,  # a process is started
     pytest.mark.timeout(180),
 ]
-PATIENCE_S = 90.0
+TIMEOUT_S = 90.0
 CLUSTER = "apiVersion: qlop/v1\nkind: Cluster\nmetadata: {name: h}\nspec: {nodes: [pve1]}\n"
 
 
@@ -61,7 +61,7 @@ def reading(
 async def until(
     manifests: ManifestProcess, is_so: Callable[[ActiveManifests], bool]
 ) -> ActiveManifests:
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while not is_so(found := await manifests.refresh()):
         assert time.monotonic() < deadline, found
         await asyncio.sleep(0.05)
@@ -103,7 +103,7 @@ def test_changed_file_is_read_without_a_request(root: Path) -> None:
     async def story(manifests: ManifestProcess) -> None:
         manifests.on_result = noticed.set
         first = await manifests.refresh()
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + TIMEOUT_S
         while not noticed.is_set():
             # The first changes may come before the process watches the files.
             assert time.monotonic() < deadline
@@ -125,10 +125,10 @@ def test_last_valid_revision_stays_active_if_a_read_takes_too_long(root: Path) -
         began = time.monotonic()
         for _ in range(20):
             assert (await manifests.refresh()).desired is good.desired
-        assert time.monotonic() - began < PATIENCE_S / 2
+        assert time.monotonic() - began < TIMEOUT_S / 2
 
         while manifests.in_force().is_current:  # a refresh starts another process
-            assert time.monotonic() - began < PATIENCE_S
+            assert time.monotonic() - began < TIMEOUT_S
             await asyncio.sleep(0.01)
         hung = manifests.in_force()
         assert [found.code for found in hung.findings] == ["manifests-hang"]

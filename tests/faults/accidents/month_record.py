@@ -14,7 +14,7 @@ from tests.faults.accidents.hospital import DATA_LOSS_MAX_H
 
 STEP_S = 60.0
 OFFICE_DAYS, OFFICE_HOURS = range(5), range(8, 16)
-PATIENCE_S = 1800.0
+TIMEOUT_S = 1800.0
 """How long users try again before they call the colleague."""
 
 _ALERT_S = 1800.0
@@ -65,7 +65,7 @@ class MonthRecord:
             self.down[service] += not working
         for vmid, since in self._silent_since.items():
             guest = world.guests.get(vmid)
-            if guest is not None and world.now - since >= PATIENCE_S and _is_office_hour(world):
+            if guest is not None and world.now - since >= TIMEOUT_S and _is_office_hour(world):
                 self._repair(guest)
         if self.minutes % 10 == 0:
             self._look_at_backups()

@@ -84,12 +84,12 @@ def ignore(_: JournalRecord) -> None:
 class Simulation:
     """A simulated cluster, the journal, and all calls that changed something.
 
-    The daemon is idle if it has nothing to do. With ``patience_s``, it must also have written
+    The daemon is idle if it has nothing to do. With ``timeout_s``, it must also have written
     nothing for so long. Then guests with a hold in ``LASTING`` count as finished.
     """
 
     desired: Desired
-    patience_s: float = 0.0
+    timeout_s: float = 0.0
     spec: ClusterSpec = field(default_factory=hospital)
     leads: Callable[[float], bool] = always
     token: str = DEFAULT_TOKEN
@@ -275,10 +275,10 @@ class _Daemon:
             return False
         if self._executor is None or self._executor.inflight:
             return False
-        if now_s() - self._busy_at < self._simulation.patience_s:
+        if now_s() - self._busy_at < self._simulation.timeout_s:
             return False
         verdicts = [subject.verdict for subject in last.status.subjects]
-        passing = PASSING - LASTING if self._simulation.patience_s else PASSING
+        passing = PASSING - LASTING if self._simulation.timeout_s else PASSING
         return not any(isinstance(one, Held) and one.reason in passing for one in verdicts)
 
 

@@ -37,7 +37,7 @@ GOOD, RISKY, THIRD = "cafe0001", "cafe0002", "cafe0003"
 SHORT = {"interval": timedelta(seconds=5), "failures": 2, "start_period": timedelta(seconds=20)}
 HTTP = HttpCheck(port=80, timeout=timedelta(seconds=2), **SHORT)  # type: ignore[arg-type]  # fields
 AGENT = AgentCheck(timeout=timedelta(seconds=5), **SHORT)  # type: ignore[arg-type]  # fields
-PATIENCE_S = 200.0
+TIMEOUT_S = 200.0
 """Longer than any generated observation period, including the start before it."""
 DISRUPTIONS_S = 260.0
 """All temporary disruptions end so long after the change."""
@@ -236,7 +236,7 @@ class TrialRun:
             for name in case.foreign_snapshots:
                 await self._snapshot(index, name)
         await simulation.run(min_s=40)
-        simulation.patience_s = PATIENCE_S
+        simulation.timeout_s = TIMEOUT_S
         simulation.watch = self._note_judgment
         self.begun, self.began_s = len(simulation.records), VirtualClock().now().timestamp()
         simulation.desired = case.desired(RISKY)

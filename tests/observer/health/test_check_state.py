@@ -18,7 +18,7 @@ CHECK = TcpCheck(
 )
 WRONG = Answer(reply=Reply.WRONG, text="500")
 SILENT = Answer(reply=Reply.SILENT, text="refused")
-UNASKED = Answer(reply=Reply.UNASKED, text="PVE does not answer")
+UNASKED = Answer(reply=Reply.NOT_SENT, text="PVE does not answer")
 
 
 def after(*answers: tuple[float, Answer]) -> check_state.CheckProgress:

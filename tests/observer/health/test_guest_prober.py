@@ -102,7 +102,7 @@ async def test_closed_port_is_silent() -> None:
 async def test_health_is_unknown_if_the_agent_does_not_answer() -> None:
     answer = await ask(TcpCheck(port=80), SilentAgent())
 
-    assert answer.reply is Reply.UNASKED
+    assert answer.reply is Reply.NOT_SENT
     assert "guest 800 can't run the check" in answer.text
 
 

@@ -147,4 +147,4 @@ def test_certificate_is_verified(
 def test_header_with_a_line_break_is_not_sent() -> None:
     check = HttpCheck(port=1, headers=(("Authorization", "a\r\nX-Admin: 1"),))
 
-    assert asyncio.run(ask(check)).reply is Reply.UNASKED
+    assert asyncio.run(ask(check)).reply is Reply.NOT_SENT

@@ -155,7 +155,7 @@ def test_action_has_the_reason_and_is_only_sent_to_a_running_guest() -> None:
 Change = Callable[[Site], object]
 
 
-def node_is_sick(site: Site) -> None:
+def node_is_unhealthy(site: Site) -> None:
     """Two of the three guests on pve2 are unhealthy."""
     site.health["lis"] = health(BAD)
     site.changed["web"] = replace(site.guest("web"), node=b.PVE2)
@@ -169,7 +169,7 @@ def alone_in_its_network(site: Site) -> None:
 @pytest.mark.parametrize(
     ("change", "reason"),
     [
-        pytest.param(node_is_sick, "half of the guests on node pve2", id="sick-node"),
+        pytest.param(node_is_unhealthy, "half of the guests on node pve2", id="sick-node"),
         pytest.param(
             lambda site: site.health.update(lis=health(GOOD, MINUTE), db=health(GOOD, MINUTE)),
             "half of the guests in network vmbr0",

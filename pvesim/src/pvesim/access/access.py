@@ -91,14 +91,14 @@ def create_user(call: Call) -> None:
     call.world.need_quorum_prefixed("create user failed: ", "file-user_cfg")
     if userid in access.users:
         raise ApiError(f"create user failed: user '{userid}' already exists")
-    ours = {"userid", "password", "enable", "expire", "groups"}
+    handled = {"userid", "password", "enable", "expire", "groups"}
     access.users[userid] = User(
         userid=userid,
         password=call.text("password"),
         enable=call.text("enable", "1") == "1",
         expire=call.number("expire"),
         groups=set(split_list(call.text("groups"))),
-        settings={key: value for key, value in call.params.items() if key not in ours},
+        settings={key: value for key, value in call.params.items() if key not in handled},
     )
     changed(call)
 
@@ -114,8 +114,8 @@ def update_user(call: Call) -> None:
     if "groups" in call.params:
         groups = set(split_list(call.params["groups"]))
         user.groups = user.groups | groups if call.flag("append") else groups
-    ours = {"userid", "enable", "expire", "groups", "append"}
-    user.settings.update({key: value for key, value in call.params.items() if key not in ours})
+    handled = {"userid", "enable", "expire", "groups", "append"}
+    user.settings.update({key: value for key, value in call.params.items() if key not in handled})
     changed(call)
 
 

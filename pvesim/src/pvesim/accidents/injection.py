@@ -46,7 +46,7 @@ class ApiCall:
         return f"/var/lock/qemu-server/lock-{found[2] if found else 0}.conf"
 
 
-def strike_before(world: World, call: ApiCall) -> None:
+def inject_before(world: World, call: ApiCall) -> None:
     """Apply faults that prevent a call, or change the cluster before it.
 
     Raises:
@@ -59,7 +59,7 @@ def strike_before(world: World, call: ApiCall) -> None:
 
 def _hits(world: World, fault: Fault, call: ApiCall) -> bool:
     nodes = {call.node, call.subject}
-    if not fault.match.strikes_call(call.method, call.template, call.path, nodes):
+    if not fault.match.affects_call(call.method, call.template, call.path, nodes):
         return False
     return fault.draws(world.random.random() if fault.share < 1 else 0.0)
 
@@ -92,7 +92,7 @@ def _before(world: World, fault: Fault, call: ApiCall) -> None:
             raise AssertionError(fault.effect)
 
 
-def strike_after(world: World, response: SimResponse, call: ApiCall) -> SimResponse:
+def inject_after(world: World, response: SimResponse, call: ApiCall) -> SimResponse:
     """Return the answer after applying faults that change it. The call was carried out."""
     for fault in world.faults:
         if fault.effect not in _AFTER or not _hits(world, fault, call):

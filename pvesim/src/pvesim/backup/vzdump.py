@@ -192,7 +192,7 @@ def _dump(call: Call, task: Task, guest: Guest, storage_name: str) -> Worker:
         raise TaskError(f"{kind} is locked ({guest.lock})")
     guest.config["lock"] = "backup"
     write(world, guest)
-    world.let_go(task, guest_lock(guest.vmid))
+    world.release_lock(task, guest_lock(guest.vmid))
     was_running = guest.is_running
     mode = call.text("mode", "snapshot") if was_running else "stop"
     storage = volumes.on_node(world, storage_name, call.node)

@@ -343,7 +343,7 @@ class World:
     def hold(
         self, task: Task, key: str, *, shared: bool = False, wait_s: float = LOCK_WAIT_S
     ) -> Worker:
-        """Wait for a lock file and hold it until ``let_go`` or the end of the task.
+        """Wait for a lock file and hold it until ``release_lock`` or the end of the task.
 
         Raises:
             TaskError: the lock was not free for ``wait_s`` seconds.
@@ -357,7 +357,7 @@ class World:
         self.locks.setdefault(key, {})[task.upid] = shared
         task.held.add(key)
 
-    def let_go(self, task: Task, key: str) -> None:
+    def release_lock(self, task: Task, key: str) -> None:
         """Release a lock file."""
         task.held.discard(key)
         holders = self.locks.get(key, {})

@@ -64,7 +64,7 @@ class Match:
     task: str = "*"
     storage: str = ""
 
-    def strikes_call(self, method: str, template: str, path: str, nodes: Container[str]) -> bool:
+    def affects_call(self, method: str, template: str, path: str, nodes: Container[str]) -> bool:
         """Return whether the fault affects a call."""
         names = (f"{method} {template}", f"{method} {path}")
         if not any(fnmatch.fnmatchcase(name, self.route) for name in names):
@@ -73,7 +73,7 @@ class Match:
             return False
         return self.vmid is None or f"/{self.vmid}/" in f"{path}/"
 
-    def strikes_task(self, kind: str, subject: str, node: str) -> bool:
+    def affects_task(self, kind: str, subject: str, node: str) -> bool:
         """Return whether the fault affects a task."""
         if not fnmatch.fnmatchcase(kind, self.task):
             return False

@@ -116,7 +116,7 @@ def _end(world: World, task: Task, text: str) -> None:
     task.exit = text
     task.worker = None
     for key in list(task.held):
-        world.let_go(task, key)
+        world.release_lock(task, key)
     is_good = text == "OK" or text.startswith("WARNINGS: ")
     if text == "OK":
         task.log.append("TASK OK")
@@ -136,7 +136,7 @@ def _apply_faults(world: World, task: Task) -> None:
     for fault in world.faults:
         if fault.effect not in {Effect.TASK, Effect.SPOIL}:
             continue
-        if not fault.match.strikes_task(task.type, task.id, task.node):
+        if not fault.match.affects_task(task.type, task.id, task.node):
             continue
         if not fault.draws(world.random.random() if fault.share < 1 else 0.0):
             continue

@@ -120,8 +120,8 @@ def create(kind: str, call: Call) -> None:
 
 
 def _given(call: Call) -> dict[str, str]:
-    ours = {"id", "digest", "delete"}
-    return {key: value for key, value in call.params.items() if key not in ours}
+    handled = {"id", "digest", "delete"}
+    return {key: value for key, value in call.params.items() if key not in handled}
 
 
 def _check_lines(given: dict[str, str]) -> None:

@@ -25,7 +25,7 @@ def complete(call: Call, task: Task, guest: Guest) -> None:
     """Add the guest to its pool, start it and add it to HA. An error is only a warning."""
     world = call.world
     call.join_pool(guest.vmid)
-    world.let_go(task, guest_lock(guest.vmid))
+    world.release_lock(task, guest_lock(guest.vmid))
     if call.flag("start"):
         task.say("Execute autostart")
         try:

@@ -148,7 +148,7 @@ def _take(call: Call, task: Task, name: str) -> Worker:
     guest.snapshots[name] = {**section, "snapstate": "prepare"}
     guest.config["lock"] = "snapshot"
     write(world, guest)
-    world.let_go(task, guest_lock(call.vmid))
+    world.release_lock(task, guest_lock(call.vmid))
     try:
         yield from _freeze_and_copy(call, task, guest, name)
     except (ApiError, TaskError):
@@ -291,7 +291,7 @@ def _rollback(call: Call, task: Task) -> Worker:
         yield world.spec.timing.start_s
         power.launch(world, guest, boot_s=0.0)
     elif call.flag("start"):
-        world.let_go(task, guest_lock(call.vmid))
+        world.release_lock(task, guest_lock(call.vmid))
         power.autostart(world, guest, call.who.full)
         yield world.spec.timing.start_s + 0.1
 
@@ -364,7 +364,7 @@ def _delete(call: Call, task: Task) -> Worker:
     section["snapstate"] = "delete"
     guest.config["lock"] = "snapshot-delete"
     write(world, guest)
-    world.let_go(task, guest_lock(call.vmid))
+    world.release_lock(task, guest_lock(call.vmid))
     yield world.spec.timing.snapshot_s
     yield from world.hold(task, guest_lock(call.vmid))
     for _, volume in _saved_volumes(world, guest, section):

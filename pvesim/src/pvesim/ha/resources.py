@@ -123,8 +123,8 @@ def update(call: Call) -> None:
         if name not in _OPTIONS:
             raise ApiError(f"update resources config failed: no such option '{name}'")
         service.options.pop(name, None)
-    ours = {"sid", "delete", "digest"}
-    given = {key: value for key, value in call.params.items() if key not in ours}
+    handled = {"sid", "delete", "digest"}
+    given = {key: value for key, value in call.params.items() if key not in handled}
     _rename_enabled(given)
     service.options.update(given)
     world.wrote_file("ha/resources.cfg")

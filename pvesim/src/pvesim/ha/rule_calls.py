@@ -104,8 +104,8 @@ def update_rule(call: Call) -> None:
     stored = world.ha.rules[name]
     if call.params["type"] != stored["type"]:
         raise ApiError("update HA rules failed: unexpected property 'type'")
-    ours = {"rule", "delete", "digest"}
-    given = {key: value for key, value in call.params.items() if key not in ours}
+    handled = {"rule", "delete", "digest"}
+    given = {key: value for key, value in call.params.items() if key not in handled}
     for option in _FOREIGN[stored["type"]]:
         if option in given:
             raise ApiError(f"update HA rules failed: unexpected property '{option}'")

@@ -135,8 +135,8 @@ def set_config(call: Call) -> None:
     stored = call.world.nodes[call.node].config
     for name in split_list(call.text("delete")):
         stored.pop(name, None)
-    ours = {"node", "delete", "digest"}
-    stored.update({key: value for key, value in call.params.items() if key not in ours})
+    handled = {"node", "delete", "digest"}
+    stored.update({key: value for key, value in call.params.items() if key not in handled})
 
 
 def start_all(call: Call) -> Json:

@@ -17,7 +17,7 @@ from pvesim.real.inside import channel
 from pvesim.real.inside.channel import BYTES
 from pvesim.real.inside.init import HOST_KEY
 
-_PATIENCE_S = 300.0
+_TIMEOUT_S = 300.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,7 +98,7 @@ class Machine:
     def send(self, *request: object) -> socket.socket:
         """Send a request to the init process without waiting. The caller closes the connection."""
         connection = channel.request(f"/proc/{self.pid}/root{channel.SOCKET}", *request)
-        connection.settimeout(_PATIENCE_S)
+        connection.settimeout(_TIMEOUT_S)
         return connection
 
     def kill(self) -> None:

@@ -22,7 +22,7 @@ _DEFAULT_CONTENT = {
 }
 _SHARED_TYPES = {"nfs", "cifs", "rbd", "cephfs", "iscsi", "pbs", "glusterfs"}
 _REQUIRED = {"dir": "path", "lvmthin": "thinpool", "lvm": "vgname", "nfs": "server"}
-_ALIEN = {"dir": {"vgname", "thinpool", "server", "export"}}
+_OPTIONS_OF_OTHER_TYPES = {"dir": {"vgname", "thinpool", "server", "export"}}
 
 
 def _digest(world: World) -> str:
@@ -77,11 +77,11 @@ def create(call: Call) -> Json:
     needed = _REQUIRED.get(kind)
     if needed and needed not in call.params:
         raise ApiError(f"missing value for required option '{needed}'")
-    for alien in sorted(_ALIEN.get(kind, set()) & set(call.params)):
+    for alien in sorted(_OPTIONS_OF_OTHER_TYPES.get(kind, set()) & set(call.params)):
         raise ApiError(f"unexpected property '{alien}'")
     if name in world.storages:
         raise ApiError(f"create storage failed: storage ID '{name}' already defined")
-    ours = {"storage", "type", "content", "nodes", "disable", "shared"}
+    handled = {"storage", "type", "content", "nodes", "disable", "shared"}
     world.storages[name] = Storage(
         name=name,
         type=kind,
@@ -90,7 +90,7 @@ def create(call: Call) -> Json:
         shared=kind in _SHARED_TYPES or call.flag("shared"),
         nodes=split_list(call.text("nodes")),
         disabled=call.flag("disable"),
-        options={key: value for key, value in call.params.items() if key not in ours},
+        options={key: value for key, value in call.params.items() if key not in handled},
     )
     world.wrote_file("storage.cfg")
     return {"storage": name, "type": kind}
@@ -120,8 +120,10 @@ def update(call: Call) -> Json:
         storage.nodes = split_list(call.params["nodes"])
     if "disable" in call.params:
         storage.disabled = call.flag("disable")
-    ours = {"storage", "content", "nodes", "disable", "delete", "digest", "shared"}
-    storage.options.update({key: value for key, value in call.params.items() if key not in ours})
+    handled = {"storage", "content", "nodes", "disable", "delete", "digest", "shared"}
+    storage.options.update(
+        {key: value for key, value in call.params.items() if key not in handled}
+    )
     world.wrote_file("storage.cfg")
     return {"storage": name, "type": storage.type}
 

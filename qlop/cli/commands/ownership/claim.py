@@ -118,15 +118,15 @@ def not_ours(
         ]
         if not chosen:
             raise CommandError(f"no guest has an owner mark of cluster {cluster}")
-    problems = [problem for vmid in chosen if (problem := why_ours(builder, vmid))]
+    problems = [problem for vmid in chosen if (problem := why_managed(builder, vmid))]
     if problems:
         raise CommandError("; ".join(problems), "nothing was changed")
     new_head = partial(order_options.head, given, default=CLAIMED_FOR)
-    orders = [order for vmid in chosen for order in disowning(builder, vmid, new_head)]
+    orders = [order for vmid in chosen for order in not_ours_orders(builder, vmid, new_head)]
     return order_options.give(orders, given, as_json=as_json)
 
 
-def why_ours(builder: PlanBuilder, vmid: VmId) -> str:
+def why_managed(builder: PlanBuilder, vmid: VmId) -> str:
     """Return why a guest can't be excluded from qlop, empty if it can."""
     guest = builder.source.observed.guests.get(vmid)
     if guest is None:
@@ -140,7 +140,9 @@ def why_ours(builder: PlanBuilder, vmid: VmId) -> str:
     return ""
 
 
-def disowning(builder: PlanBuilder, vmid: VmId, new_head: Callable[[], Head]) -> Sequence[Order]:
+def not_ours_orders(
+    builder: PlanBuilder, vmid: VmId, new_head: Callable[[], Head]
+) -> Sequence[Order]:
     """Return the orders that exclude a guest from qlop.
 
     ``new_head`` returns the common fields of one more order.

@@ -19,7 +19,7 @@ from qlop.settings.values import DEFAULT_LISTEN_PORT
 POLL_S = 1.0
 ONCE_LIMIT_S = 900.0
 """With ``--once`` the demo takes a few minutes."""
-HELD_PATIENCE_S = 90.0
+HELD_TIMEOUT_S = 90.0
 """If nothing happens for so long, the remaining guests are held until a person acts."""
 
 Once = Annotated[bool, typer.Option("--once", help="End when all guests are converged.")]
@@ -156,7 +156,7 @@ def _result(progress: _Progress) -> tuple[int, str] | None:
         return options.CONVERGED, status.headline
     if now - progress.started_s > ONCE_LIMIT_S:
         return options.ERROR, "the cluster did not converge in 15 minutes"
-    if status is not None and now - progress.active_s > HELD_PATIENCE_S:
+    if status is not None and now - progress.active_s > HELD_TIMEOUT_S:
         return options.HELD, status.headline
     return None
 

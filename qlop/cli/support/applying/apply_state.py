@@ -15,7 +15,7 @@ from qlop.model.subject import IN_GUEST_KINDS, parse_subject
 
 FAILURES_MAX = 3
 """After so many failures in a row an action is not expected to succeed."""
-PATIENCE = timedelta(seconds=90)
+TIMEOUT = timedelta(seconds=90)
 """How long to wait for temporary holds while no action runs. A guest without health checks counts
 as ready after a minute (``readyAfter``), so this is longer."""
 _TEMPORARY: Final = frozenset(
@@ -48,14 +48,14 @@ class ApplyState(Enum):
 
 def judge(result: CycleResult, *, quiet_for: timedelta) -> ApplyState:
     """Return the state of ``apply`` after a cycle, when nothing has happened for ``quiet_for``."""
-    is_patient = quiet_for < PATIENCE
+    may_wait = quiet_for < TIMEOUT
     if result.plan is None or result.source is None:
         has_errors = any(finding.severity is Severity.ERROR for finding in result.status.findings)
-        return ApplyState.WORKING if is_patient and not has_errors else ApplyState.FAILED
+        return ApplyState.WORKING if may_wait and not has_errors else ApplyState.FAILED
     if is_acting(result) or result.started:
         return ApplyState.WORKING
     if not result.source.observed.complete:
-        return ApplyState.WORKING if is_patient else ApplyState.FAILED
+        return ApplyState.WORKING if may_wait else ApplyState.FAILED
     subjects = result.status.everything
     if not result.plan.actions and all(subject.is_ready for subject in subjects):
         return ApplyState.CONVERGED
@@ -68,7 +68,7 @@ def judge(result: CycleResult, *, quiet_for: timedelta) -> ApplyState:
         if not subject.is_ready and _acted_on(subject.name) not in failures
     ]
     holds = [held_in(subject.verdict) for subject in waiting]
-    if is_patient and any(held is None or held.reason in _TEMPORARY for held in holds):
+    if may_wait and any(held is None or held.reason in _TEMPORARY for held in holds):
         return ApplyState.WORKING
     return ApplyState.FAILED if failures or None in holds else ApplyState.HELD
 
@@ -91,7 +91,7 @@ def may_continue(
     if any(_is_on_trial(subject) for subject in waiting):
         return True
     holds = [held for subject in waiting if (held := held_in(subject.verdict)) is not None]
-    return quiet_for < PATIENCE and any(held.reason in _TEMPORARY for held in holds)
+    return quiet_for < TIMEOUT and any(held.reason in _TEMPORARY for held in holds)
 
 
 def final_failures(result: CycleResult) -> dict[str, str]:

@@ -25,7 +25,7 @@ from qlop.settings.settings import Settings
 from qlop.wiring import for_commands
 from qlop.wiring.components import Components
 
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 """Stop if no further guest is done for so long. Writing a mark takes a second."""
 POLL_INTERVAL = timedelta(seconds=1)
 
@@ -53,8 +53,8 @@ class MarkResult:
 
 
 @dataclass(slots=True)
-class _Patience:
-    """Ends ``PATIENCE_S`` after the last guest was done."""
+class _Deadline:
+    """Ends ``TIMEOUT_S`` after the last guest was done."""
 
     at: float
     done: int = 0
@@ -62,7 +62,7 @@ class _Patience:
     def is_over(self, done: int, now: float) -> bool:
         if done > self.done:
             self.at, self.done = now, done
-        return now - self.at > PATIENCE_S
+        return now - self.at > TIMEOUT_S
 
 
 def run(settings: Settings, order: MarkOrder, title: str) -> MarkResult:
@@ -96,14 +96,14 @@ async def write_marks(
     errors: list[Exception] = []
     parts.observer.learn(order.knowledge)
     parts.engine.allow = partial(only_marks, vmids=order.vmids)
-    patience = _Patience(at=_now())
+    deadline = _Deadline(at=_now())
 
     def on_cycle(result: CycleResult, _: float) -> None:
         nonlocal last
         last = result
         done = len(order.done(result))
         show_done(done)
-        if done == len(order.vmids) or patience.is_over(done, _now()):
+        if done == len(order.vmids) or deadline.is_over(done, _now()):
             parts.stop()
 
     def on_error(error: Exception) -> None:
@@ -137,13 +137,13 @@ async def await_daemon(
     The cluster is read only if the daemon stops making progress. PVE does not record when the
     notes of a container change, so each guest would have to be read.
     """
-    patience = _Patience(at=_now())
+    deadline = _Deadline(at=_now())
     while True:
         done = marked(parts.records(), order)
         show_done(len(done))
         if done == order.vmids:
             return MarkResult(done=done, last=None)
-        if patience.is_over(len(done), _now()):
+        if deadline.is_over(len(done), _now()):
             break
         await parts.clock.sleep(POLL_INTERVAL)
     parts.observer.learn(order.knowledge)
