@@ -227,3 +227,13 @@ def test_tracked_connections_move_with_a_vm_behind_a_firewall(firewall: str) -> 
     ).actions
 
     assert call_for(planned.action).params.get("with-conntrack-state", 0) == int(firewall)
+
+
+@pytest.mark.parametrize("listed", [frozenset(), frozenset({b.PVE1})], ids=["order", "manifest"])
+def test_drain_is_declared_only_if_the_manifest_lists_the_node(listed: Any) -> None:
+    source = cluster()
+    desired = replace(source.desired, cluster=replace(source.desired.cluster, maintenance=listed))
+
+    (drain,) = audited(replace(source, desired=desired)).drains
+
+    assert drain.is_declared == bool(listed)
