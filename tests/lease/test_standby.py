@@ -115,7 +115,7 @@ async def test_incomplete_copy_requires_a_person(tmp_path: Path, lost: str) -> N
             (first.record if lost == "journal" else first.freeze)("lost")
             await asyncio.sleep(10)
             assert "no answer" in first.standby.findings()[0].message
-            with pytest.raises(PortError, match="No takeover needs"):
+            with pytest.raises(PortError, match="forced takeover is not needed"):
                 second.standby.force("budi", BEGAN)
         set_lease(first.cluster, "free")
         await asyncio.sleep(60)
