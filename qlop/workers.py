@@ -1,13 +1,15 @@
 """Work with modules of qlop that run in a process of their own, connected by a socket."""
 
-import asyncio
 import os
 import pickle
 import socket
 import struct
 import subprocess
 import sys
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
+
+if TYPE_CHECKING:
+    import asyncio  # Slow to import, and not every process needs it.
 
 LENGTH: Final = struct.Struct("!I")
 """Each message begins with its length."""
@@ -34,7 +36,7 @@ def packed(value: object) -> bytes:
     return LENGTH.pack(len(text)) + text
 
 
-async def received(reader: asyncio.StreamReader) -> Any:
+async def received(reader: "asyncio.StreamReader") -> Any:
     """Return the next message.
 
     Raises:

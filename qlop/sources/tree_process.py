@@ -12,6 +12,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
+from qlop import workers
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.finding import Finding, Severity
 from qlop.sources import files
@@ -28,6 +29,7 @@ def load(root: Path, deadline_s: float = DEADLINE_S) -> SourceTree:
         [sys.executable, "-P", "-m", __name__, str(root)],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
+        env=workers.environment(),
     )
     assert process.stdout is not None
     try:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from qlop import paths
+from qlop import paths, workers
 from qlop.cli.demo import demo_administrator, demo_monitoring, demo_network
 from qlop.cli.demo.demo_monitoring import Changes, Monitoring
 from qlop.cli.support import simulator, terminal
@@ -187,7 +187,7 @@ def _daemon(
         # In a new session the daemon does not receive Ctrl-C. The demo stops it in an orderly way.
         process = subprocess.Popen(  # noqa: S603  # our own program
             [sys.executable, "-m", "qlop", "run", "--config", str(config)],
-            env=environment(),
+            env=workers.environment(),
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=log,
@@ -202,11 +202,6 @@ def _daemon(
         except subprocess.TimeoutExpired:
             process.kill()
             process.wait()
-
-
-def environment() -> dict[str, str]:
-    """Return the environment without settings of qlop, which may be those of a real cluster."""
-    return {name: value for name, value in os.environ.items() if not name.startswith("QLOP_")}
 
 
 def _free_port(wanted: int) -> int:

@@ -8,6 +8,7 @@ from typing import Annotated
 
 import typer
 
+from qlop import workers
 from qlop.cli.demo import demo_administrator, demo_setup
 from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.demo.demo_view import DemoStatus, View, event_key, is_detail, parse_status, view_for
@@ -144,7 +145,7 @@ def _approve_first_rules(setup: DemoSetup, view: View, progress: _Progress) -> N
         return
     progress.was_converged = progress.status.is_converged
     ids = sorted({*progress.status.waiting_rules} - progress.approved)
-    if ids and demo_administrator.approve(ids, setup.settings, demo_setup.environment()):
+    if ids and demo_administrator.approve(ids, setup.settings, workers.environment()):
         progress.approved.update(ids)
         view.event(line(f"The demo approves the firewall rules: qlop approve {' '.join(ids)}"))
 
