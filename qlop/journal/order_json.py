@@ -3,6 +3,8 @@
 Orders of an unknown kind or format are refused, because they could be a freeze.
 """
 
+import re
+
 from qlop.journal.json_values import (
     NewerRecordError,
     RecordError,
@@ -11,7 +13,7 @@ from qlop.journal.json_values import (
     to_fields,
     to_line,
 )
-from qlop.model.orders import KINDS, Approve, Order, Revoke
+from qlop.model.orders import KINDS, Approve, Order, Revoke, Suspend
 
 FORMAT = 1
 """The format of all other orders."""
@@ -20,6 +22,9 @@ FORMAT_TIMED = 2
 """The format of an approval for later. The first qlop would use such an approval at once."""
 
 _KINDS_BY_NAME = {name.value: kind for kind, name in KINDS.items()}
+
+_OLD_COPY_REASON = re.compile(r"qlop copy-server \S+: ")
+"""Older versions marked the suspension of a server copy only by this start of its reason."""
 
 
 def encode(order: Order) -> str:
@@ -52,4 +57,6 @@ def decode(line: str) -> Order:
     if kind is None:
         error = NewerRecordError if isinstance(found.get("order"), str) else RecordError
         raise error(f"unknown kind of order: {found.get('order')!r}")
+    if kind is Suspend and _OLD_COPY_REASON.match(str(found.get("reason"))):
+        found.setdefault("is_for_server_copy", True)
     return from_fields(kind, found | {"order": found.get("revoked")})

@@ -118,6 +118,8 @@ class Suspend(_Order):
     """Leave all guests in ``scope`` unchanged."""
 
     scope: Scope
+    is_for_server_copy: bool = field(default=False, repr=False)
+    """``qlop copy-server`` has given the order, and revokes it when the copy is done."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

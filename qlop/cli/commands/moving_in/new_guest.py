@@ -36,8 +36,6 @@ from qlop.telemetry.clock import SystemClock
 
 SUSPENDED_FOR = timedelta(days=365)
 """Longer than any move. Each step renews it."""
-REASON = "qlop copy-server"
-"""Never reword this: stored suspensions of a copy are recognized by this start of their reason."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +62,7 @@ class NewGuest:
         permission.check_daemon(given)
         for order in order_options.active_orders(given).suspensions:
             covers = order.scope.covers(self.want.name, self.want.service, [self.guest.node])
-            if covers and not order.reason.startswith(REASON):
+            if covers and not order.is_for_server_copy:
                 raise CopyError(
                     f"{order.by} has suspended {order.scope.text()}. To end this: `qlop resume {order.id}`."
                 )
@@ -138,12 +136,9 @@ def publish(record: ServerRecord, service: str, given: OrderOptions) -> None:
     if record.step is not Step.DONE:
         failure = " (the last switch has failed)" if record.failure else ""
         own = head(default=SUSPENDED_FOR)
-        own["reason"] = (
-            f"{REASON} {record.request.host}: {record.step.value}{failure}. {given.reason}".rstrip(
-                ". "
-            )
-        )
-        orders.append(Suspend(**own, scope=scope))
+        step = f"qlop copy-server {record.request.host}: {record.step.value}{failure}"
+        own["reason"] = f"{step}. {given.reason}".rstrip(". ")
+        orders.append(Suspend(**own, scope=scope, is_for_server_copy=True))
     orders += [Revoke(**head(), order=order.id) for order in suspensions(service, given)]
     if orders:
         order_options.deliver(orders, given)
@@ -155,7 +150,7 @@ def suspensions(service: str, given: OrderOptions) -> list[Suspend]:
     return [
         order
         for order in order_options.active_orders(given).suspensions
-        if order.scope == scope and order.reason.startswith(REASON)
+        if order.scope == scope and order.is_for_server_copy
     ]
 
 
