@@ -3,12 +3,12 @@
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import structlog
 
 from qlop.executor import confirm_effect, guard, ha_mode
-from qlop.executor.access.trial import AccessTrials
+from qlop.executor.access.trial import AccessTrials, ShutPathError
 from qlop.executor.action_records import ActionRecords
 from qlop.executor.guest_agent import CommandRunner, GuestAgent
 from qlop.executor.quorum import QuorumCheck
@@ -197,7 +197,11 @@ class Sender:
     ) -> Finished:
         assert self.trials is not None, "firewall changes need a prober"
         with running.sending():
-            message = await self.trials.run(action, change)
+            try:
+                message = await self.trials.run(action, change)
+            except ShutPathError as error:
+                failed = self.records.failed(running.intended, error.kind, str(error))
+                return replace(failed, has_shut_path=True)
             await self.write(self.records.dispatched(running.intended, None))
         return self.records.finished(running.intended, Outcome.SUCCEEDED, message)
 

@@ -89,6 +89,9 @@ _FIELD_NAMES = {stored: name for name, stored in _STORED_NAMES.items()}
 _NO_EFFECT_0_1 = "the task ended well, but"
 """The start of the message of a task without effect in journals of qlop 0.1."""
 
+_OLD_SHUT_PATH = "the change was undone, because it shut a declared path"
+"""Older versions marked a failed trial of firewall rules only by this start of its message."""
+
 
 def encode(record: JournalRecord) -> str:
     """Return ``record`` as one line of JSON."""
@@ -132,5 +135,7 @@ def _converted(fields: Mapping[str, object]) -> dict[str, object]:
             return {"uptime": str(timedelta(microseconds=uptime))}
         case {"record": "finished", "message": str(message)} if message.startswith(_NO_EFFECT_0_1):
             return {"without_effect": True}
+        case {"record": "finished", "message": str(message)} if "has_shut_path" not in fields:
+            return {"has_shut_path": message.startswith(_OLD_SHUT_PATH)}
         case _:
             return {}

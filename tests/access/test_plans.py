@@ -11,7 +11,7 @@ from qlop.model.desired.traffic.access import Access, AccessMode, Allowed, Netwo
 from qlop.model.desired.traffic.balancer import Balancer, Route
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_file import DesiredFile, FileLocation, ports_line, with_mark
-from qlop.model.history.records import History
+from qlop.model.history.records import Failure, History
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.observed.cluster_object import COMMENT, ObservedObject, mark_text
 from qlop.model.observed.firewall import (
@@ -160,6 +160,15 @@ def test_audit_refuses_a_list_that_admits_more_than_the_firewall() -> None:
     plan = look.audited(publishing(site(web(), want=REPORTED, have=REPORTED), 80))
 
     assert look.refusals(publishing(site(web()), 80), plan) == ["unwanted"]
+
+
+def test_harmless_change_needs_an_approval_after_it_has_shut_a_path() -> None:
+    source = site(web(), have=NO_WARDS)
+    (planned,) = look.audited(source).actions
+    failure = Failure(count=1, at=b.NOW, error="invalid", message="", has_shut_path=True)
+    history = replace(source.history, failures={planned.id: failure})
+
+    assert len(look.audited(replace(source, history=history)).awaiting_approval) == 1
 
 
 def test_refused_rules_do_not_hold_the_guest() -> None:

@@ -98,6 +98,16 @@ def test_missing_effect_is_read_from_the_message_of_an_old_journal() -> None:
     assert record_json.decode(json.dumps(fields)) == replace(old, without_effect=True)
 
 
+def test_shut_path_is_read_from_the_message_only_in_an_old_journal() -> None:
+    message = "the change was undone, because it shut a declared path: wards to 10.0.20.11:80"
+    record = replace(finished(1, CLONE, Outcome.FAILED, "invalid"), message=message)
+    fields = json.loads(record_json.encode(record))
+    del fields["has_shut_path"]
+
+    assert record_json.decode(json.dumps(fields)) == replace(record, has_shut_path=True)
+    assert record_json.decode(record_json.encode(record)) == record
+
+
 def test_unknown_fields_are_ignored() -> None:
     fields = json.loads(WRITTEN_BY_0_1) | {"mood": "good"}
 

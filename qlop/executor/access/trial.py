@@ -11,12 +11,16 @@ from qlop.executor.access.proof import probe_all
 from qlop.model.action.action import ObjectAction, RemoveObject
 from qlop.model.desired.traffic.access import OWN_NETWORK, contains
 from qlop.model.guest.health import Reply
-from qlop.model.plan.access import UNDONE, AccessChange, ProbePath
+from qlop.model.plan.access import AccessChange, ProbePath
 from qlop.ports import Clock, ErrorKind, PathProber, PortError, PveApi
 from qlop.pve.traffic import read_firewall
 
 EFFECT_S = 20
 """Nodes read the rules every 10 s (PVE/Service/pve_firewall.pm), and need time to load them."""
+
+
+class ShutPathError(PortError):
+    """New rules shut a declared path, and were undone. Another attempt needs an approval."""
 
 
 async def reason_not_to_send(api: PveApi, change: AccessChange) -> str:
@@ -105,7 +109,8 @@ class AccessTrials:
         if await self._shut_after_effect(dead) == dead:
             message = f"the change was undone, but these paths are still shut, so the new rules are not the cause: {titles}"
             raise PortError(ErrorKind.TRANSIENT, message)
-        raise PortError(ErrorKind.INVALID, f"{UNDONE}: {titles}")
+        message = f"the change was undone, because it shut a declared path: {titles}"
+        raise ShutPathError(ErrorKind.INVALID, message)
 
     async def _shut_after_effect(self, paths: Sequence[ProbePath]) -> list[ProbePath]:
         """Return the paths that fail twice, when the nodes have loaded the rules."""

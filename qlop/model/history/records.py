@@ -178,6 +178,8 @@ class Finished:
     message: str = ""
     without_effect: bool = False
     """The task was successful, but its effect is not visible."""
+    has_shut_path: bool = False
+    """New firewall rules shut a declared path, and were undone."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -283,6 +285,7 @@ class Failure:
     error: str
     message: str
     without_effect: bool = False
+    has_shut_path: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -21,9 +21,6 @@ from qlop.model.observed.firewall import (
 RULES = "rules"
 """The option of an action with the digest of the rules that it writes."""
 
-UNDONE = "the change was undone, because it shut a declared path"
-"""Never reword this: journals have it at the start of a message, as the sign of a failed trial."""
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Place:

@@ -25,7 +25,7 @@ from qlop.model.observed.firewall import (
 from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import approval_id
-from qlop.model.plan.access import RULES, UNDONE, AccessChange, GuestEdit, includes
+from qlop.model.plan.access import RULES, AccessChange, GuestEdit, includes
 from qlop.model.plan.plan import Change, PlannedObject
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold, Verdict
@@ -329,7 +329,7 @@ def _approved(builder: PlanBuilder, planned: PlannedObject, risk: str) -> Planne
     """Return the action if it has no risk or is approved. Otherwise ask for an approval."""
     history, action = builder.source.history, planned.action
     failure = history.failures.get(planned.id)
-    if failure is not None and (risk or failure.message.startswith(UNDONE)):
+    if failure is not None and (risk or failure.has_shut_path):
         risk = f"{risk or planned.reason}. Last attempt: {failure.message}"
     if not risk:
         return planned

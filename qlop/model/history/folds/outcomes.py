@@ -63,4 +63,5 @@ def _failure(record: Finished, before: Failure | None) -> Failure:
         error=record.error,
         message=record.message,
         without_effect=record.without_effect,
+        has_shut_path=record.has_shut_path,
     )
