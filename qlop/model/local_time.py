@@ -1,11 +1,26 @@
-"""Format times in the time zone of the site."""
+"""Format times for people. Messages have UTC, and are shown in the time zone of the site."""
 
 import re
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 _UTC_TIME = re.compile(r"(?:(\d{4}-\d\d-\d\d) |(?<![\d:…])(?<!\d ))(\d\d:\d\d)(:\d\d)? UTC\b")
 """A time, with or without its date. The rest of a time in a shortened message does not match."""
+
+
+def utc_text(at: datetime) -> str:
+    """Return a time for a message: ``2026-12-17 07:03 UTC``."""
+    return f"{at.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
+
+
+def utc_seconds_text(at: datetime) -> str:
+    """Return a time with its seconds: ``2026-12-17 07:03:10 UTC``."""
+    return f"{at.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
+
+
+def utc_clock_text(at: datetime) -> str:
+    """Return a time near the present, without its date: ``07:03:10 UTC``."""
+    return f"{at.astimezone(UTC):%H:%M:%S} UTC"
 
 
 def local_text(at: datetime, zone: str) -> str:

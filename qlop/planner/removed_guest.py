@@ -15,6 +15,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Tombstone
 from qlop.model.ids import GuestName, ReplicaId
+from qlop.model.local_time import utc_text
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.orders import Undelete
 from qlop.model.plan.plan import ProposedAction
@@ -201,7 +202,7 @@ def _destroy(builder: PlanBuilder, deletion: _Deletion) -> None:
             subject=orphan.name, vmid=guest.vmid, kind=guest.kind, node=guest.node
         ),
         reason=f"the guest was {orphan.why}; its grace period began at"
-        f" {deletion.tombstone.at:%Y-%m-%d %H:%M} UTC; {restorable}",
+        f" {utc_text(deletion.tombstone.at)}; {restorable}",
         impact=Impact.DATA_LOSS,
         precondition=precondition_of(orphan.have, Power.STOPPED, backup),
     )
@@ -225,7 +226,7 @@ def _undeleted(orphan: _Orphan, order: Undelete) -> Proposal:
         held=Held(
             reason=Hold.ORPHANED,
             message=f"The guest was {orphan.why}. {order.by} cancelled its deletion, so it"
-            f" is kept until {order.until:%Y-%m-%d %H:%M} UTC.",
+            f" is kept until {utc_text(order.until)}.",
             remedy="Restore its manifest before then.",
             until=order.until,
         )

@@ -15,6 +15,7 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.ids import ActionId, GuestName, ServiceName
+from qlop.model.local_time import utc_text
 from qlop.model.plan.verdict import held_in
 from qlop.model.status import Status, SubjectStatus
 from qlop.render import history
@@ -171,10 +172,10 @@ def headline(found: CommitReport) -> str:
     """Return whether the commit is complete, and since when."""
     if found.done_at is not None:
         took = duration_text(found.done_at - found.active_at)
-        return f"Complete at {found.done_at:%Y-%m-%d %H:%M} UTC, {took} after it was in force."
+        return f"Complete at {utc_text(found.done_at)}, {took} after it was in force."
     if found.is_replaced:
         return "Replaced by later commits before it was complete."
-    return f"Not complete. In force since {found.active_at:%Y-%m-%d %H:%M} UTC."
+    return f"Not complete. In force since {utc_text(found.active_at)}."
 
 
 def report_lines(found: CommitReport) -> list[Line]:

@@ -28,6 +28,7 @@ from qlop.model.history.restore_tests import CopyChecked, RestoreTested
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, ServiceName, Upid
+from qlop.model.local_time import utc_seconds_text
 from qlop.model.observed.firewall import access_of
 from qlop.model.orders import Order
 from qlop.render.commit import commit_text
@@ -130,7 +131,7 @@ def history_lines(entries: Sequence[Entry], *, now: datetime) -> list[Line]:
 
 def entry_lines(entry: Entry, *, now: datetime) -> list[Line]:
     """Return an entry: a line with its result, and below it the reason and the error message."""
-    when = Span(f"{time_of(entry):%Y-%m-%d %H:%M:%S} UTC  ", Tone.DIM)
+    when = Span(f"{utc_seconds_text(time_of(entry))}  ", Tone.DIM)
     if isinstance(entry, Order):
         return [line(when, Span("order: ", Tone.STRONG), order_text(entry))]
     if isinstance(entry, CommitRecord):

@@ -5,6 +5,7 @@ from datetime import datetime
 from typing import assert_never
 
 from qlop.model.action.action_id import subject_and_verb
+from qlop.model.local_time import utc_text
 from qlop.model.orders import (
     NO_END,
     Acknowledge,
@@ -77,7 +78,7 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
     match order:
         case Approve(action=action, since=since):
             subject, verb = subject_and_verb(action)
-            start = "" if since is None else f" from {since:%Y-%m-%d %H:%M} UTC on"
+            start = "" if since is None else f" from {utc_text(since)} on"
             return f"approve {verb} of {subject} ({approval_id(action)}){start}"
         case Suspend(scope=scope):
             return f"suspend {scope.text()}"
@@ -139,7 +140,7 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
 def order_text(order: Order) -> str:
     """Return an order on one line: its content, author, end and reason."""
     is_endless = isinstance(order, Revoke) or order.until == NO_END
-    until = "" if is_endless else f" until {order.until:%Y-%m-%d %H:%M} UTC"
+    until = "" if is_endless else f" until {utc_text(order.until)}"
     return f"{what_text(order)}, {_author_text(order, until)}"
 
 

@@ -7,7 +7,7 @@ from typing import assert_never
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Condition
 from qlop.model.ids import NodeName, VmId
-from qlop.model.local_time import local_text
+from qlop.model.local_time import local_text, utc_text
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.outage import CLUSTER, Outage, outages, with_guests
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict, held_in
@@ -279,7 +279,7 @@ def deletion_rows(subjects: Sequence[SubjectStatus], now: datetime) -> list[tupl
         and held.until is not None
     ]
     return [
-        (f"{name} ({vmid})", f"{age_text(until - now)} left, until {until:%Y-%m-%d %H:%M} UTC")
+        (f"{name} ({vmid})", f"{age_text(until - now)} left, until {utc_text(until)}")
         for until, name, vmid in sorted(kept, key=lambda row: row[:2])
     ]
 

@@ -217,7 +217,7 @@ def with_certificate(age_days: int, left_days: int, file: str = "/a.pem") -> Pla
     [
         (site(haproxy(Slot(server=ONE, age_s=60))), "web-1 is healthy, but fails the check"),
         (site(Absent()), "HAProxy in lb-1 is not running"),
-        (with_certificate(80, 10), "The certificate of web.example expires on"),
+        (with_certificate(80, 10), f"expires at {b.NOW + timedelta(days=10):%F %R} UTC"),
         (with_certificate(1, 5), "web-1 up, web-2 up"),
         (with_certificate(1, 89, "/other.pem"), "is missing"),
     ],

@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from qlop.controller.git.commit_progress import is_settled
+from qlop.model.local_time import utc_text
 from qlop.model.outage import Cause, outages
 from qlop.model.plan.verdict import held_in
 from qlop.model.status import Status
@@ -45,7 +46,7 @@ class Soak:
         self._good_since = self._good_since or (revision, status.at)
         end = self._good_since[1] + self.duration
         if status.at < end and revision not in self.passed.values():
-            return f"All changes are made. The commit passes at {end:%Y-%m-%d %H:%M} UTC."
+            return f"All changes are made. The commit passes at {utc_text(end)}."
         self.passed = dict([*self.passed.items(), (commit, revision)][-PASSED_KEPT:])
         return ""
 

@@ -7,13 +7,13 @@ from hashlib import sha256
 from qlop.model.desired.state import DesiredService
 from qlop.model.desired.traffic.access import INTERNET, Access
 from qlop.model.history.access_proof import AccessProbed
+from qlop.model.local_time import utc_text
 from qlop.model.observed.firewall import ServiceFirewall, Version, group_name
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.access import AccessStatus, route_to
 from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.planner.access import probe_paths
 from qlop.planner.access_rules import balancer_lists, security_group
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.ownership.ownership import config_of
 
@@ -126,11 +126,11 @@ def _internet(
     builder: PlanBuilder, access: Access, proof: AccessProbed | None, blocked_at: datetime | None
 ) -> str:
     if proof is not None and proof.is_exposed:
-        return f"Reachable from the internet: a probe connected at {instant_text(proof.at)}."
+        return f"Reachable from the internet: a probe connected at {utc_text(proof.at)}."
     if public := [one.title for one in access.allowed if one.source == INTERNET]:
         return f"Open as declared: {', '.join(public)}."
     if blocked_at is not None:
-        return f"Blocked from the internet: last proved at {instant_text(blocked_at)}."
+        return f"Blocked from the internet: last proved at {utc_text(blocked_at)}."
     network = builder.source.desired.cluster.networks.get(INTERNET)
     why = "the probe has no result"
     if network is None or not network.ssh_host:

@@ -10,11 +10,11 @@ from qlop.model.action.action import Action
 from qlop.model.action.action_id import action_id, approval_key
 from qlop.model.active_orders import Orders
 from qlop.model.history.records import History
+from qlop.model.local_time import utc_text
 from qlop.model.orders import Approve, approval_id
 from qlop.model.plan.plan import Planned
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 
 
@@ -66,7 +66,7 @@ def later_hold(approval: Approve, what: str) -> Held:
     assert approval.since is not None, "an approval without a start is valid immediately"
     return Held(
         reason=Hold.WINDOW,
-        message=sentence(f"Waiting until {instant_text(approval.since)}, as approved, {what}"),
+        message=sentence(f"Waiting until {utc_text(approval.since)}, as approved, {what}"),
         remedy=f"No action needed. To withdraw the approval: `qlop revoke {approval.id}`.",
     )
 

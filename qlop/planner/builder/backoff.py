@@ -6,6 +6,7 @@ from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.site_policy import Policy
 from qlop.model.history.records import Failure, History, Repetition
 from qlop.model.ids import ActionId
+from qlop.model.local_time import utc_seconds_text
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.planner.builder import missing_privilege
@@ -33,7 +34,9 @@ def hold(
     failure, unsent = history.failures.get(action), history.unsent.get(action)
     if failure is not None:
         at = failure.at + missing_privilege.PAUSE
-        refused = missing_privilege.hold(verb, failure, caller, f"Next attempt: {_text(at)}.")
+        refused = missing_privilege.hold(
+            verb, failure, caller, f"Next attempt: {utc_seconds_text(at)}."
+        )
         if refused is not None:
             return refused, at
         message = f"{verb} failed {_times(failure)}. Last error: {failure.message}"
@@ -43,13 +46,13 @@ def hold(
         waits.append((resend_at(unsent, policy), message))
     if waits:
         at, message = max(waits)
-        return _held(sentence(message), f"Next attempt: {_text(at)}."), at
+        return _held(sentence(message), f"Next attempt: {utc_seconds_text(at)}."), at
     repetition = history.repetitions.get(action)
     if repetition is None:
         return None
     at, times = repeat_at(repetition, policy), times_text(repetition.count)
     message = f"{verb} succeeded {times}, but was undone by something each time."
-    return _held(message, f"Find out what undoes it. Next attempt: {_text(at)}."), at
+    return _held(message, f"Find out what undoes it. Next attempt: {utc_seconds_text(at)}."), at
 
 
 def _held(message: str, remedy: str) -> Held:
@@ -63,10 +66,6 @@ def _times(failure: Failure) -> str:
 def times_text(count: int) -> str:
     """Return a number of times in words: once, twice, 3 times."""
     return {1: "once", 2: "twice"}.get(count, f"{count} times")
-
-
-def _text(at: datetime) -> str:
-    return f"{at:%Y-%m-%d %H:%M:%S} UTC"
 
 
 def retry_at(failure: Failure, policy: Policy) -> datetime:

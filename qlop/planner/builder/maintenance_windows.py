@@ -67,11 +67,6 @@ def next_opening(window: Window, blackouts: Iterable[Blackout], now: datetime) -
     return Opening(name=window.name, since=since, until=until)
 
 
-def instant_text(at: datetime) -> str:
-    """Return a time for messages: ``2026-12-17 14:03 UTC``."""
-    return f"{at:%Y-%m-%d %H:%M} UTC"
-
-
 def instant(local: datetime, zone: ZoneInfo) -> datetime:
     """Return in UTC when the clocks of a zone first show the time ``local``, or a later one."""
     first = local.replace(tzinfo=zone, fold=0).astimezone(UTC)

@@ -8,13 +8,13 @@ from qlop.model.action.action_id import approval_key
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.impact import Impact
+from qlop.model.local_time import utc_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Change, ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.planner.builder import approvals
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, in_sequence
 from qlop.planner.config import (
@@ -229,7 +229,7 @@ def _window_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction)
         )
     return Held(
         reason=Hold.WINDOW,
-        message=f"{message}. The next one opens at {instant_text(opens_at)}.",
+        message=f"{message}. The next one opens at {utc_text(opens_at)}.",
         remedy=" ".join(
             (f"No action needed. To do it now: `qlop break-glass {want.name}`.", *step.hints)
         ),

@@ -13,11 +13,11 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.history.restore_tests import CopyChecked, CopyRun, TestResult
 from qlop.model.ids import GuestName, ReplicaId
+from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import DeleteCopy as DeletionOrder
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of
 from qlop.planner.config.config_diff import change_of
@@ -147,7 +147,7 @@ def _checked(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
     until = mark_of(guest).until
     assert until is not None, "a copy without an end is deleted"
     commit = f" with commit {copy.commit.id}" if copy.commit is not None and copy.commit.id else ""
-    kept = f"a copy{commit} on the test network, deleted after {instant_text(until)}"
+    kept = f"a copy{commit} on the test network, deleted after {utc_text(until)}"
     if run is not None and run.checked is not None:
         why = f": {run.checked.message}" if run.checked.message else ""
         return Proposal(note=f"{kept}; checks: {run.checked.result.value}{why}")

@@ -11,6 +11,7 @@ from qlop.model.guest.option import render_properties
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, derived_uuid, mark_text
 from qlop.model.history.restore_tests import EXPECTS_BACKUP, EXPECTS_RUN, EXPECTS_TAKEN_AT
 from qlop.model.ids import NodeName, VmId
+from qlop.model.local_time import utc_text
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -18,7 +19,6 @@ from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import GIB, MIB
 from qlop.planner.builder.capacity import queue_of, storage_on
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.copies import closed
 from qlop.planner.copies.wanted import WantedCopy
@@ -260,11 +260,11 @@ _PREFIXES = {
 
 
 def _notes(wanted: WantedCopy) -> str:
-    end = f"qlop deletes it after {instant_text(wanted.kept_until)}"
+    end = f"qlop deletes it after {utc_text(wanted.kept_until)}"
     if wanted.purpose is not Purpose.TEST_COPY:
         end = "qlop deletes it after the checks"
     return (
-        f"Copy of {wanted.original.name} from the backup of {instant_text(wanted.taken_at)}, on a"
+        f"Copy of {wanted.original.name} from the backup of {utc_text(wanted.taken_at)}, on a"
         f" closed network. {end}."
     )
 

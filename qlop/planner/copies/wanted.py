@@ -10,12 +10,12 @@ from qlop.model.desired.tried_commit import TriedCommit
 from qlop.model.guest.guest_copy import Purpose, Recovery, service_of_copy
 from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import ReplicaId
+from qlop.model.local_time import utc_text
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedBackup, ObservedGuest
 from qlop.model.observed.verification import Verification
 from qlop.model.orders import MakeCopy
 from qlop.model.plan.questions import Questions
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.builder.schedule_times import last_due, next_due
@@ -107,7 +107,7 @@ def _scheduled(builder: PlanBuilder, due: _DueTest, test: DesiredRestoreTest) ->
         run=due.run,
         asked_at=due.asked_at,
         kept_until=builder.source.now + TEST_MAX,
-        reason=f"restore test {test.name} is due since {instant_text(due.asked_at)}",
+        reason=f"restore test {test.name} is due since {utc_text(due.asked_at)}",
         backup=backup.volume if backup is not None else "",
         taken_at=backup.taken_at if backup is not None else due.asked_at,
         test=test,

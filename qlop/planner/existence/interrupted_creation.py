@@ -13,6 +13,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import CREATION_LOCKS, GuestKind, Power
 from qlop.model.history.interrupted_creation import InterruptedCreation
 from qlop.model.ids import ReplicaId
+from qlop.model.local_time import utc_seconds_text
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
@@ -110,7 +111,7 @@ def incomplete_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     return Held(
         reason=Hold.HALF_MADE,
         message="The creation of this guest was interrupted at"
-        f" {creation.at:%Y-%m-%d %H:%M:%S} UTC. It may be incomplete.",
+        f" {utc_seconds_text(creation.at)}. It may be incomplete.",
         remedy=f"Check the guest on {guest.node}. If it is complete: `pct start"
         f" {guest.vmid}`. If not: `pct destroy {guest.vmid} --purge`, and qlop"
         " creates it again.",

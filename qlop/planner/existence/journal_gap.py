@@ -14,6 +14,7 @@ from qlop.model.action.action import Creation, RestoreGuest
 from qlop.model.action.traits import traits_of
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import GuestName, ReplicaId
+from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import ObservedTask
 from qlop.model.plan.plan import PlannedAction
@@ -129,7 +130,7 @@ def _unrecorded_tasks(builder: PlanBuilder, tasks: Iterable[ObservedTask]) -> It
     for task, vmid in unrecorded_creation.without_action(
         source, recent, history.creations, history.unanswered
     ):
-        yield f"{task.user} ran {task.verb} {vmid} at {task.started_at:%Y-%m-%d %H:%M} UTC"
+        yield f"{task.user} ran {task.verb} {vmid} at {utc_text(task.started_at)}"
 
 
 def _is_confirmed(builder: PlanBuilder, waiting: dict[GuestName, PlannedAction]) -> bool:

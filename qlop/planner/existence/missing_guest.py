@@ -6,12 +6,12 @@ use the VMID that a restore needs, and let the retention delete the good backups
 
 from qlop.model.desired.state import DesiredGuest, ExistingSource, WhenMissing
 from qlop.model.guest.guest import GuestKind
+from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedBackup
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.existence import last_seen
@@ -44,7 +44,7 @@ def _held(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held
         return Held(
             reason=Hold.MISSING,
             message=f"{who} was deleted. {task.user} is restoring it since"
-            f" {instant_text(task.started_at)}.",
+            f" {utc_text(task.started_at)}.",
             remedy="Wait for the restore to finish. qlop then manages the guest again.",
         )
     consequence, recreate = _NOT_RECREATED, ""
@@ -79,9 +79,9 @@ def _held(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held
 def _deletion_text(builder: PlanBuilder, gone: VanishedGuest) -> str:
     deletion = gone.deletion or last_seen.deletion_of(builder, gone)
     if deletion is None or deletion.at is None:
-        noticed = instant_text(gone.since)
+        noticed = utc_text(gone.since)
         return f"qlop noticed it at {noticed}; no task list shows who deleted it."
-    return f"{deletion.by} deleted it at {instant_text(deletion.at)}."
+    return f"{deletion.by} deleted it at {utc_text(deletion.at)}."
 
 
 def _newest_backup(observed: Observed, guest: KnownGuest) -> ObservedBackup | None:
@@ -93,7 +93,7 @@ def _newest_backup(observed: Observed, guest: KnownGuest) -> ObservedBackup | No
 
 def _backup_text(observed: Observed, guest: KnownGuest, newest: ObservedBackup | None) -> str:
     if newest is not None:
-        return f"Newest backup: {instant_text(newest.taken_at)} on storage {newest.storage}."
+        return f"Newest backup: {utc_text(newest.taken_at)} on storage {newest.storage}."
     backups = observed.backups.get(guest.vmid)
     if isinstance(backups, Known):
         return "No storage has a backup of it."

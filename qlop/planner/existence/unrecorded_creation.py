@@ -12,6 +12,7 @@ from qlop.model.action.action import Verb
 from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import Upid, VmId
+from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.state import ObservedTask
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import Held, Hold
@@ -38,7 +39,7 @@ def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
             return Held(
                 reason=Hold.TASK_RUNNING,
                 message=f"{task.user} started {task.verb} {of} {vmid} at"
-                f" {task.started_at:%H:%M:%S} UTC. The journal does not have this"
+                f" {utc_clock_text(task.started_at)}. The journal does not have this"
                 f" task, and it may be creating {want.name}.",
                 remedy="Wait for the task to finish. qlop then recognises the new guest"
                 " by its owner mark.",

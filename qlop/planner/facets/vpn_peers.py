@@ -10,10 +10,10 @@ from qlop.model.guest import vpn_peer
 from qlop.model.guest.guest_file import FileLocation
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.vpn_peer import Peer
+from qlop.model.local_time import utc_text
 from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import Change, PlanInput, ProposedAction
 from qlop.model.units import counted
-from qlop.planner.builder.maintenance_windows import instant_text
 
 
 def with_peers(
@@ -47,5 +47,5 @@ def with_peers(
 
 
 def _text(peer: Peer) -> str:
-    end = f", until {instant_text(peer.ends_at)}" if peer.ends_at is not None else ""
+    end = f", until {utc_text(peer.ends_at)}" if peer.ends_at is not None else ""
     return f"{peer.address}, key {peer.public_key[:8]}{end}"

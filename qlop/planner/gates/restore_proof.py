@@ -9,10 +9,10 @@ from qlop.model.desired.source_name import is_restored
 from qlop.model.guest.guest_copy import purpose_of
 from qlop.model.guest.impact import Impact
 from qlop.model.history.restore_tests import TestResult
+from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import format_span
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 
 
@@ -66,6 +66,6 @@ def _missing_proof(builder: PlanBuilder, planned: PlannedAction) -> str:
         builder.replan_at(passed[-1] + within)
         return ""
     return (
-        f"its last successful restore test was at {instant_text(passed[-1])}, more than"
+        f"its last successful restore test was at {utc_text(passed[-1])}, more than"
         f" {format_span(within)} ago"
     )

@@ -19,10 +19,10 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history import trial
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import GuestName
+from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.plan.verdict import Act, Converged, Held, Hold
 from qlop.model.text import after_colon, sentence
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.preconditions.readiness import is_down, readiness_of
@@ -128,7 +128,7 @@ def _step_hold(
             return Held(
                 reason=Hold.ROLLOUT_STALLED,
                 message=sentence(
-                    f"The rollout has made no progress since {instant_text(progress_at)}:"
+                    f"The rollout has made no progress since {utc_text(progress_at)}:"
                     f" {name}{others} is not ready: {after_colon(why)}"
                 ),
                 remedy=f"For details: `qlop explain {name}`. The rollout continues when"
@@ -160,7 +160,7 @@ def _pause(
     names = ", ".join(want.name for want in step)
     return Held(
         reason=Hold.ROLLOUT,
-        message=f"{names} was changed first, and is watched until {instant_text(until)}.",
+        message=f"{names} was changed first, and is watched until {utc_text(until)}.",
         remedy=f"No action needed: the rollout continues then if {names} is healthy.",
     )
 

@@ -17,6 +17,7 @@ from qlop.model.guest.health import Condition, Health
 from qlop.model.history.healing import HealingCase, Recovered, StepDue, StepTaken
 from qlop.model.history.records import EXPECTS_HEALING
 from qlop.model.ids import GuestName, VmId
+from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.verdict import Act, Converged, Held, Hold
 from qlop.model.text import sentence
@@ -171,12 +172,14 @@ def _hold(
     end = next_step.recovery_end(unhealthy.rules[0], unhealthy.steps)
     if end is not None and builder.source.now < end:
         builder.replan_at(end)
-        return _waiting(unhealthy, f"qlop waits until {end:%H:%M:%S} UTC whether the step helps")
+        return _waiting(
+            unhealthy, f"qlop waits until {utc_clock_text(end)} whether the step helps"
+        )
     if chosen is None:
         return _for_people(unhealthy, "All steps in its manifest were tried")
     if chosen.not_before is not None and builder.source.now < chosen.not_before:
         builder.replan_at(chosen.not_before)
-        until = f"{chosen.not_before:%H:%M:%S} UTC"
+        until = utc_clock_text(chosen.not_before)
         return _for_people(
             unhealthy, f"It had {next_step.STEPS_AN_HOUR} steps in an hour. Next step: {until}"
         )
@@ -202,9 +205,7 @@ def _reason_to_wait(
     ready_at = _ready_at(builder, unhealthy)
     if ready_at is not None:
         builder.replan_at(source.now)
-        return (
-            f"it was started a short time ago, and has until {ready_at:%H:%M:%S} UTC to get ready"
-        )
+        return f"it was started a short time ago, and has until {utc_clock_text(ready_at)} to get ready"
     changing = _changing_guest(builder, want)
     if changing is not None:
         return f"{changing} of the same service is being changed"
@@ -310,7 +311,7 @@ def _hold_guest(builder: PlanBuilder, unhealthy: UnhealthyGuest, held: Held) -> 
         builder.hold(unhealthy.want.name, held)
     elif unhealthy.steps:
         last = unhealthy.steps[-1]
-        _add_note(builder, unhealthy.want, f"{last.step} was due at {last.at:%H:%M:%S} UTC")
+        _add_note(builder, unhealthy.want, f"{last.step} was due at {utc_clock_text(last.at)}")
 
 
 def _note_due(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep) -> None:
@@ -331,7 +332,9 @@ def _note_due(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep)
             step=chosen.step.text(),
         )
     )
-    _add_note(builder, want, f"{chosen.step.text()} was due at {builder.source.now:%H:%M:%S} UTC")
+    _add_note(
+        builder, want, f"{chosen.step.text()} was due at {utc_clock_text(builder.source.now)}"
+    )
 
 
 def _add_note(builder: PlanBuilder, want: DesiredGuest, text: str) -> None:

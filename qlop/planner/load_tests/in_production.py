@@ -12,10 +12,10 @@ from qlop.model.history.load_tests import LoadTested, Stage
 from qlop.model.history.restore_tests import TestResult
 from qlop.model.history.trial import TrialJudged, TrialResult
 from qlop.model.ids import GuestName
+from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.load_tests import Measurement
 from qlop.model.plan.verdict import Held, Hold, held_in
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.facets import guest_files
@@ -35,7 +35,7 @@ def window_hold(builder: PlanBuilder, due: DueTest) -> Held | None:
         when = (
             " This one closes too soon."
             if is_open
-            else f" The next one opens at {instant_text(changes_at)}."
+            else f" The next one opens at {utc_text(changes_at)}."
         )
     return Held(
         reason=Hold.WINDOW,

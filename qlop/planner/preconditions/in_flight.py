@@ -4,6 +4,7 @@ from qlop.model.action.action import Verb
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import Inflight
 from qlop.model.ids import GuestName, ReplicaId, VmId
+from qlop.model.local_time import utc_clock_text
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.planner.builder.capacity import promised_bytes
@@ -57,14 +58,14 @@ def _held(in_flight: Inflight) -> Held:
     if in_flight.ended_at is not None:
         return Held(
             reason=Hold.IN_FLIGHT,
-            message=f"'{action}' finished at {in_flight.ended_at:%H:%M:%S} UTC, while the"
+            message=f"'{action}' finished at {utc_clock_text(in_flight.ended_at)}, while the"
             " cluster was being read. The result will be checked in the next"
             " cycle.",
             remedy="No action needed.",
         )
     return Held(
         reason=Hold.IN_FLIGHT,
-        message=sentence(f"Running since {intended.at:%H:%M:%S} UTC: {action}"),
+        message=sentence(f"Running since {utc_clock_text(intended.at)}: {action}"),
     )
 
 

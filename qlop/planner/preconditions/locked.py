@@ -6,6 +6,7 @@ from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName
+from qlop.model.local_time import utc_clock_text, utc_seconds_text
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.plan.verdict import Held, Hold
@@ -44,7 +45,7 @@ def hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | 
     return Held(
         reason=Hold.TASK_RUNNING,
         message=f"{task.user} started {task.verb} on the guest at"
-        f" {task.started_at:%H:%M:%S} UTC. It is still running.",
+        f" {utc_clock_text(task.started_at)}. It is still running.",
     )
 
 
@@ -66,7 +67,7 @@ def _cause(builder: PlanBuilder, name: GuestName, lock: str) -> str:
     verb = _VERBS.get(lock)
     for action, failure in sorted(builder.source.history.failures.items()):
         if verb is not None and subject_and_verb(action) == (name, verb.value):
-            at = f"{failure.at:%Y-%m-%d %H:%M:%S} UTC"
+            at = utc_seconds_text(failure.at)
             return (
                 f". The lock was left by a failed {verb.value} of qlop at {at}: {failure.message}"
             )

@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
+from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.plan.verdict import Held, Hold
@@ -88,8 +89,8 @@ def _after_stopall(builder: PlanBuilder, node: NodeName) -> Held | None:
         builder.replan_at(until)
         return Held(
             reason=Hold.TASK_RUNNING,
-            message=f"{task.user} ran {task.verb} on {node} until {task.ended_at:%H:%M:%S}"
-            " UTC. The node may be about to shut down.",
+            message=f"{task.user} ran {task.verb} on {node} until {utc_clock_text(task.ended_at)}"
+            ". The node may be about to shut down.",
             remedy="No action needed: qlop starts the guest after two minutes if the"
             " node stays up. To keep its guests stopped: `qlop suspend --node"
             f" {node}`.",
@@ -132,4 +133,4 @@ def _before_startall(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
 
 
 def _started(task: ObservedTask, where: str) -> str:
-    return f"{task.user} started {task.verb}{where} at {task.started_at:%H:%M:%S} UTC"
+    return f"{task.user} started {task.verb}{where} at {utc_clock_text(task.started_at)}"

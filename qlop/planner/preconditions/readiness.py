@@ -6,6 +6,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, RunningCheck
 from qlop.model.guest.run import RunKind
+from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.planner.builder.plan_builder import PlanBuilder
@@ -48,8 +49,8 @@ def readiness_of(builder: PlanBuilder, want: DesiredGuest) -> tuple[Condition, s
     builder.replan_at(until)
     started = builder.last_starts[want.name]
     return Condition.UNKNOWN, (
-        f"the guest was started at {started:%H:%M:%S} UTC and has no health"
-        f" checks; it counts as ready at {until:%H:%M:%S}"
+        f"the guest was started at {utc_clock_text(started)} and has no health"
+        f" checks; it counts as ready at {utc_clock_text(until)}"
     )
 
 

@@ -6,11 +6,11 @@ from qlop.model.action.action import nodes_of
 from qlop.model.active_orders import Orders
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName, ServiceName
+from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Freeze, Suspend
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.plan.verdict import Held, Hold
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 
 
@@ -73,7 +73,7 @@ def _suspension_of(orders: Orders, chain: Iterable[PlannedAction]) -> Suspend | 
 
 def _held(order: Freeze | Suspend) -> Held:
     why = f": {order.reason}" if order.reason else ""
-    until = instant_text(order.until)
+    until = utc_text(order.until)
     if isinstance(order, Freeze):
         return Held(
             reason=Hold.FROZEN,

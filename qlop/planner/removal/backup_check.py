@@ -7,6 +7,7 @@ from qlop.model.desired.site_policy import BackupNeed, Prune, Pruning
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.history.records import Tombstone
 from qlop.model.ids import VmId
+from qlop.model.local_time import utc_text
 from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedBackup
 from qlop.model.observed.verification import Verification
@@ -75,10 +76,10 @@ def judge(
     if recent:
         return _unusable(recent)
     newest = max((backup.taken_at for backup in reading.value), default=None)
-    older = f"; the newest is of {newest:%Y-%m-%d %H:%M} UTC" if newest else ""
+    older = f"; the newest is of {utc_text(newest)}" if newest else ""
     return Held(
         reason=Hold.BACKUP_NEEDED,
-        message=f"The guest has no backup from after {tombstone.at:%Y-%m-%d %H:%M} UTC, when"
+        message=f"The guest has no backup from after {utc_text(tombstone.at)}, when"
         f" it was stopped{older}.",
         remedy=_REMEDY,
     )

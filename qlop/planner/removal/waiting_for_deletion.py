@@ -13,6 +13,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.history.records import Tombstone, TombstoneCleared
 from qlop.model.history.uptime import protection_end
 from qlop.model.ids import GuestName, ReplicaId
+from qlop.model.local_time import utc_text
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.plan.plan import PlanInput
@@ -103,7 +104,7 @@ def grace_hold(
     return Held(
         reason=Hold.TOMBSTONED,
         message=f"The guest was {why}. It is stopped, and will be destroyed with its disks"
-        f" after {until:%Y-%m-%d %H:%M} UTC.{missing}",
+        f" after {utc_text(until)}.{missing}",
         remedy="To keep it: "
         + ("" if was_replaced else "restore its manifest, or run ")
         + f"`qlop undelete {tombstone.name}`.",

@@ -12,11 +12,11 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
 from qlop.model.ids import ServiceName
+from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.existence.interrupted_creation import never_started
@@ -108,5 +108,5 @@ def _judged(builder: PlanBuilder, service: ServiceName, fingerprint: str) -> Tri
 def _text(judged: TrialJudged) -> str:
     return sentence(
         f"Revision {judged.fingerprint} made {judged.subject} unhealthy at"
-        f" {instant_text(judged.at)}: {judged.reason}"
+        f" {utc_text(judged.at)}: {judged.reason}"
     )

@@ -19,11 +19,11 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import Trial, TrialJudged, TrialResult, TrialRole
+from qlop.model.local_time import utc_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal
 from qlop.planner.config import config_diff, previous_values
@@ -79,7 +79,7 @@ def watch(
         )
     if now < until:
         builder.replan_at(until)
-        return verifying(f"The guest was changed, and is watched until {instant_text(until)}.")
+        return verifying(f"The guest was changed, and is watched until {utc_text(until)}.")
     if condition is Condition.UNKNOWN:
         return Proposal(
             held=Held(

@@ -6,11 +6,11 @@ from dataclasses import replace
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.run import RunKind, RunState, run_fingerprint
 from qlop.model.ids import GuestName
+from qlop.model.local_time import utc_text
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, replica_of
 from qlop.planner.config import allowed_changes
@@ -41,7 +41,7 @@ def failures(builder: PlanBuilder, guests: Sequence[RunGuest], kind: RunKind) ->
         if judged.fingerprint == fingerprint and judged.replica in builder.wanted:
             found[builder.wanted[judged.replica].name] = judged.at, judged.reason
     return {
-        name: sentence(f"{what} failed on {name} at {instant_text(at)}: {reason}")
+        name: sentence(f"{what} failed on {name} at {utc_text(at)}: {reason}")
         for name, (at, reason) in sorted(found.items())
     }
 

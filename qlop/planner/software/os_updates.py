@@ -11,11 +11,11 @@ from qlop.model.action.action import UpdatePackages, Verb
 from qlop.model.desired.software.provision import OsUpdates
 from qlop.model.guest.run import GuestRun, RunKind, RunState
 from qlop.model.history.trial import TrialRole
+from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import after_colon, sentence
 from qlop.model.units import counted
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal
 from qlop.planner.gates.rollout import not_ready_reason
@@ -53,9 +53,7 @@ def plan_update(
     if is_installed or not (check.changes or (check.needs_reboot and updates.may_reboot)):
         newest = last if last is not None and is_installed else check
         waits = newest.needs_reboot and not updates.may_reboot
-        return Proposal(
-            note=f"a reboot was required at {instant_text(newest.at)}" if waits else ""
-        )
+        return Proposal(note=f"a reboot was required at {utc_text(newest.at)}" if waits else "")
     reason = (
         f"{counted(check.changes, 'update')} found" if check.changes else "a reboot is required"
     )
@@ -127,9 +125,7 @@ def _check_hold(one: RunGuest, check: GuestRun | None) -> Held | None:
         return None
     return Held(
         reason=Hold.RUN_FAILED,
-        message=sentence(
-            f"The check for updates failed at {instant_text(check.at)}: {check.error}"
-        ),
+        message=sentence(f"The check for updates failed at {utc_text(check.at)}: {check.error}"),
         remedy=f"See `qlop output {one.want.name}`. qlop tries again while the window is open.",
     )
 
@@ -138,7 +134,7 @@ def _missed_hold(reason: str, check: GuestRun) -> Held:
     return Held(
         reason=Hold.ROLLOUT_STALLED,
         message=f"The window closed before the guest was updated ({reason} at"
-        f" {instant_text(check.at)}).",
+        f" {utc_text(check.at)}).",
         remedy="qlop tries again in the next window. It must be long enough, and all guests of"
         " the service must be healthy and match their manifests.",
     )

@@ -9,11 +9,11 @@ from qlop.model.desired.software.provision import DesiredProvision, DriftMode
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.run import GuestRun, RunKind, RunState
+from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.model.units import counted
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, replica_of
 from qlop.planner.config import allowed_changes
@@ -147,7 +147,7 @@ def _last_check(one: RunGuest) -> GuestRun | None:
 
 
 def _drift_hold(one: RunGuest, provision: DesiredProvision, check: GuestRun) -> Held | None:
-    at, output = instant_text(check.at), f"See `qlop output {one.want.name}`."
+    at, output = utc_text(check.at), f"See `qlop output {one.want.name}`."
     if check.state is RunState.FAILED:
         return Held(
             reason=Hold.RUN_FAILED,

@@ -5,6 +5,7 @@ from datetime import timedelta
 from qlop.model.desired.traffic.balancer import Route
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
+from qlop.model.local_time import utc_text
 from qlop.model.observed.balancer import Slot
 from qlop.model.observed.reading import Known
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, Verdict
@@ -84,7 +85,7 @@ def _certificate_hold(builder: PlanBuilder, balancer: BalancerGuest, route: Rout
         start, end = balancer.found.value.certificates[route.certificate]
         if end - now > min(EXPIRY_WARNING, (end - start) / 4):
             return None
-        problem = f"{'expires' if now < end else 'expired'} on {end:%Y-%m-%d}"
+        problem = f"{'expires' if now < end else 'expired'} at {utc_text(end)}"
     return Held(
         reason=Hold.LOAD_BALANCER,
         message=f"The certificate of {route.host} {problem}.",

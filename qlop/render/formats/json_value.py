@@ -30,7 +30,7 @@ def json_value(value: object) -> Plain:
         case int() | float():
             return value
         case datetime():
-            return instant_text(value)
+            return iso_text(value)
         case timedelta():
             return value.total_seconds()
         case _:
@@ -55,7 +55,7 @@ def _composite(value: object) -> Plain:
             return str(value)
 
 
-def instant_text(at: datetime) -> str:
+def iso_text(at: datetime) -> str:
     """Return a time in ISO 8601 and UTC, with milliseconds."""
     return at.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 

@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from qlop.model.history.load_tests import Figures, LoadTested, Stage
 from qlop.model.history.restore_tests import TestResult
+from qlop.model.local_time import utc_text
 from qlop.model.plan.verdict import Held
 from qlop.model.text import sentence
 from qlop.render.formats.json_value import Document, json_value
@@ -71,7 +72,7 @@ def report_lines(name: str, records: Sequence[LoadTested], state: Held | None) -
 
 
 def _place(record: LoadTested) -> str:
-    return f"{record.name} at {record.at:%Y-%m-%d %H:%M} UTC"
+    return f"{record.name} at {utc_text(record.at)}"
 
 
 def _table(before: Figures | None, after: Figures) -> list[Line]:

@@ -15,6 +15,7 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.ids import GuestName, ReplicaId, ServiceName
+from qlop.model.local_time import utc_seconds_text
 from qlop.model.units import counted
 from qlop.render.formats.duration import duration_text
 from qlop.render.formats.json_value import Document, json_value
@@ -180,7 +181,7 @@ def _row(case: JudgedCase) -> tuple[Span, ...]:
         Result.OPEN: ("not healthy yet", Tone.WARN),
     }[case.result]
     return (
-        Span(f"{case.at:%Y-%m-%d %H:%M:%S} UTC", Tone.DIM),
+        Span(utc_seconds_text(case.at), Tone.DIM),
         Span(case.subject, Tone.STRONG),
         Span(f"{case.step} {verb}"),
         Span(text, tone),

@@ -13,6 +13,7 @@ from qlop.model.history.records import JournalRecord
 from qlop.model.history.restore_tests import CopyChecked, RestoreTested, TestResult
 from qlop.model.history.trial import TrialJudged, TrialResult
 from qlop.model.ids import GuestName
+from qlop.model.local_time import utc_text
 from qlop.render.formats.duration import duration_text
 from qlop.render.formats.json_value import Document, Plain, json_value
 from qlop.render.formats.line import Line, Span, Tone, line, table
@@ -157,7 +158,7 @@ def _row(name: str, results: Sequence[DumpTested | RestoreTested]) -> tuple[Span
     times = [duration_text(one.took) if one.took else one.result.value for one in results[-TREND:]]
     return (
         Span(name, Tone.STRONG),
-        Span(f"{last.at:%Y-%m-%d %H:%M} UTC"),
+        Span(utc_text(last.at)),
         Span(last.result.value, _TONES[last.result]),
         Span(_with_objective(last.took, last.time_max)),
         Span(_with_objective(last.age if last.backup else None, last.data_loss_max)),

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from qlop.model.desired.traffic.access import AccessMode
+from qlop.model.local_time import utc_seconds_text
 from qlop.model.plan.access import AccessStatus
 from qlop.render.formats.json_value import Document, json_value
 from qlop.render.formats.line import Line, Span, Tone, line, table
@@ -77,7 +78,7 @@ def _proof_lines(status: AccessStatus) -> Iterator[Line]:
     if proof is None:
         yield line("Probes: none for the present rules. The daemon runs them.")
     else:
-        yield line(f"Probes at {_time(proof.at)}:")
+        yield line(f"Probes at {utc_seconds_text(proof.at)}:")
         rows += [(Span("wrong", Tone.BAD), Span(text)) for text in proof.wrong]
         rows += [(Span("proved", Tone.GOOD), Span(text)) for text in proof.proved]
     rows += [
@@ -91,7 +92,13 @@ def _client_lines(status: AccessStatus, undeclared: Undeclared) -> Iterator[Line
     title = "Cut off" if status.is_enforced else "Would be cut off"
     yield line(f"{title} (firewall logs of at most {24 * undeclared.days} hours):")
     rows = [
-        (one.address, one.known_as or "-", one.port, str(one.connections), _time(one.last))
+        (
+            one.address,
+            one.known_as or "-",
+            one.port,
+            str(one.connections),
+            utc_seconds_text(one.last),
+        )
         for one in undeclared.clients[:CLIENTS_MAX]
     ]
     if rows:
@@ -118,7 +125,3 @@ def _client_lines(status: AccessStatus, undeclared: Undeclared) -> Iterator[Line
             Tone.DIM,
         )
     )
-
-
-def _time(at: datetime) -> str:
-    return f"{at:%Y-%m-%d %H:%M:%S} UTC"

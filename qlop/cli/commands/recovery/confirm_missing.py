@@ -18,6 +18,7 @@ from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
+from qlop.model.local_time import utc_text
 from qlop.model.orders import ConfirmMissing
 from qlop.model.plan.verdict import Hold, held_in
 from qlop.planner.existence import deleted_guests
@@ -122,5 +123,5 @@ def _known_text(guest: DeletedGuest) -> str:
     if guest.cluster is not None:
         facts.append(f"{guest.name} of cluster {guest.cluster}, has a backup")
     if guest.started_at is not None:
-        facts.append(f"last started by qlop at {guest.started_at:%Y-%m-%d %H:%M} UTC")
+        facts.append(f"last started by qlop at {utc_text(guest.started_at)}")
     return "; ".join(facts)

@@ -13,9 +13,9 @@ from qlop.controller.cycle import CycleResult
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest_copy import Purpose
 from qlop.model.ids import GuestName
+from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.orders import Order
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.render.formats.duration import duration_text
 from qlop.render.formats.line import Span, Tone, line
 
@@ -95,7 +95,7 @@ def restore(
 def _loss_text(name: str, backup: ObservedBackup) -> str:
     age = duration_text(datetime.now(UTC) - backup.taken_at)
     return (
-        f"{name} will lose all data from {instant_text(backup.taken_at)} until now ({age})."
+        f"{name} will lose all data from {utc_text(backup.taken_at)} until now ({age})."
         " The existing guest is stopped and kept for 7 days at least. To return to it:"
         f" `qlop restore {name} --undo`."
     )

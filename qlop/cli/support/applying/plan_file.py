@@ -21,7 +21,7 @@ from qlop.model.action.action import CreateSnapshot, DeleteSnapshot, SetServers
 from qlop.model.ids import ActionId, GuestName, NodeName
 from qlop.model.plan.plan import Plan, Planned, PlannedAction, PlannedObject
 from qlop.render.action import action_text
-from qlop.render.formats.json_value import instant_text
+from qlop.render.formats.json_value import iso_text
 from qlop.render.plan import action_document, plan_document, plan_fingerprint
 
 FORMAT = "qlop-plan/2"
@@ -69,7 +69,7 @@ def write(file: Path, plan: Plan, later: Sequence[Planned] = (), *, now: datetim
     """
     document = {
         "format": FORMAT,
-        "made_at": instant_text(now),
+        "made_at": iso_text(now),
         **plan_document(plan),
         "later": [action_document(planned) for planned in later],
     }

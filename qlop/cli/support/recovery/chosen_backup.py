@@ -12,10 +12,10 @@ from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
+from qlop.model.local_time import utc_text
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.plan.questions import Questions
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.render.formats.duration import duration_text
 from qlop.render.formats.line import Span, Tone, line
 from qlop.settings.settings import Settings
@@ -96,7 +96,7 @@ def _time(text: str | None) -> datetime | None:
 def _show(seen: CycleResult, backup: ObservedBackup) -> None:
     """Show the age of a backup, and which disks are not in it."""
     age = duration_text(datetime.now(UTC) - backup.taken_at)
-    lines = [line(f"Backup: {instant_text(backup.taken_at)} ({age} old), {backup.volume}")]
+    lines = [line(f"Backup: {utc_text(backup.taken_at)} ({age} old), {backup.volume}")]
     content = seen.source.observed.backup_contents.get(backup.volume) if seen.source else None
     if isinstance(content, Known) and content.value.left_out:
         slots = ", ".join(content.value.left_out)

@@ -11,6 +11,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.guest_copy import Purpose, service_of_copy
 from qlop.model.ids import GuestName, VmId
+from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedBackup, ObservedGuest
@@ -19,7 +20,6 @@ from qlop.model.order_head import Head
 from qlop.model.orders import MakeCopy, Restore, UndoRestore
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Hold, held_in
-from qlop.planner.builder.maintenance_windows import instant_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.ownership.ownership import config_of, mark_of
 
@@ -119,7 +119,7 @@ def check_content(seen: CycleResult, want: DesiredGuest, backup: ObservedBackup)
         f"{found.mark.service}, guest {found.mark.index}" if found.mark else "an unmanaged guest"
     )
     raise CommandError(
-        f"The backup from {instant_text(backup.taken_at)} is not of {want.name}. It is of {owner},"
+        f"The backup from {utc_text(backup.taken_at)} is not of {want.name}. It is of {owner},"
         f" which had the same VMID. Nothing was changed.",
         "choose an older backup with --at, or restore this one by hand in PVE",
     )
@@ -163,7 +163,7 @@ def choose(backups: Sequence[ObservedBackup], at: datetime | None) -> ObservedBa
     """
     found = next((one for one in backups if at is None or one.taken_at <= at), None)
     if found is None:
-        listed = ", ".join(instant_text(one.taken_at) for one in backups[:LISTED_MAX])
+        listed = ", ".join(utc_text(one.taken_at) for one in backups[:LISTED_MAX])
         raise CommandError("There is no backup from this time or before.", f"backups: {listed}")
     return found
 
