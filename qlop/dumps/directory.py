@@ -15,6 +15,7 @@ from typing import BinaryIO, Final, ParamSpec, TypeVar
 
 from typing_extensions import override
 
+from qlop import atomic_file
 from qlop.ports import ErrorKind, FileReader, FileStorage, FileWriter, PortError
 
 Arguments = ParamSpec("Arguments")
@@ -56,7 +57,7 @@ class Directory(FileStorage):
 
     @override
     async def rename(self, old: str, new: str) -> None:
-        await self._call(_rename, self._root / old, self._root / new)
+        await self._call(atomic_file.rename, self._root / old, self._root / new)
 
     @override
     async def remove(self, path: str) -> None:
@@ -117,15 +118,6 @@ class _File(FileReader, FileWriter):
 def _sync(file: BinaryIO) -> None:
     file.flush()
     os.fsync(file.fileno())
-
-
-def _rename(old: Path, new: Path) -> None:
-    old.replace(new)
-    folder = os.open(new.parent, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(folder)
-    finally:
-        os.close(folder)
 
 
 def _remove(path: Path) -> None:

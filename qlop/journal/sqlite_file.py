@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Generic, TypeVar
 
+from qlop import atomic_file
 from qlop.journal.json_values import NewerRecordError, RecordError
 from qlop.ports import ErrorKind, PortError
 
@@ -53,12 +54,7 @@ class SqliteFile(Generic[T]):
                 connection.execute(statement)
         with new.open("rb") as written:
             os.fsync(written.fileno())
-        new.rename(path)
-        directory = os.open(path.parent, os.O_RDONLY)
-        try:
-            os.fsync(directory)
-        finally:
-            os.close(directory)
+        atomic_file.rename(new, path)
 
     def check_header(self, connection: sqlite3.Connection, path: Path) -> None:
         """Check that the file is of this kind, and not written by a newer qlop.

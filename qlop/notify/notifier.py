@@ -8,6 +8,7 @@ from typing import Final
 
 import structlog
 
+from qlop import atomic_file
 from qlop.model.finding import Finding, Severity
 from qlop.model.status import NOTIFICATION_FAILED, Status
 from qlop.notify import destination, message, outbox
@@ -123,7 +124,7 @@ class Notifier:
         """Save the outbox. If the disk is full, messages are still sent."""
         self._save_error = ""
         try:
-            outbox.save(self._file, self._outbox.model_dump_json())
+            atomic_file.write(self._file, self._outbox.model_dump_json().encode())
         except OSError as error:
             self._save_error = (
                 f"{self._file} can't be written: {error.strerror}. After a restart, notifications"

@@ -1,6 +1,5 @@
 """Remember which problems were reported, and which notices each destination still has to get."""
 
-import os
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
@@ -85,19 +84,3 @@ def load(file: Path) -> Outbox:
     except (OSError, ValueError) as error:
         log.warning("earlier notifications not read", file=str(file), error=type(error).__name__)
         return Outbox()
-
-
-def save(file: Path, text: str) -> None:
-    """Replace the file in one step.
-
-    Raises:
-        OSError: if it can't be written.
-    """
-    new = file.with_suffix(".new")
-    new.unlink(missing_ok=True)
-    new.touch(mode=0o600)
-    with new.open("w", encoding="utf-8") as stream:
-        stream.write(text)
-        stream.flush()
-        os.fsync(stream.fileno())
-    new.replace(file)

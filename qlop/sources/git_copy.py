@@ -215,7 +215,7 @@ class GitCopy:
             file.with_suffix(".lock").unlink(missing_ok=True)  # A killed git has left it.
 
     def write(self, name: str, text: str) -> None:
-        """Replace a file in the directory.
+        """Replace a file in the directory. Unlike `atomic_file`, never force a token onto the disk.
 
         Raises:
             GitError: if this fails.

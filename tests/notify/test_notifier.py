@@ -179,7 +179,7 @@ async def test_corrected_url_gets_the_waiting_message(people: People) -> None:
 
 async def test_damaged_and_unwritable_file_does_not_stop_messages(people: People) -> None:
     people.file.write_text("{")
-    people.file.with_suffix(".new").mkdir()
+    people.file.with_name(f".{people.file.name}.part").mkdir()
 
     notifier = await people.run((BAD, 5))
 

@@ -1,8 +1,9 @@
 """Write files completely or not at all, and keep copies of existing ones."""
 
-import os
 from datetime import datetime
 from pathlib import Path
+
+from qlop import atomic_file
 
 SECRET_MODE = 0o600
 PUBLIC_MODE = 0o644
@@ -12,20 +13,7 @@ PUBLIC_MODE = 0o644
 def write(path: Path, text: str, mode: int) -> None:
     """Write ``path`` with ``mode``. An interruption leaves the old file."""
     path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
-    part = path.with_name(f".{path.name}.part")
-    part.unlink(missing_ok=True)
-    descriptor = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, SECRET_MODE)
-    with os.fdopen(descriptor, "w", encoding="utf-8") as stream:
-        stream.write(text)
-        stream.flush()
-        os.fchmod(descriptor, mode)
-        os.fsync(descriptor)
-    part.replace(path)
-    folder = os.open(path.parent, os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        os.fsync(folder)
-    finally:
-        os.close(folder)
+    atomic_file.write(path, text.encode(), mode)
 
 
 def keep_copy(path: Path, now: datetime) -> Path:

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import structlog
 
+from qlop import atomic_file
 from qlop.model.ids import GuestName
 from qlop.model.observed.gateway import GatewayEvent
-from qlop.notify import outbox
 from qlop.render.formats.json_value import Document, json_value
 from qlop.trail.writer import Trail
 
@@ -46,6 +46,6 @@ class GatewayTrail:
     def _save(self) -> None:
         self._copied = dict([*self._copied.items()][-RUNS_KEPT:])
         try:
-            outbox.save(self._file, json.dumps(self._copied))
+            atomic_file.write(self._file, json.dumps(self._copied).encode())
         except OSError as error:
             log.warning("copied events not saved", error=str(error))

@@ -10,7 +10,7 @@ from typing import Annotated
 
 import typer
 
-from qlop import age, paths
+from qlop import age, atomic_file, paths
 from qlop.cli.settings import secrets
 from qlop.cli.support import daemon_client, options, terminal
 from qlop.cli.support.terminal import CommandError
@@ -184,7 +184,4 @@ def _entered(name: str) -> str:
 
 def _write(file: Path, value: str, recipients: Sequence[str]) -> None:
     """Replace an encrypted file in one step. The user of the daemon must be able to read it."""
-    new = file.with_name(f".{file.name}.tmp")
-    new.write_bytes(age.encrypt_small(value.encode(), recipients))
-    new.chmod(0o644)
-    new.replace(file)
+    atomic_file.write(file, age.encrypt_small(value.encode(), recipients), 0o644)

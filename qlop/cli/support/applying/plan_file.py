@@ -1,13 +1,13 @@
 """Write a plan to a file, and later allow exactly this plan."""
 
 import json
-import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path
 from typing import Any
 
+from qlop import atomic_file
 from qlop.cli.support.applying.agreed_actions import (
     AgreedAction,
     agreed_action,
@@ -73,12 +73,8 @@ def write(file: Path, plan: Plan, later: Sequence[Planned] = (), *, now: datetim
         **plan_document(plan),
         "later": [action_document(planned) for planned in later],
     }
-    part = file.with_name(f"{file.name}.part")
-    handle = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
-    with os.fdopen(handle, "w", encoding="utf-8") as stream:
-        json.dump(document, stream, indent=2, ensure_ascii=False)
-        stream.write("\n")
-    part.replace(file)
+    text = json.dumps(document, indent=2, ensure_ascii=False)
+    atomic_file.write(file, f"{text}\n".encode())
 
 
 def read(file: Path) -> SavedPlan:
