@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from qlop.model.action.action import RegenerateCloudInit, ShutdownGuest
-from qlop.model.desired.change_policy import POWER, UNUSED_GUEST_POLICY, ChangeMode, strictest
+from qlop.model.desired.change_policy import POWER, UNUSED_GUEST_POLICY, ChangeMode
 from qlop.model.desired.state import BackupSource, CloneSource, DesiredGuest, ExistingSource
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
@@ -19,11 +19,10 @@ from qlop.planner.config import (
     config_actions,
     config_diff,
     root_only,
-    undeclared_pending,
 )
 from qlop.planner.creation import vmid_owner
 from qlop.planner.existence import interrupted_creation, missing_guest
-from qlop.planner.facets import migration, power, routine_copies, snapshots
+from qlop.planner.facets import migration, power, reboot, routine_copies, snapshots
 from qlop.planner.ownership.ownership import config_of
 from qlop.planner.placement import choose_node, find_template
 from qlop.planner.preconditions import availability
@@ -108,7 +107,7 @@ def _changes(
         parts.add(allowed_changes.apply_policy(builder, want, step, want.change_policy.hot))
     parts.add(migration.plan_migration(builder, want, guest, have))
     parts.add(Proposal(held=start_hold) if start_hold else _power(builder, want, guest, have))
-    parts.add(_reboot(builder, want, guest, have, parts))
+    parts.add(reboot.plan_reboot(builder, want, guest, have, parts))
     steps, held = trial.as_trial(builder, want, guest, have, parts.steps)
     holds = parts.holds if held is None else [held, *parts.holds]
     if not steps:
@@ -139,44 +138,6 @@ def _power(
         # A shutdown is downtime, unless qlop has stopped the guest and a person started it again.
         is_downtime = isinstance(step.action, ShutdownGuest) and not builder.was_stopped(want.name)
         mode = want.change_policy.of_impact(step.impact) if is_downtime else ChangeMode.DO
-    return allowed_changes.apply_policy(builder, want, step, mode)
-
-
-def _reboot(
-    builder: PlanBuilder,
-    want: DesiredGuest,
-    guest: ObservedGuest,
-    have: GuestConfig,
-    writes: allowed_changes.AllowedWrites,
-) -> Proposal:
-    """Return the reboot that a guest needs, if the manifest allows it now.
-
-    If it is unknown whether the guest runs, the plan notes that it may have to be rebooted.
-    """
-    if guest.power is Power.UNKNOWN and want.power is Power.STOPPED:
-        builder.possibly_disrupted.add(want.name)
-    if want.power is not Power.RUNNING or guest.power not in {Power.RUNNING, Power.UNKNOWN}:
-        return Proposal()
-    policy = want.change_policy
-    modes = {
-        name: policy.of(name, Impact.REBOOT)
-        for name in {*config_diff.managed_pending(want, have), *writes.rebooting}
-    }
-    warned = {name for name, mode in modes.items() if mode is ChangeMode.WARN}
-    ignored = {name for name, mode in modes.items() if mode is ChangeMode.IGNORE}
-    names = (modes.keys() - warned - ignored) or warned
-    if not names:
-        return Proposal()
-    step = power.reboot_step(want, guest, have, tuple(sorted(names)))
-    mode = strictest(
-        undeclared_pending.strictest_mode(policy, have, names),
-        *(modes[name] for name in names),
-        *(policy.of(change.field, change.impact) for change in step.changes),
-    )
-    if guest.power is Power.UNKNOWN:
-        if allowed_changes.is_allowed_now(builder, want, step, mode):
-            builder.possibly_disrupted.add(want.name)
-        return Proposal()
     return allowed_changes.apply_policy(builder, want, step, mode)
 
 

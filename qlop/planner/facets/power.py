@@ -3,17 +3,15 @@
 from datetime import timedelta
 from typing import assert_never
 
-from qlop.model.action.action import RebootGuest, ResumeGuest, ShutdownGuest, StartGuest
+from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import OptionValue, Power
+from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.option import render_properties
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.proposal import Proposal, precondition_of
-from qlop.planner.config import undeclared_pending, vm_hotplug
 
 _RECOVERED_HA_STATES = frozenset(
     {
@@ -73,51 +71,6 @@ def shutdown(
         grace_s=int(grace.total_seconds()),
         force_stop=force_stop,
     )
-
-
-def reboot_step(
-    want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, pending: tuple[str, ...]
-) -> ProposedAction:
-    """Return the reboot that applies pending options.
-
-    ``pending`` are the options that require the reboot. PVE applies all other pending options
-    too.
-    """
-    reason = f"{', '.join(pending)} will take effect with a reboot"
-    others = sorted(have.pending - {*pending})
-    if others:
-        reason += f". The reboot also applies pending changes of {', '.join(others)}"
-    changes = undeclared_pending.disconnecting(want, have)
-    if changes:
-        slots = ", ".join(change.field for change in changes)
-        reason += f". Users would be disconnected: no manifest asks for the new {slots}"
-    action = RebootGuest(
-        subject=want.name,
-        vmid=guest.vmid,
-        kind=want.kind,
-        node=guest.node,
-        grace_s=int(want.shutdown_timeout.total_seconds()),
-        applies=(
-            *(f"{key}={_wanted(want, key)}" for key in pending),
-            *undeclared_pending.applied_values(want, have, pending),
-        ),
-    )
-    return ProposedAction(
-        action=action,
-        reason=reason,
-        impact=Impact.DISCONNECT if changes else Impact.REBOOT,
-        changes=changes,
-        hints=vm_hotplug.reboot_hints(want, have, pending),
-        precondition=precondition_of(have, Power.RUNNING),
-    )
-
-
-def _wanted(want: DesiredGuest, key: str) -> str:
-    """Return the value of an option, disk or network interface in the manifest."""
-    devices: dict[str, OptionValue] = {disk.slot: disk.properties for disk in want.disks}
-    devices |= {nic.slot: nic.properties for nic in want.nics}
-    value = {**devices, **want.options}.get(key, "")
-    return value if isinstance(value, str) else render_properties(value)
 
 
 def is_ha_managed(guest: ObservedGuest) -> bool:
