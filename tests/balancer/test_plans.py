@@ -7,12 +7,18 @@ from functools import cache
 
 import pytest
 
-from qlop.model.action.action import SetServers, verb_of
+from qlop.model.action.action import SetServers, WriteFile, verb_of
 from qlop.model.desired.state import DesiredNic
 from qlop.model.desired.traffic.balancer import CONFIG_FILE, Balancer, Route
 from qlop.model.guest.balancer_server import Server
 from qlop.model.guest.guest import Nic
-from qlop.model.guest.guest_file import DesiredFile, FileLocation, ObservedFile, with_mark
+from qlop.model.guest.guest_file import (
+    DesiredFile,
+    FileLocation,
+    ObservedFile,
+    ports_line,
+    with_mark,
+)
 from qlop.model.guest.health import Condition, Health, TcpCheck
 from qlop.model.ids import GuestName, ObjectId, OrderId, ServiceName, VmId
 from qlop.model.observed.balancer import ObservedBalancer, Slot
@@ -24,6 +30,7 @@ from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from qlop.render.plan import summary_line
 from tests import builders as b
+from tests.access import test_plans as access
 from tests.balancer import manifests
 from tests.balancer.manifests import HOST
 from tests.planner import look
@@ -204,6 +211,46 @@ def test_change_that_keeps_the_endpoint_needs_no_approval(new: str) -> None:
     source = with_files({config_with(new): read(with_mark(config_with(HOST)))}, ROUTE)
 
     assert len(look.audited(source).actions) == 1
+
+
+CERTIFICATE = DesiredFile(path="/a.pem", content="", is_generated=True)
+
+
+def with_new_host(between: Mapping[DesiredFile, Reading[ObservedFile]]) -> PlanInput:
+    """Return a balancer with other files between its new certificate and its new configuration."""
+    config = {config_with("host: www.example"): read(with_mark(config_with(HOST)))}
+    route = replace(ROUTE, certificate=CERTIFICATE.path, listen=81, port=8080)
+    return with_files({CERTIFICATE: Absent(), **between, **config}, route)
+
+
+def written(source: PlanInput) -> list[str]:
+    actions = look.actions(look.audited(source))
+    return [action.file.path for action in actions if isinstance(action, WriteFile)]
+
+
+def test_certificate_of_a_new_host_waits_with_the_list_of_clients() -> None:
+    clients = DesiredFile(path=ROUTE.allow_file, content="", is_generated=True)
+    old = read(with_mark(replace(clients, content=ports_line(80, 8080))))
+    unknown = with_new_host({clients: old})
+    firewalls = access.site().observed.firewalls
+    asking = replace(unknown, observed=replace(unknown.observed, firewalls=firewalls))
+
+    assert written(unknown) == written(asking) == []
+    assert written(look.approved(asking)) == [clients.path]
+
+
+def test_certificate_waits_while_the_configuration_is_unreadable() -> None:
+    route = replace(ROUTE, certificate=CERTIFICATE.path)
+    source = with_files({CERTIFICATE: Absent(), config_with(TLS): Unknown("timeout")}, route)
+
+    assert written(source) == []
+
+
+def test_waiting_certificate_does_not_delay_other_services() -> None:
+    source = with_new_host({replace(CERTIFICATE, path="/b.pem"): Absent()})
+
+    assert written(source) == ["/b.pem"]
+    assert written(look.approved(source)) == ["/b.pem", CERTIFICATE.path, CONFIG_FILE]
 
 
 def with_certificate(age_days: int, left_days: int, file: str = "/a.pem") -> PlanInput:

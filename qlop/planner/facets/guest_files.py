@@ -4,7 +4,7 @@ Each file has its own verdict, so an unreadable file never holds its guest: a hu
 be healed. A write is an action on the guest, so rollouts, approvals and suspensions apply to it.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from qlop.model.action.action import WriteFile
@@ -32,7 +32,7 @@ from qlop.planner.access_rules import balancer_lists
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of, replica_of
 from qlop.planner.config import allowed_changes
-from qlop.planner.facets import vpn_peers
+from qlop.planner.facets import balancer_certificates, vpn_peers
 from qlop.planner.ownership.ownership import config_of
 
 
@@ -44,18 +44,20 @@ def plan_files(builder: PlanBuilder) -> Mapping[ObjectId, GuestName]:
         writes = []
         earlier: Held | None = None
         service = builder.source.desired.services[want.service]
-        for file in service.files:
+        tied = balancer_certificates.tied_to_config(builder.source, service, guest)
+        for file in _in_order(service.files, tied):
             if file.index not in {None, want.index}:
                 continue
             subject = file_subject(want.name, file.path).object_id
             location = FileLocation(vmid=guest.vmid, node=guest.node, path=file.path)
             asked.add(location)
-            filled = balancer_lists.with_addresses(builder.source, service, file)
-            result = (
-                filled if isinstance(filled, Held) else _compare(builder, want, filled, location)
-            )
+            result = _needs(builder, want, file, location)
             if isinstance(result, WriteFile):
                 result = _obstacle(builder, file, earlier) or result
+            if isinstance(result, WriteFile) and (config := tied.get(file.path)):
+                later = _needs(builder, want, config, replace(location, path=config.path))
+                if isinstance(later, Held):
+                    result = replace(later, message=f"Waiting for {config.path}. {later.message}")
             if isinstance(result, Held) and file.is_generated and earlier is None:
                 earlier = replace(result, message=f"{file.path} comes first. {result.message}")
             if isinstance(result, WriteFile):
@@ -102,6 +104,20 @@ def _guests_with_files(builder: PlanBuilder) -> Iterator[tuple[DesiredGuest, Obs
         want = desired.guests[name]
         if guest := builder.running_guest(want):
             yield want, guest
+
+
+def _in_order(files: Sequence[DesiredFile], tied: Mapping[str, DesiredFile]) -> list[DesiredFile]:
+    """Move each tied file directly before the file that it waits for, so that it delays no others."""
+    positions = {file.path: position for position, file in enumerate(files)}
+    return sorted(files, key=lambda file: positions[tied.get(file.path, file).path])
+
+
+def _needs(
+    builder: PlanBuilder, want: DesiredGuest, file: DesiredFile, location: FileLocation
+) -> Converged | Held | WriteFile:
+    service = builder.source.desired.services[want.service]
+    filled = balancer_lists.with_addresses(builder.source, service, file)
+    return filled if isinstance(filled, Held) else _compare(builder, want, filled, location)
 
 
 def _compare(
