@@ -55,6 +55,9 @@ async def test_change_that_shuts_a_declared_path_is_undone_and_not_repeated(
         writes = clinic.writes
         await clinic.wait(600)
 
+        source = clinic.results[-1].source
+        assert source is not None
+        assert [one.has_shut_path for one in source.history.failures.values()] == [True]
         assert "it shut a declared path: wards to 10.0.20.11:80" in clinic.hold_text
         assert (
             await clinic.by_hand("GET", GROUP),
@@ -233,3 +236,16 @@ async def test_new_guest_starts_after_its_rule(tmp_path: Path) -> None:
 
         assert (verbs[-2:], clinic.clients()) == (["edit", "start"], {WARD})
         assert all(len(result.started) <= 1 for result in clinic.results[before:])
+
+
+async def test_successor_gets_its_rule_before_the_old_guest_stops(tmp_path: Path) -> None:
+    async with running(tmp_path) as clinic:
+        await clinic.enforce()
+        before = len(clinic.results)
+        await clinic.declare(manifests("[wards]").replace("vmid: 10000", "machine: q35"))
+        await clinic.order("approve web 1h", wait_s=300)
+        verbs = [
+            str(one).split("/")[-2] for result in clinic.results[before:] for one in result.started
+        ]
+
+        assert verbs[verbs.index("edit") :][:3] == ["edit", "shutdown", "start"]
