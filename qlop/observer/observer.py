@@ -126,10 +126,9 @@ class Observer:
             gaps += await self._reader.read_due(now, interest)
             backups_of = interest.backups_of | interest.questions.missing
             await self._backups.read_due(now, backups_of, overview)
-            guests = frozenset(seen.row.vmid for seen in self._reader.memory.guests.values())
             if interest.rereads_objects:
                 self._answers.forget_objects()
-            tasks = self._events.tasks.tasks
+            guests, tasks = self._reader.memory.vmids, self._events.tasks.tasks
             await self._answers.read_due(now, interest, guests, tasks, overview)
         if self._missing_privilege:
             gaps.append(self._missing_privilege)

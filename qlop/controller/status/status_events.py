@@ -264,6 +264,8 @@ def _matches(verdict: Verdict) -> bool:
 
 def _silence(before: Status | None, after: Status) -> Iterator[Event]:
     """Yield whether all guests have stopped to answer, or answer again."""
+    if before is not None and before.subjects is after.subjects:
+        return
     was_silent = before is not None and before.is_unreachable
     if after.is_unreachable and not was_silent:
         yield _event(after, EventKind.GUESTS_UNREACHABLE, "cluster", NO_GUEST_ANSWERS)

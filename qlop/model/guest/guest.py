@@ -25,6 +25,8 @@ class GuestKind(Enum):
         """Return the word for messages."""
         return "VM" if self is GuestKind.VM else "container"
 
+    __hash__ = object.__hash__  # Enum's own hash is slow, and each option of a guest needs it.
+
 
 class Power(Enum):
     """The power state of a guest."""

@@ -35,7 +35,7 @@ def service_of_copy(purpose: Purpose, service: ServiceName) -> ServiceName:
 def purpose_of(service: ServiceName) -> Purpose | None:
     """Return why the copies with this service name exist, None if it is not that of a copy."""
     word, slash, _ = service.partition("/")
-    return next((one for one in Purpose if slash and one.value == word), None)
+    return next((one for one in Purpose if one.value == word), None) if slash else None
 
 
 def original_service(service: ServiceName) -> ServiceName:

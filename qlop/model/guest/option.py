@@ -7,6 +7,7 @@ changed.
 """
 
 import math
+from functools import lru_cache
 from urllib.parse import quote, unquote
 
 from qlop.model.guest.guest import GuestKind, OptionValue, Properties
@@ -22,6 +23,7 @@ def base_of(key: str) -> str:
     return key.rstrip("0123456789")
 
 
+@lru_cache(maxsize=1024)
 def rule_for(kind: GuestKind, key: str) -> OptionRule | None:
     """Return the rule of an option, or None if qlop does not support the option."""
     rules = RULES[kind]
@@ -102,6 +104,8 @@ def is_met(kind: GuestKind, key: str, want: OptionValue, have: OptionValue | Non
     In property strings only the desired properties count. Options and properties that are not
     set have PVE's default.
     """
+    if want == have:
+        return True
     rule = rule_for(kind, key)
     if have is None:
         have = rule.default if rule is not None else ""

@@ -81,6 +81,7 @@ class GuestCache:
     """
 
     guests: dict[Json, CachedGuest] = field(default_factory=dict)
+    vmids: frozenset[VmId] = frozenset()
     dirty: set[VmId] = field(default_factory=set)
     due: set[VmId] = field(default_factory=set)
     unreported: set[VmId] = field(default_factory=set)
@@ -108,6 +109,8 @@ class GuestCache:
             self._change(row, key)
         for vmid in self.guests.keys() - listed:
             self._forget(vmid)
+        if self.dirty or self.removed:
+            self.vmids = frozenset(seen.row.vmid for seen in self.guests.values())
         return others
 
     def _change(self, row: Row, key: RowKey) -> None:

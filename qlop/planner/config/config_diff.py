@@ -346,12 +346,14 @@ def _compare_description(
     diff: ConfigDiff, want: DesiredGuest, have: GuestConfig, mark: OwnerMark
 ) -> None:
     """Compare the notes, which contain the owner mark."""
+    if "description" not in want.options and mark == have.mark:
+        return
     current = have.options.get("description", "")
     assert isinstance(current, str), "a description is no property string"
     text = want.options.get("description", strip_mark(current))
     assert isinstance(text, str), "a description is no property string"
     signed = signed_description(text, mark)
-    if signed == current or ("description" not in want.options and mark == have.mark):
+    if signed == current:
         return
     old, new = strip_mark(current), strip_mark(signed)
     if old == new:

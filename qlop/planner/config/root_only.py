@@ -23,6 +23,8 @@ def hold_back(
     diff: ConfigDiff, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> None:
     """Hold the changes that PVE allows only to root@pam, and keep the others."""
+    if not diff.set and not diff.delete:
+        return
     for key in missing(want, have):
         value = diff.set.get(key)
         if value is None and key not in diff.delete:

@@ -138,11 +138,13 @@ def integer(row: Row, key: str) -> int:
         FormatError: if it is not a number.
     """
     value = row.get(key)
+    if isinstance(value, int):
+        return int(value)
     if value is None or value == "":
         return 0
     if not isinstance(value, dict | list):
         with suppress(ValueError, OverflowError):
-            return int(value) if isinstance(value, int) else int(float(value))
+            return int(float(value))
     raise FormatError(f"{key}: expected a number, got {_shown(value)}")
 
 
