@@ -1,9 +1,10 @@
 """Convert records and orders to JSON and back. Damaged text is refused."""
 
-from collections.abc import Mapping
+from collections.abc import Callable
 from dataclasses import fields
 from datetime import datetime
-from typing import Any, TypeVar, get_args
+from functools import cache
+from typing import Any, TypeVar
 
 from pydantic import TypeAdapter, ValidationError
 from pydantic_core import from_json, to_json
@@ -13,9 +14,7 @@ from qlop.model.orders import Order
 
 T = TypeVar("T", bound=JournalRecord | Order)
 
-_ADAPTERS: Mapping[type, TypeAdapter[Any]] = {
-    kind: TypeAdapter(kind) for kind in get_args(JournalRecord | Order)
-}
+_adapter: Callable[[type], TypeAdapter[Any]] = cache(TypeAdapter)
 
 
 class RecordError(ValueError):
@@ -28,7 +27,7 @@ class NewerRecordError(RecordError):
 
 def to_fields(value: JournalRecord | Order) -> dict[str, object]:
     """Return the fields of ``value`` in the types of JSON. Fields that are None are left out."""
-    written = _ADAPTERS[type(value)].dump_python(value, mode="json")
+    written = _adapter(type(value)).dump_python(value, mode="json")
     return {name: field for name, field in written.items() if field is not None}
 
 
@@ -60,7 +59,7 @@ def from_fields(kind: type[T], found: dict[str, object]) -> T:
     """
     try:
         # Strict validation accepts times and enums only from JSON. It never turns text into numbers.
-        value: T = _ADAPTERS[kind].validate_json(to_json(found), strict=True)
+        value: T = _adapter(kind).validate_json(to_json(found), strict=True)
     except ValidationError as error:
         first = error.errors()[0]
         where = ".".join(map(str, first["loc"]))

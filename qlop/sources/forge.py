@@ -17,7 +17,6 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
-import aiohttp
 from pydantic import SecretStr
 
 from qlop.tls import client_context
@@ -98,6 +97,8 @@ class Forge:
         Raises:
             ForgeError: if there is no valid answer.
         """
+        import aiohttp  # noqa: PLC0415 - its import would delay every command
+
         headers = {
             "Authorization": f"token {self._token.get_secret_value()}",
             "Accept": "application/json",

@@ -24,20 +24,13 @@ from pathlib import Path
 
 from qlop import workers
 from qlop.controller.manifests.delta import Message, ReadResult, services_changed, services_removed
+from qlop.controller.manifests.reader_source import MEMORY_BYTES_MAX, Source, name_of, too_large
 from qlop.manifest.load import Loaded, load
 from qlop.manifest.yaml.document import digest_of_tree
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import Desired
-from qlop.model.finding import Finding, Severity
 from qlop.sources import files, git, git_tree, watch
 from qlop.sources.git_tree import GitSource
-
-Source = Path | GitSource | SourceTree
-"""A directory of manifests, a commit, or files that were read already."""
-
-
-MEMORY_BYTES_MAX = 160 * 1024**2
-"""Ten thousand services need half of it."""
 
 GIT_WAIT_S, GIT_POLL_S = 10.0, 0.05
 """How long a read waits for a git command. A checkout takes less. After that time the manifests
@@ -158,39 +151,6 @@ class _Reader:
                 self.send(some)
             self._sent = fresh
         self.send(result)
-
-
-def name_of(source: Source) -> str:
-    """Return the place of the manifests."""
-    match source:
-        case SourceTree(root=root):
-            return root
-        case GitSource():
-            return source.name
-        case Path():
-            return str(source)
-
-
-def too_large(root: str) -> Finding:
-    """Return the finding for manifests that need too much memory."""
-    limit = MEMORY_BYTES_MAX // 1024**2
-    return Finding(
-        severity=Severity.ERROR,
-        code="manifests-too-large",
-        message=f"Reading the manifests in {root} needs more than {limit} MiB of memory.",
-        hint="Remove large files that are not manifests. Use a Profile instead of YAML aliases.",
-    )
-
-
-def crashed(root: str) -> Finding:
-    """Return the finding for a read that ended without a result."""
-    return Finding(
-        severity=Severity.ERROR,
-        code="manifests-reader-crashed",
-        message=f"The process that reads the manifests in {root} has ended unexpectedly.",
-        hint=f"They may need more than {MEMORY_BYTES_MAX // 1024**2} MiB of memory: remove large"
-        " files. If the log shows a traceback, please report this bug.",
-    )
 
 
 def _tree_of(source: Source) -> SourceTree:

@@ -6,6 +6,7 @@ of the change. If a time occurs twice, the first one counts. A ``duration`` is r
 
 from collections.abc import Iterable, Iterator
 from datetime import UTC, date, datetime, time, timedelta
+from functools import lru_cache
 from zoneinfo import ZoneInfo
 
 from qlop.model.desired.maintenance_window import (
@@ -67,6 +68,7 @@ def next_opening(window: Window, blackouts: Iterable[Blackout], now: datetime) -
     return Opening(name=window.name, since=since, until=until)
 
 
+@lru_cache(maxsize=1024)
 def instant(local: datetime, zone: ZoneInfo) -> datetime:
     """Return in UTC when the clocks of a zone first show the time ``local``, or a later one."""
     first = local.replace(tzinfo=zone, fold=0).astimezone(UTC)

@@ -5,12 +5,11 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, read_site, terminal
+from qlop.cli.support import options, terminal
 from qlop.controller.manifests import reader_process
 from qlop.model.desired.state import Desired
 from qlop.model.finding import Finding, Severity
 from qlop.model.units import counted
-from qlop.planner import live_check
 from qlop.ports import ErrorKind, PortError
 from qlop.render.finding import finding_document, findings_lines
 from qlop.render.formats.line import Span, Tone, line
@@ -71,6 +70,9 @@ async def _live_findings(settings: Settings, desired: Desired) -> tuple[Finding,
     Raises:
         PortError: if the cluster can't be read completely.
     """
+    from qlop.cli.support import read_site
+    from qlop.planner import live_check
+
     observed = await read_site.read_site(settings, desired)
     if not observed.complete:
         reason = "; ".join(observed.gaps) or "the cluster could not be read completely"

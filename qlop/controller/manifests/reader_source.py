@@ -1,0 +1,49 @@
+"""Describe the source of the manifests, and the errors of the process that reads it.
+
+Both processes use this module. So only the reading one has to import the schema of manifests.
+"""
+
+from pathlib import Path
+
+from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.finding import Finding, Severity
+from qlop.sources.git_tree import GitSource
+
+Source = Path | GitSource | SourceTree
+"""A directory of manifests, a commit, or files that were read already."""
+
+MEMORY_BYTES_MAX = 160 * 1024**2
+"""Ten thousand services need half of it."""
+
+
+def name_of(source: Source) -> str:
+    """Return the place of the manifests."""
+    match source:
+        case SourceTree(root=root):
+            return root
+        case GitSource():
+            return source.name
+        case Path():
+            return str(source)
+
+
+def too_large(root: str) -> Finding:
+    """Return the finding for manifests that need too much memory."""
+    limit = MEMORY_BYTES_MAX // 1024**2
+    return Finding(
+        severity=Severity.ERROR,
+        code="manifests-too-large",
+        message=f"Reading the manifests in {root} needs more than {limit} MiB of memory.",
+        hint="Remove large files that are not manifests. Use a Profile instead of YAML aliases.",
+    )
+
+
+def crashed(root: str) -> Finding:
+    """Return the finding for a read that ended without a result."""
+    return Finding(
+        severity=Severity.ERROR,
+        code="manifests-reader-crashed",
+        message=f"The process that reads the manifests in {root} has ended unexpectedly.",
+        hint=f"They may need more than {MEMORY_BYTES_MAX // 1024**2} MiB of memory: remove large"
+        " files. If the log shows a traceback, please report this bug.",
+    )
