@@ -1,6 +1,7 @@
 """Run commands of qlop in this process, against a simulated cluster."""
 
 import os
+import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,6 +15,7 @@ from pvesim.http.server import SimServer
 from pvesim.serve import running
 from qlop.cli import main
 from qlop.cli.support import simulator
+from tests.warm_start import programs
 
 
 @contextmanager
@@ -45,7 +47,9 @@ def served_cluster(
 
 def qlop(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str, str]:
     """Return the exit code, the output and the errors of a command."""
-    code = main.outcome(arguments)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sys, "executable", programs.python())
+        code = main.outcome(arguments)
     output = capsys.readouterr()
     assert "Traceback" not in output.err
     return code, output.out, output.err

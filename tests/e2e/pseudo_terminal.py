@@ -5,12 +5,13 @@ import pty
 import re
 import select
 import subprocess
-import sys
 import termios
 import time
 from collections.abc import Mapping, Sequence
 from types import TracebackType
 from typing import Self
+
+from tests.warm_start import programs
 
 TIMEOUT_S = 60.0
 _COLOR = re.compile(r"\x1b\[[\d;]*m")
@@ -23,8 +24,9 @@ class PseudoTerminal:
         self,
         environment: Mapping[str, str],
         *arguments: str,
-        program: Sequence[str] = (sys.executable, "-m", "qlop"),
+        program: Sequence[str] = (),
     ) -> None:
+        program = program or (programs.python(), "-m", "qlop")
         self._leader, follower = pty.openpty()
         self.process = subprocess.Popen(
             # A test run in the background would pass on that it ignores Ctrl-C.

@@ -36,6 +36,7 @@ from qlop.model.history.records import ActionRecord, GuestsSeen, JournalRecord
 from qlop.model.ids import ClusterName, ServiceName, VmId
 from qlop.ports import PortError
 from qlop.pve.calls import lease_calls
+from tests.warm_start import programs
 
 ROOT = Path(__file__).parents[2]
 CLUSTER = ClusterName("hospital")
@@ -45,7 +46,8 @@ SECRET = "11111111-2222-3333-4444-555555555555"
 LATE_S = 3600.0
 TIMEOUT_S = 60.0
 """Long enough for a busy machine. Only something that hangs takes longer."""
-POLL_S = 0.03
+POLL_S, POLL_S_MAX = 0.03, 0.25
+"""The pause between two checks grows, because each check costs processor time."""
 
 PREAMBLE = """\
 apiVersion: qlop/v1
@@ -274,6 +276,7 @@ def run(settings: Mapping[str, str], *arguments: str) -> CommandResult:
     """
     output, errors = io.StringIO(), io.StringIO()
     with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sys, "executable", programs.python())
         for name in [name for name in os.environ if name.startswith("QLOP_")]:
             patch.delenv(name)
         for name, text in {"QLOP_WEB_LISTEN": "127.0.0.1:1", **settings}.items():
@@ -299,6 +302,13 @@ class Daemon:
     process: subprocess.Popen[bytes]
     port: int
     lines: list[bytes] = field(default_factory=list)
+    log_ended: threading.Event = field(default_factory=threading.Event)
+
+    @property
+    def pid(self) -> int:
+        """Return the id of the process."""
+        assert programs.python() == sys.executable, "this test needs the marker cold_start"
+        return self.process.pid
 
     def log(self) -> str:
         """Return the log so far."""
@@ -340,7 +350,7 @@ class Daemon:
         found = []
         for status in Path("/proc").glob("[0-9]*/status"):
             with contextlib.suppress(OSError):  # The process has ended meanwhile.
-                if f"PPid:\t{self.process.pid}\n" in status.read_text():
+                if f"PPid:\t{self.pid}\n" in status.read_text():
                     found.append(int(status.parent.name))
         return found
 
@@ -352,6 +362,7 @@ class Daemon:
         """Kill the daemon."""
         self.process.send_signal(signal.SIGKILL)
         self.process.wait(TIMEOUT_S)
+        self.log_ended.wait(5)
 
     def terminate(self) -> float:
         """Stop the daemon, and return how many seconds that took."""
@@ -370,27 +381,25 @@ def run_daemon(site: Site | Mapping[str, str], **changes: str) -> Iterator[Daemo
         {**settings, "QLOP_WEB_LISTEN": f"127.0.0.1:{port}", **changes}
     )
     with subprocess.Popen(
-        [sys.executable, "-m", "qlop", "run"],
+        [programs.python(), "-m", "qlop", "run"],
         env=environment,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
     ) as process:
         running = Daemon(process, port)
-        reader = threading.Thread(target=_read, args=(process, running.lines), daemon=True)
-        reader.start()
+        threading.Thread(target=_read, args=(running,), daemon=True).start()
         try:
             yield running
         finally:
-            process.kill()
-            process.wait(10)
-            reader.join(5)
+            running.kill()
     assert SECRET not in running.log()
     assert "Traceback" not in running.log(), running.log()[-4000:]
 
 
-def _read(process: subprocess.Popen[bytes], lines: list[bytes]) -> None:
-    assert process.stdout is not None
-    lines.extend(iter(process.stdout.readline, b""))
+def _read(daemon: Daemon) -> None:
+    assert daemon.process.stdout is not None
+    daemon.lines.extend(iter(daemon.process.stdout.readline, b""))
+    daemon.log_ended.set()
 
 
 def free_port() -> int:
@@ -412,10 +421,11 @@ def wait_until(
     Raises:
         AssertionError: after ``within_s`` seconds, with the result of ``why``.
     """
-    deadline = time.monotonic() + within_s
+    began = time.monotonic()
     while not condition():
-        assert time.monotonic() < deadline, f"still false after {within_s:.0f} s: {why()}"
-        wait(POLL_S)
+        waited_s = time.monotonic() - began
+        assert waited_s < within_s, f"still false after {within_s:.0f} s: {why()}"
+        wait(min(POLL_S + waited_s / 20, POLL_S_MAX))
 
 
 def wait(seconds: float) -> None:

@@ -92,9 +92,10 @@ def test_daemon_is_not_ready_without_an_api_and_starts_when_it_answers(
 
 def limit_files(daemon: Daemon, limit: tuple[int, int]) -> None:
     """Limit the size of files that the daemon writes. This has the effect of a full disk."""
-    resource.prlimit(daemon.process.pid, resource.RLIMIT_FSIZE, limit)
+    resource.prlimit(daemon.pid, resource.RLIMIT_FSIZE, limit)
 
 
+@pytest.mark.cold_start
 def test_nothing_is_changed_while_the_disk_of_the_journal_is_full(
     site: Site,
 ) -> None:
@@ -118,6 +119,7 @@ def test_nothing_is_changed_while_the_disk_of_the_journal_is_full(
     assert fold(site.records()).inflight == {}
 
 
+@pytest.mark.cold_start
 def test_action_is_not_repeated_after_the_disk_was_full(site: Site) -> None:
     site.cluster.is_late = lambda request: "/tasks/UPID" in request.path
     site.declare(STEADY, service("web"))

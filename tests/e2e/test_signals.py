@@ -44,6 +44,7 @@ def site(tmp_path: Path) -> Iterator[Site]:
         yield found
 
 
+@pytest.mark.cold_start
 def test_sigterm_stops_the_daemon_but_not_running_tasks(site: Site) -> None:
     site.declare(COPY, STEADY)
     with run_daemon(site) as first:
@@ -108,6 +109,7 @@ def test_start_and_stop_of_the_daemon_change_no_guest(site: Site) -> None:
     assert site.cluster.changes == []
 
 
+@pytest.mark.cold_start
 def test_sighup_starts_a_cycle(site: Site) -> None:
     site.declare(STEADY)
     with run_daemon(site, QLOP_INTERVAL="2m") as daemon:
@@ -122,6 +124,7 @@ def test_sighup_starts_a_cycle(site: Site) -> None:
         assert daemon.process.poll() is None
 
 
+@pytest.mark.cold_start
 def test_hanging_manifest_reader_stops_neither_cycles_nor_sigterm(
     site: Site,
 ) -> None:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.guides import not_run
+from tests.warm_start import programs
 
 TIMEOUT_S = 240
 _CHANGES_SYSTEM = re.compile(r"(adduser|useradd|usermod|dpkg|apt|apt-get|sudo) ")
@@ -57,8 +58,9 @@ class Shell:
 
     def _bash(self, script: str, typed: str) -> tuple[int, str]:
         environment = {**os.environ, "COLUMNS": "200", **self.environment}
-        programs = [self.directory / "bin", Path(sys.executable).parent, environment["PATH"]]
-        environment["PATH"] = ":".join(map(str, [*programs, "/usr/sbin"]))
+        pythons = [Path(python).parent for python in (programs.python(), sys.executable)]
+        folders = [self.directory / "bin", *pythons, environment["PATH"]]
+        environment["PATH"] = ":".join(map(str, [*folders, "/usr/sbin"]))
         keyboard, terminal = os.openpty()
         os.write(keyboard, f"{typed}\x04".encode())  # Ctrl-D ends a question without an answer.
         with subprocess.Popen(

@@ -31,6 +31,7 @@ def test_printed_steps_set_up_the_lease_and_ha(tmp_path: Path, guide: Guide) -> 
         assert "The lease is set up: 'free'" in site.qlop("doctor").stdout
 
 
+@pytest.mark.cold_start
 def test_only_the_holder_changes_guests(tmp_path: Path) -> None:
     with serve_site(tmp_path, spec(managed_vm("app", 10_010))) as site:
         site.declare(service("app", onBoot="true"))
@@ -40,11 +41,9 @@ def test_only_the_holder_changes_guests(tmp_path: Path) -> None:
         with run_daemon(site) as first:
             wait_until(first.is_converged, why=first.log)
             with run_daemon(site, QLOP_JOURNAL=str(tmp_path / "copy" / "journal")) as copy:
-                wait_until(
-                    lambda: f"process {first.process.pid}" in copy.get("/status")[1], why=copy.log
-                )
+                wait_until(lambda: f"process {first.pid}" in copy.get("/status")[1], why=copy.log)
                 copy.terminate()
-            assert f"process {first.process.pid}" in lease_text(site.cluster)
+            assert f"process {first.pid}" in lease_text(site.cluster)
 
             site.cluster.changes.clear()
             set_lease(site.cluster, "held by another")

@@ -82,13 +82,14 @@ def everything_shown(site: Site, daemon: Daemon) -> str:
     results = [site.qlop(*one.split()) for one in commands]
     assert plan.exists(), results[-1]
     texts = [all_pages(daemon), daemon.log(), stored(site), plan.read_text()]
-    for pid in (daemon.process.pid, *daemon.children()):
+    for pid in (daemon.pid, *daemon.children()):
         with contextlib.suppress(OSError):  # The process has ended.
             texts += [Path(f"/proc/{pid}/{name}").read_text() for name in ("cmdline", "environ")]
     return "\n".join([*texts, *(one.stdout + one.stderr for one in results)])
 
 
 @pytest.mark.guide("secrets.md")
+@pytest.mark.cold_start
 def test_secrets_are_used_and_replaced_but_never_shown(guide: Guide, tmp_path: Path) -> None:
     clone, received = git_server.clone(tmp_path / "people"), list[str]()
     with serve_site(tmp_path, spec(), speed=30) as site, echoing_guest(received) as port:

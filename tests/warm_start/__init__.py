@@ -1,0 +1,1 @@
+"""Start processes of qlop without the second that its imports take. See ``docs/testing.md``."""

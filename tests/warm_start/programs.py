@@ -1,0 +1,67 @@
+"""Provide the programs ``python`` and ``qlop`` for the current test."""
+
+import contextlib
+import os
+import shlex
+import socket
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+
+import pytest
+
+from tests.warm_start import client
+
+_READER = "qlop.controller.manifests.reader_worker"
+IMPORTS = {"qlop": ("qlop.cli.main", "qlop.daemon"), _READER: (_READER,)}
+"""For each argument of ``python -m``: the module with its ``main``, then others to import."""
+
+_PYTHON = "WARM_START_PYTHON"
+
+
+def python() -> str:
+    """Return the program that runs modules of qlop. The program ``qlop`` is beside it."""
+    return os.environ.get(_PYTHON, sys.executable)
+
+
+@contextlib.contextmanager
+def serving(imports: Mapping[str, Sequence[str]]) -> Iterator[Path]:
+    """Run a server for each module, and yield the ``python`` that uses them."""
+    with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as servers:
+        start = shlex.join([sys.executable, "-IS", client.__file__, directory])
+        for name, command in {"python": start, "qlop": f"{start} -m qlop"}.items():
+            Path(directory, name).write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+            Path(directory, name).chmod(0o755)
+        for module, names in imports.items():
+            servers.enter_context(_server(directory, module, names))
+        yield Path(directory, "python")
+
+
+def _server(directory: str, module: str, names: Sequence[str]) -> subprocess.Popen[bytes]:
+    with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener:
+        listener.bind(client.address(directory, module))
+        listener.listen()
+        arguments = [directory, str(listener.fileno()), *names]
+        return subprocess.Popen(
+            [sys.executable, "-m", "tests.warm_start.server", *arguments],
+            cwd=Path(__file__).parents[2],
+            stdin=subprocess.PIPE,
+            pass_fds=[listener.fileno()],
+            start_new_session=True,
+        )
+
+
+@pytest.fixture(scope="session")
+def warm_python() -> Iterator[Path]:
+    with serving(IMPORTS) as program:
+        yield program
+
+
+@pytest.fixture(autouse=True)
+def _start_warm(request: pytest.FixtureRequest) -> None:
+    marker = request.node.get_closest_marker
+    if marker("real") and not marker("cold_start") and not os.environ.get("QLOP_TEST_COLD_START"):
+        program = str(request.getfixturevalue("warm_python"))
+        request.getfixturevalue("monkeypatch").setenv(_PYTHON, program)

@@ -1,0 +1,84 @@
+"""Import a program once, and fork it for each client. End when the standard input is closed.
+
+server.py DIRECTORY LISTENING_DESCRIPTOR MODULE_WITH_MAIN OTHER_MODULES...
+"""
+
+import contextlib
+import fcntl
+import gc
+import importlib
+import marshal
+import os
+import select
+import signal
+import socket
+import sys
+import time
+
+from tests.warm_start.client import DESCRIPTORS_MAX
+
+
+def main() -> None:
+    directory, descriptor, *modules = sys.argv[1:]
+    program, *_ = [importlib.import_module(name) for name in modules]
+    sys.executable = f"{directory}/python"
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job ignores it.
+    gc.freeze()
+    with socket.socket(fileno=int(descriptor)) as listener:
+        client = _next_client(listener)
+    with client:
+        request, descriptors, _, _ = socket.recv_fds(client, 2**18, DESCRIPTORS_MAX)
+        if not request:  # The client was killed.
+            os._exit(0)
+        if pid := os.fork():
+            _supervise(pid, client)
+            os._exit(0)
+    _take_over(request, descriptors)
+    program.main()
+
+
+def _next_client(listener: socket.socket) -> socket.socket:
+    """Return each connection in a new process."""
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+    while listener in select.select([listener, sys.stdin], [], [])[0]:
+        client, _ = listener.accept()
+        if os.fork() == 0:
+            signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+            return client
+        client.close()
+    os._exit(0)
+
+
+def _supervise(pid: int, client: socket.socket) -> None:
+    """Send the client's signals to the process, and its exit code to the client."""
+    ended = os.pidfd_open(pid)
+    while ended not in select.select([client.fileno(), ended], [], [])[0]:
+        number = client.recv(1)
+        os.kill(pid, number[0] if number else signal.SIGKILL)
+        if not number:
+            break
+    code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+    with contextlib.suppress(BrokenPipeError):
+        client.send(b"%d" % code)
+
+
+def _take_over(request: bytes, descriptors: list[int]) -> None:
+    """Use the arguments, the environment, the directory and the open files of the client."""
+    sys.argv[1:], environment, directory, umask, numbers = marshal.loads(request)
+    os.environ.clear()
+    os.environ.update(environment)
+    time.tzset()
+    os.chdir(directory)
+    os.umask(umask)
+    copies = [fcntl.fcntl(one, fcntl.F_DUPFD, max(numbers) + 1) for one in descriptors]
+    for descriptor in descriptors:
+        os.close(descriptor)
+    for copy, number in zip(copies, numbers, strict=True):
+        os.dup2(copy, number)
+        os.close(copy)
+    # The buffering depends on whether these are terminals.
+    sys.stdin, sys.stdout = os.fdopen(0, closefd=False), os.fdopen(1, "w", closefd=False)
+
+
+if __name__ == "__main__":
+    main()
