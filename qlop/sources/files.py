@@ -7,6 +7,7 @@ import os
 import stat
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import islice
 from pathlib import Path
 from typing import Final
 
@@ -170,17 +171,17 @@ class _Walk:
                 yield from self._descend(SHARED, shared.stat(), ())
 
     def _below(self, prefix: str, above: tuple[tuple[int, int], ...]) -> Iterator[str]:
-        for name in self._names(prefix):
-            path = f"{prefix}{name}"
+        for entry in self._entries(prefix):
+            path = f"{prefix}{entry.name}"
             try:
-                seen = (self.root / path).stat()
+                seen = entry.stat()
             except OSError as error:
                 if is_read(path):
                     hint = _link_hint(self.root / path)
                     self._refuse(path, "manifest-unreadable", f"{path}: {error.strerror}", hint)
                 continue
             is_directory = stat.S_ISDIR(seen.st_mode)
-            if (is_directory or is_read(path)) and self._is_outside(path):
+            if (is_directory or is_read(path)) and self._is_outside(entry):
                 self._refuse(path, "manifest-outside", _OUTSIDE.format(path=path), _OUTSIDE_HINT)
             elif is_directory:
                 yield from self._descend(path, seen, above)
@@ -188,20 +189,17 @@ class _Walk:
                 self.signatures[path] = _signature(seen)
                 yield path
 
-    def _names(self, prefix: str) -> list[str]:
-        names = []
-        for entry in (self.root / prefix).iterdir():
-            self.entries += 1
-            if self.entries > ENTRIES_MAX:
-                raise _TooManyEntriesError
-            if not is_hidden(entry.name):
-                names.append(entry.name)
-        return sorted(names)
+    def _entries(self, prefix: str) -> list[os.DirEntry[str]]:
+        with os.scandir(self.root / prefix) as listing:
+            found = [*islice(listing, ENTRIES_MAX + 1)]
+        self.entries += len(found)
+        if self.entries > ENTRIES_MAX:
+            raise _TooManyEntriesError
+        return sorted((one for one in found if not is_hidden(one.name)), key=lambda one: one.name)
 
-    def _is_outside(self, path: str) -> bool:
-        """Return whether ``path`` is a symlink to something outside of the root."""
-        link = self.root / path
-        return link.is_symlink() and not link.resolve().is_relative_to(self.root.resolve())
+    def _is_outside(self, entry: os.DirEntry[str]) -> bool:
+        """Return whether ``entry`` is a symlink to something outside of the root."""
+        return entry.is_symlink() and not Path(entry).resolve().is_relative_to(self.root.resolve())
 
     def _descend(
         self, path: str, seen: os.stat_result, above: tuple[tuple[int, int], ...]
