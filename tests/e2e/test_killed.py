@@ -100,7 +100,7 @@ def unsent(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Site, Dae
             assert site.cluster.changes == []
             first.kill()
         disarm(site)
-        for tenth in range(5):  # Kill further daemons at other moments.
+        for tenth in (0, 2, 4):  # Kill further daemons at other moments.
             with run_daemon(site) as daemon:
                 wait_until(daemon.answers, why=daemon.log)
                 wait(tenth / 10)

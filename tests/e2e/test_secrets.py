@@ -57,7 +57,7 @@ def test_token_repeated_by_the_cluster_is_masked_everywhere(tmp_path: Path) -> N
         site.cluster.answer = echoed
         site.declare(CHANGED, UNREAD)
         with run_daemon(site) as daemon:
-            wait_until(lambda: "configure" in daemon.get("/history")[1], why=daemon.log)
+            wait_until(lambda: "refused: " in daemon.get("/history")[1], why=daemon.log)
             wait_until(lambda: "config-unread" in daemon.get("/explain/unread")[1], why=daemon.log)
             shown = all_pages(daemon) + daemon.log()
             daemon.terminate()

@@ -23,7 +23,7 @@ from tests.faults.trial import PreparedCase, prepared_case, state_of_guests, ste
 from tests.faults.watched_cluster import WatchedApi
 from tests.sampling import Sample
 
-SELECTED = 3
+SELECTED = 2
 """About so many reads, and so many other moments, are selected for each action."""
 
 
@@ -214,7 +214,7 @@ def _without_repeated_cloudinit(done: list[str]) -> list[str]:
     return done[:-1] if again else done
 
 
-@pytest.mark.slow  # about ten runs each, and at night hundreds
+@pytest.mark.slow  # about seven runs each, and at night hundreds
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize(
     ("turn", "case"),

@@ -32,7 +32,7 @@ AGENT_PACKAGE = b"Package: agent\nStatus: install ok installed\nVersion: 1\nArch
 BROKEN = f"/srv/simrs/broken-simrs-{OLD}"
 FAILED_SWITCH = """\
 Copy /, /usr from 10.10.20.5 into guest simrs.
-The switch stops: cron.service, simrs.service.
+The switch stops these units: cron.service, simrs.service.
 The switch dumps and stops postgresql.service.
 The switch moves 10.10.20.5/24 to the guest. The source gets 10.10.20.7/24.
 Step: copy files

@@ -92,6 +92,7 @@ def test_telegram_gets_escaped_text_within_its_limit(
 
 
 @pytest.mark.guide("notifications.md")
+@pytest.mark.cold_start
 def test_news_survives_a_hanging_mail_server_and_a_restart(
     guide: Guide, certificate: Certificate, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -292,6 +292,7 @@ def test_code_of_each_guard_exists(trap: Trap) -> None:
         compile(broken(guard, text), guard.module, "exec")
 
 
+@pytest.mark.real
 @pytest.mark.slow  # Runs a separate process for each trap. Only nightly runs check all of them.
 @pytest.mark.timeout(600)
 def test_every_missing_guard_fails_a_test(sample: Sample) -> None:

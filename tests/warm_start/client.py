@@ -14,11 +14,12 @@ import sys
 import zlib
 
 DESCRIPTORS_MAX = 64
+NETWORK = "/proc/self/ns/net"
 
 
 def address(directory: str, module: str) -> str:
     """Return the socket of the server for ``module``, with this user and these namespaces."""
-    namespaces = [os.readlink(f"/proc/self/ns/{kind}") for kind in ("mnt", "net", "pid", "user")]
+    namespaces = [os.readlink(f"/proc/self/ns/{kind}") for kind in ("mnt", "pid", "user")]
     return f"{directory}/{zlib.crc32(repr((module, os.getuid(), namespaces)).encode()):x}"
 
 
@@ -34,7 +35,8 @@ def main() -> None:
             server = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
             if server.connect_ex(address(directory, module)) == 0:
                 request = (arguments, dict(os.environ), os.getcwd(), os.umask(0), inherited)
-                socket.send_fds(server, [marshal.dumps(request)], inherited)
+                network = os.open(NETWORK, os.O_RDONLY)
+                socket.send_fds(server, [marshal.dumps(request)], [network, *inherited])
                 _follow(server)
         case _:
             pass

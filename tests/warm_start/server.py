@@ -4,6 +4,7 @@ server.py DIRECTORY LISTENING_DESCRIPTOR MODULE_WITH_MAIN OTHER_MODULES...
 """
 
 import contextlib
+import ctypes
 import fcntl
 import gc
 import importlib
@@ -14,8 +15,9 @@ import signal
 import socket
 import sys
 import time
+from pathlib import Path
 
-from tests.warm_start.client import DESCRIPTORS_MAX
+from tests.warm_start.client import DESCRIPTORS_MAX, NETWORK
 
 
 def main() -> None:
@@ -33,6 +35,7 @@ def main() -> None:
         if pid := os.fork():
             _supervise(pid, client)
             os._exit(0)
+    _enter_network(descriptors.pop(0))
     _take_over(request, descriptors)
     program.main()
 
@@ -60,6 +63,13 @@ def _supervise(pid: int, client: socket.socket) -> None:
     code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
     with contextlib.suppress(BrokenPipeError):
         client.send(b"%d" % code)
+
+
+def _enter_network(namespace: int) -> None:
+    if not os.path.samestat(os.fstat(namespace), Path(NETWORK).stat()):
+        result = ctypes.CDLL(None, use_errno=True).setns(namespace, 0)
+        assert result == 0, os.strerror(ctypes.get_errno())
+    os.close(namespace)
 
 
 def _take_over(request: bytes, descriptors: list[int]) -> None:
