@@ -96,7 +96,7 @@ def _lower(
         engine=DatabaseEngine(spec.engine),
         databases=tuple(spec.databases or ()),
         schedule=parse_schedule(spec.schedule, zone),
-        keep=(spec.keep or Keep.model_construct()).retention(),
+        keep=(spec.keep or Keep.with_defaults()).retention(),
         test_recipient=spec.recipients.test,
         offline_recipient=spec.recipients.offline,
         to=_destination(spec.to),

@@ -88,7 +88,7 @@ def lower_service(
     )
     names = options.guest_names(origins.entry.name, spec.replicas)
     is_valid = origins.complete and all(f.severity is not Severity.ERROR for f in findings)
-    placement = _placement(spec.placement or Placement.model_construct())
+    placement = _placement(spec.placement or Placement.with_defaults())
     password = secrets.password_option(spec, secret_files) if is_valid else {}
     guests = (
         _guests(origins, spec, cluster, placement, names, password=password) if is_valid else ()
@@ -203,7 +203,7 @@ def _first_guest(
 ) -> DesiredGuest:
     """Return a guest with the settings that all guests of a service share."""
     assert spec.memory is not None, "a service without memory has a finding"
-    shutdown = spec.shutdown or Shutdown.model_construct()
+    shutdown = spec.shutdown or Shutdown.with_defaults()
     default_range = (cluster.vmid_range if cluster is not None else None) or DEFAULT_VMID_RANGE
     return DesiredGuest(
         name=name,
@@ -224,7 +224,7 @@ def _first_guest(
         snapshots=copies.snapshots(spec, cluster),
         shutdown_timeout=shutdown.timeout or DEFAULT_SHUTDOWN,
         may_stop=bool(shutdown.then_stop),
-        change_policy=_change_policy(spec.changes or Changes.model_construct()),
+        change_policy=_change_policy(spec.changes or Changes.with_defaults()),
         windows=_windows(spec, cluster),
         when_missing=state.WhenMissing(spec.when_missing or "hold"),
         memory_bytes=spec.memory,
@@ -249,7 +249,7 @@ def _windows(spec: ServiceSpec, cluster: ClusterSpec | None) -> tuple[Window, ..
 
 def _cluster_windows(cluster: ClusterSpec | None) -> tuple[Mapping[str, Window], str]:
     """Return the windows of the cluster by name, and its time zone."""
-    policy = (cluster.policy if cluster is not None else None) or PolicyPart.model_construct()
+    policy = (cluster.policy if cluster is not None else None) or PolicyPart.with_defaults()
     zone = policy.timezone or windows.DEFAULT_ZONE
     known = windows.lower_windows(policy.windows or (), zone)
     return {window.name: window for window in known}, zone

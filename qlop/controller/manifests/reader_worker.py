@@ -10,6 +10,7 @@ messages of ``delta``, and ends when the socket is closed.
 
 import asyncio
 import contextlib
+import gc
 import os
 import pickle
 import resource
@@ -45,6 +46,7 @@ def main() -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C reaches the daemon, which ends us.
     with contextlib.suppress(OSError, ValueError):  # A sandbox may not allow this.
         resource.setrlimit(resource.RLIMIT_DATA, (MEMORY_BYTES_MAX, MEMORY_BYTES_MAX))
+    gc.set_threshold(10_000)  # Manifests are many objects, and little garbage.
     changes, noticed = os.pipe()
     with contextlib.suppress(OSError):  # The other process has ended.
         source = _receive_source(channel)

@@ -54,6 +54,8 @@ def _check_address(
     values = network.address if key == "address" else network.address6
     if values is not None and len(values) not in {1, spec.replicas or 1}:
         return  # ``check_networks`` reports the wrong number of addresses.
+    if values is None and getattr(network, gateway_key) is None:
+        return
     place, gateway_place = (*path, key), (*path, gateway_key)
     for index, name in _guests(origins, spec):
         config = devices.ip_config(network, index=index, name=name, service=origins.entry.name)

@@ -27,7 +27,7 @@ def check_healing(
 def _check_rule(
     origins: ValueOrigins, spec: ServiceSpec, check: Check, path: Path
 ) -> Iterator[Finding]:
-    heal = check.heal or Heal.model_construct()
+    heal = check.heal or Heal.with_defaults()
     if not (heal.restart_unit or heal.restart or heal.reset):
         message = "heal has no step"
         yield origins.error(path, "no-step", message, "add restartUnit, restart or reset")

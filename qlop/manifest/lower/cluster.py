@@ -70,7 +70,7 @@ def check_cluster(entry: Entry, spec: ClusterSpec) -> Iterator[Finding]:
             " are noticed in time"
         )
         yield error(entry.document, ("spec", "interval"), "too-large", message, "write 30s")
-    part = spec.policy or PolicyPart.model_construct()
+    part = spec.policy or PolicyPart.with_defaults()
     policy = _policy(part)
     if policy.backoff_first > policy.backoff_max:
         first, longest = format_span(policy.backoff_first), format_span(policy.backoff_max)
@@ -137,7 +137,7 @@ def lower_cluster(entry: Entry, spec: ClusterSpec) -> DesiredCluster:
         name=ClusterName(entry.name),
         nodes=tuple(NodeName(node) for node in spec.nodes),
         storages=tuple(StorageId(storage) for storage in spec.storages or ()),
-        policy=_policy(spec.policy or PolicyPart.model_construct()),
+        policy=_policy(spec.policy or PolicyPart.with_defaults()),
         interval=spec.interval or DEFAULT_INTERVAL,
         vmid_range=spec.vmid_range or DEFAULT_VMID_RANGE,
         origin=entry.origin,
@@ -156,11 +156,11 @@ def lower_cluster(entry: Entry, spec: ClusterSpec) -> DesiredCluster:
 
 def _policy(part: PolicyPart) -> Policy:
     default = Policy()
-    backoff = part.backoff or BackoffPart.model_construct()
+    backoff = part.backoff or BackoffPart.with_defaults()
     zone = part.timezone or windows.DEFAULT_ZONE
     return Policy(
-        prune=_pruning(part.prune or PrunePart.model_construct()),
-        fuse=_fuse(part.fuse or FusePart.model_construct()),
+        prune=_pruning(part.prune or PrunePart.with_defaults()),
+        fuse=_fuse(part.fuse or FusePart.with_defaults()),
         budget=Budget()
         if part.budget is None
         else Budget(**part.budget.model_dump(exclude_none=True)),
@@ -205,7 +205,7 @@ def _pruning(part: PrunePart) -> Pruning:
 
 def _fuse(part: FusePart) -> Fuse:
     default = Fuse()
-    lost = part.lost_services or LostServices.model_construct()
+    lost = part.lost_services or LostServices.with_defaults()
     limits = (
         (Disruption.DESTROY, part.destroy),
         (Disruption.STOP, part.stop),

@@ -31,7 +31,7 @@ def backup_policy(spec: ServiceSpec, cluster: ClusterSpec | None) -> BackupPolic
 
 def snapshots(spec: ServiceSpec, cluster: ClusterSpec | None) -> state.Snapshots:
     """Return the snapshots that each guest of a service should have."""
-    part = spec.snapshots or Snapshots.model_construct()
+    part = spec.snapshots or Snapshots.with_defaults()
     return state.Snapshots(
         keep=tuple(part.keep or ()),
         prune=bool(part.prune),

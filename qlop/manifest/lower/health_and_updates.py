@@ -78,7 +78,7 @@ def _healing_rule(
 
 def update(spec: ServiceSpec) -> Update:
     """Return how changes are rolled out to the guests of a service."""
-    part, default = spec.update or health_and_updates.Update.model_construct(), Update()
+    part, default = spec.update or health_and_updates.Update.with_defaults(), Update()
     pause, ready = part.pause_after_canary, part.ready_after
     return Update(
         batch_size=part.batch_size or default.batch_size,
@@ -95,7 +95,7 @@ def update(spec: ServiceSpec) -> Update:
 
 def rollback(spec: ServiceSpec) -> Rollback:
     """Return what happens after a bad change."""
-    part, default = spec.rollback or health_and_updates.Rollback.model_construct(), Rollback()
+    part, default = spec.rollback or health_and_updates.Rollback.with_defaults(), Rollback()
     return Rollback(
         mode=RollbackMode(part.mode or "none"),
         memory=bool(part.memory),

@@ -262,7 +262,7 @@ def to_options(values: dict[str, Any], table: Table) -> dict[str, str]:
     """Return the options or properties of PVE for the values of a manifest."""
     found: dict[str, str] = {}
     for name, (key, value_format) in table.items():
-        value = value_at(values, tuple(key.split(".")))
+        value = value_at(values, tuple(key.split("."))) if "." in key else values.get(key)
         if value is not None:
             found[name] = value_format.write(value)
     return found

@@ -133,7 +133,7 @@ class TreeBuilder:
                 del self.marks[start:]
             else:
                 found[key] = value
-                positions[key] = self.at(event)
+                positions[key] = self.marks[start]
         return found
 
     def _key(self, event: events.Event) -> str | None:

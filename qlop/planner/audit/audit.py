@@ -11,7 +11,6 @@ from typing import TypeVar
 
 from qlop.model.action.action import ConfigureGuest, Creation, DestroyGuest, ShutdownGuest
 from qlop.model.action.traits import traits_of
-from qlop.model.active_orders import in_force
 from qlop.model.desired.site_policy import BackupNeed, Prune
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
@@ -230,8 +229,10 @@ def _adopts(source: PlanInput, planned: PlannedAction, config: GuestConfig) -> b
     valid owner mark can't be adopted.
     """
     action, mark = planned.action, config.mark
-    order = in_force(source.orders, source.now).adoptions.get(action.vmid)
-    if order is None or not isinstance(action, ConfigureGuest) or action.delete:
+    order = source.orders.adoptions.get(action.vmid)
+    if order is None or order.until <= source.now:
+        return False
+    if not isinstance(action, ConfigureGuest) or action.delete:
         return False
     text, tags = config.options.get("description", ""), config.options.get("tags", "")
     written = action.set.get("description", "")

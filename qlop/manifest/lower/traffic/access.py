@@ -9,7 +9,7 @@ def declared_access(spec: ServiceSpec) -> Access | None:
     """Return what the manifest of a service allows, None without ``allowFrom``."""
     if spec.allow_from is None:
         return None
-    part = spec.access or AccessPart.model_construct()
+    part = spec.access or AccessPart.with_defaults()
     allowed = []
     for one in spec.allow_from:
         allowed += [

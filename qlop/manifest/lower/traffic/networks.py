@@ -47,7 +47,7 @@ def lower_networks(spec: ClusterSpec) -> Mapping[str, Network]:
     """Return the networks by name."""
     found = {}
     for network in spec.networks or ():
-        probe = network.probe or NetworkProbe.model_construct()
+        probe = network.probe or NetworkProbe.with_defaults()
         found[network.name] = Network(
             addresses=EVERY_ADDRESS
             if network.name == INTERNET
