@@ -176,9 +176,11 @@ class _Walk:
             try:
                 seen = entry.stat()
             except OSError as error:
-                if is_read(path):
-                    hint = _link_hint(self.root / path)
-                    self._refuse(path, "manifest-unreadable", f"{path}: {error.strerror}", hint)
+                # Whatever its name, it may be a directory with manifests.
+                hint = _link_hint(self.root / path)
+                if isinstance(error, FileNotFoundError) and not hint:
+                    raise _TreeChangedError from None
+                self._refuse(path, "manifest-unreadable", f"{path}: {error.strerror}", hint)
                 continue
             is_directory = stat.S_ISDIR(seen.st_mode)
             if (is_directory or is_read(path)) and self._is_outside(entry):
@@ -227,9 +229,10 @@ class _Walk:
 
 def _link_hint(path: Path) -> str:
     """Return how to fix a symlink to a missing file, empty for other files."""
-    if path.is_symlink():
+    try:
         return f"a symlink to {path.readlink()}, which does not exist: correct or remove it"
-    return ""
+    except OSError:
+        return ""
 
 
 def _read(walk: _Walk, path: str) -> SourceFile | Finding:

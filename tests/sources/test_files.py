@@ -1,7 +1,10 @@
 """All manifests are read in the state of one moment. Unreadable files are errors."""
 
+import errno
 import os
+from contextlib import nullcontext
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -102,6 +105,36 @@ def test_symlink_to_a_missing_file_is_an_error(tmp_path: Path, target: str) -> N
     assert finding.hint == (
         f"a symlink to {tmp_path / target}, which does not exist: correct or remove it"
     )
+
+
+def test_broken_symlink_is_an_error_because_it_may_be_a_directory(tmp_path: Path) -> None:
+    create(tmp_path, "a.yaml")
+    (tmp_path / "wards").symlink_to("renamed")
+
+    assert codes(files.load(tmp_path)) == ["manifest-unreadable"]
+
+
+@pytest.mark.parametrize(
+    ("number", "code"),
+    [
+        (errno.EACCES, "manifest-unreadable"),
+        (errno.ESTALE, "manifest-unreadable"),
+        (errno.ENOENT, "manifests-changing"),
+    ],
+)
+def test_unreachable_directory_is_an_error(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, number: int, code: str
+) -> None:
+    def fail() -> None:
+        raise OSError(number, os.strerror(number))
+
+    create(tmp_path, "a.yaml")
+    wards = SimpleNamespace(name="wards", stat=fail)
+    listing = nullcontext([*os.scandir(tmp_path), wards])
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "scandir", lambda _: listing)
+
+        assert codes(files.load(tmp_path)) == [code]
 
 
 def test_fifo_is_an_error(tmp_path: Path) -> None:
