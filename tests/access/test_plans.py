@@ -6,12 +6,14 @@ from itertools import pairwise
 import pytest
 
 from qlop.controller.prediction.lookahead import look_ahead
+from qlop.model.action.action import Verb
 from qlop.model.desired.source_name import source_name
 from qlop.model.desired.traffic.access import Access, AccessMode, Allowed, Network
 from qlop.model.desired.traffic.balancer import Balancer, Route
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_file import DesiredFile, FileLocation, ports_line, with_mark
-from qlop.model.history.records import Failure, History
+from qlop.model.history.interrupted_creation import InterruptedCreation
+from qlop.model.history.records import Failure, History, Inflight
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.observed.cluster_object import COMMENT, ObservedObject, mark_text
 from qlop.model.observed.firewall import (
@@ -106,6 +108,10 @@ def publishing(source: PlanInput, listen: int) -> PlanInput:
         pytest.param(site(web(), want=NO_WARDS), id="lost-source"),
         pytest.param(site(web(build=""), rules=OPEN), id="adopted-guest"),
         pytest.param(site(web(), rules=GuestFirewall(rules=(group_rule("own"),))), id="own-rules"),
+        *(
+            pytest.param(site(web(), rules=GuestFirewall(options={key: value})), id=f"own-{key}")
+            for key, value in {"policy_out": "DROP", "ipfilter": "1", "enable": "1"}.items()
+        ),
         pytest.param(site(web(), want=None), id="removed-group"),
         pytest.param(publishing(site(web()), 81), id="published-port"),
     ],
@@ -190,6 +196,16 @@ def test_fuse_holds_rules_that_cut_off_many_guests() -> None:
         assert look.refusals(source, look.audited(look.ordered(source, word))) == ["fuse"]
 
 
+def test_fuse_counts_guests_whose_rules_were_not_read() -> None:
+    unread = (replace(web(index), power=Power.UNKNOWN) for index in (3, 4))
+    source = site(web(1), web(2), *unread, want=NO_WARDS)
+    observed = replace(source.observed, firewalls=site(web(1), web(2)).observed.firewalls)
+
+    (fuse,) = look.audited(look.approved(replace(source, observed=observed))).fuses
+
+    assert "disconnect 4 of 4 guests" in fuse.message
+
+
 def test_fuse_counts_neither_stopped_guests_nor_new_sources() -> None:
     three = look.approved(site(web(1), web(2), web(3), web(4, power=Power.STOPPED), want=NO_WARDS))
 
@@ -215,6 +231,26 @@ def test_only_a_new_guest_waits_for_its_rule(source: PlanInput) -> None:
     assert look.refusals(never_ran(source), look.audited(source)) == ["unfiltered"]
 
 
+def test_guest_of_an_interrupted_creation_waits_for_its_rule() -> None:
+    source = site(OFF, rules=OPEN)
+    creation = InterruptedCreation(
+        at=b.NOW,
+        service=b.WEB,
+        index=1,
+        name=GuestName("web"),
+        vmid=OFF.vmid,
+        kind=OFF.kind,
+        node=OFF.node,
+        verb=Verb.CREATE,
+        is_certain=True,
+    )
+    history = replace(source.history, interrupted_creations={OFF.vmid: creation})
+    interrupted = replace(source, history=history)
+
+    assert look.answer(look.audited(interrupted)) is Hold.DEPENDENCY
+    assert look.refusals(interrupted, look.audited(source)) == ["unfiltered"]
+
+
 @pytest.mark.parametrize("source", [site(OFF), site(OFF, have=REPORTED, rules=OPEN)])
 def test_new_guest_starts_with_its_rule_or_before_rules_are_enforced(source: PlanInput) -> None:
     assert look.actions(look.audited(never_ran(source))) == (look.START,)
@@ -228,6 +264,28 @@ def test_old_guest_runs_until_its_successor_has_the_rule() -> None:
 
     assert look.answer(look.audited(source)) == ("shutdown", "start")
     assert look.answer(look.audited(never_ran(source, new.vmid))) is Hold.DEPENDENCY
+
+
+@pytest.mark.parametrize(
+    ("last_action", "power", "answer"),
+    [
+        (Verb.SHUTDOWN, Power.STOPPED, ("start",)),
+        (Verb.HAND_OVER, Power.STOPPED, ("start",)),
+        pytest.param(Verb.SHUTDOWN, Power.RUNNING, Hold.DEPENDENCY, id="failed-shutdown"),
+        pytest.param(Verb.REPLACE, Power.STOPPED, Hold.DEPENDENCY, id="stopped-by-hand"),
+    ],
+)
+def test_unreadable_firewall_does_not_prolong_the_outage_of_a_replacement(
+    last_action: Verb, power: Power, answer: object
+) -> None:
+    old = b.guest(power=power, config=b.config(b.mark(build="old", next_build=BUILD)))
+    config = b.config(b.mark(vmid=10001, generation=1, build=BUILD))
+    new = b.guest(10001, power=Power.STOPPED, config=config)
+    source = never_ran(replace(site(old), observed=b.observed(old, new)), new.vmid)
+    last = Inflight(intended=b.intended(last_action), ended_at=b.NOW)
+    history = replace(source.history, ended={last.intended.subject: last})
+
+    assert look.answer(look.audited(replace(source, history=history))) == answer
 
 
 def test_prediction_continues_after_the_rule_of_a_new_guest() -> None:

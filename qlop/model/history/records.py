@@ -400,3 +400,8 @@ class History:
     def all_in_flight(self) -> tuple[Inflight[AnyIntended], ...]:
         """Return all actions with an unknown result, on guests and objects."""
         return (*self.inflight.values(), *self.objects_in_flight.values())
+
+    def never_ran(self, vmid: VmId) -> bool:
+        """Return whether qlop has created a guest, and has not seen it run."""
+        known = self.last_known.get(vmid)
+        return vmid in self.interrupted_creations if known is None else not known.has_run

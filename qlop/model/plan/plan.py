@@ -28,6 +28,7 @@ from qlop.model.ids import (
 )
 from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.observed.own_machine import OwnMachine
+from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.plan import questions
@@ -207,10 +208,16 @@ class PlannedObject:
         change = self.access
         if change is None or self.impact < Impact.DISCONNECT:
             return []
-        vmids = (
-            change.found.guests if change.content else [one.place.vmid for one in change.guests]
-        )
-        guests = (observed.guests[vmid] for vmid in vmids if vmid in observed.guests)
+        vmids = {one.place.vmid for one in change.guests}
+        if change.content:  # A group also applies to guests whose rules could not be read.
+            vmids |= change.found.guests.keys() | {
+                vmid
+                for vmid, guest in observed.guests.items()
+                if isinstance(guest.config, Known)
+                and (mark := guest.config.value.mark)
+                and mark.service == change.question.service
+            }
+        guests = (observed.guests[vmid] for vmid in sorted(vmids) if vmid in observed.guests)
         return [guest for guest in guests if guest.power is not Power.STOPPED]
 
 

@@ -3,8 +3,9 @@
 Guests that have run before do not wait: an unreadable firewall must not prolong an outage.
 """
 
-from qlop.model.action.action import ShutdownGuest, StartGuest
+from qlop.model.action.action import ReassignDisk, ShutdownGuest, StartGuest, Verb
 from qlop.model.desired.traffic.access import AccessMode
+from qlop.model.guest.guest import Power
 from qlop.model.observed.firewall import GuestFirewall, access_of, group_name
 from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import PlanInput, PlannedAction
@@ -14,7 +15,7 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 
 
 def hold_unfiltered(builder: PlanBuilder) -> None:
-    """Hold these starts. In a replacement, the old guest keeps running until then."""
+    """Hold these starts. In a replacement, the old guest keeps running and keeps its disks."""
     starts = builder.first_actions(lambda planned: _starts_unfiltered(builder.source, planned))
     for name, start in starts.items():
         held = Held(
@@ -22,7 +23,11 @@ def hold_unfiltered(builder: PlanBuilder) -> None:
             message=f"The new guest {start.action.vmid} starts when it has its firewall rule.",
             remedy=f"If this takes more than a minute: `qlop explain {access_of(start.service)}`.",
         )
-        stops = (one for one in builder.actions[name] if isinstance(one.action, ShutdownGuest))
+        stops = (
+            one
+            for one in builder.actions[name]
+            if isinstance(one.action, ShutdownGuest | ReassignDisk)
+        )
         builder.hold_from(name, next(stops, start).id, held)
 
 
@@ -31,14 +36,22 @@ def _starts_unfiltered(source: PlanInput, planned: PlannedAction) -> bool:
     access = service.access if service and isinstance(planned.action, StartGuest) else None
     if access is None or access.mode is not AccessMode.ENFORCE:
         return False
-    known = source.history.last_known.get(vmid)
-    if known is None or known.has_run:  # After a creation, a new plan decides about the start.
+    if not source.history.never_ran(vmid):  # After a creation, a new plan decides about the start.
         return False
     reading = source.observed.firewalls.get(planned.service)
     if reading is None or not isinstance(reading.found, Known):
-        return True
+        return not _has_stopped_old_guest(source, planned)
     version, guests = reading.found.value.version, reading.found.value.guests
     is_attached = security_group.is_attached(
         guests.get(vmid, GuestFirewall()), group_name(planned.service)
     )
     return not is_attached and (version is None or version.is_enforced)
+
+
+def _has_stopped_old_guest(source: PlanInput, start: PlannedAction) -> bool:
+    """Return whether the outage of a replacement has begun. It begins after the rule was seen."""
+    last = source.history.ended.get(start.action.subject)
+    if last is None or last.intended.verb not in {Verb.SHUTDOWN, Verb.HAND_OVER}:
+        return False
+    old = source.observed.guests.get(last.intended.vmid)
+    return old is not None and old.power is Power.STOPPED

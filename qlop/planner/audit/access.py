@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterator
 
-from qlop.model.action.action import RemoveObject, StartGuest
+from qlop.model.action.action import RemoveObject, StartGuest, Verb
 from qlop.model.active_orders import in_force
 from qlop.model.desired.traffic.access import OWN_NETWORK, AccessMode
 from qlop.model.finding import Finding
@@ -49,14 +49,16 @@ def check_first_starts(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the starts of new guests that may lack the enforced rules of their service."""
     for planned in (one for one in plan.on_guests if isinstance(one.action, StartGuest)):
         service = source.desired.services.get(planned.service)
-        known = source.history.last_known.get(planned.action.vmid)
         mode = service.access.mode if service and service.access else None
-        if mode is not AccessMode.ENFORCE or known is None or known.has_run:
+        if mode is not AccessMode.ENFORCE or not source.history.never_ran(planned.action.vmid):
             continue
         found = lost_access.known_firewall(source, planned.service)
         if found and found.version and not found.version.is_enforced:
             continue
-        own = found.guests.get(known.vmid) if found else None
+        last = source.history.ended.get(planned.action.subject)
+        if found is None and last and last.intended.verb in {Verb.SHUTDOWN, Verb.HAND_OVER}:
+            continue  # The rule was seen before the old guest of the replacement was stopped.
+        own = found.guests.get(planned.action.vmid) if found else None
         if not (own and own.is_on and group_rule(group_name(planned.service)) in own.rules[:1]):
             yield refused(planned, "unfiltered", "starts a new guest before its firewall rule")
 

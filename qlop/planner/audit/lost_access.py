@@ -10,7 +10,7 @@ from qlop.model.desired.traffic.balancer import CONFIG_FILE, Route
 from qlop.model.guest import balancer_endpoints, vpn_peer, vpn_routing
 from qlop.model.guest.guest_file import FileLocation, ObservedFile
 from qlop.model.ids import ServiceName
-from qlop.model.observed.firewall import ServiceFirewall, Version, group_name
+from qlop.model.observed.firewall import GuestFirewall, ServiceFirewall, Version, group_name
 from qlop.model.observed.reading import Known
 from qlop.model.plan.access import AccessChange, GroupContent, includes
 from qlop.model.plan.plan import PlanInput
@@ -21,11 +21,11 @@ def rules_cut_off(change: AccessChange) -> bool:
     old, content = change.found.version or Version(), change.content
     new, group = content.version if content else old, group_name(change.question.service)
     for edit in change.guests:
-        rules = change.found.guests[edit.place.vmid].rules
-        if any(includes(rule, group) for rule in rules):
+        own = change.found.guests[edit.place.vmid]
+        if any(includes(rule, group) for rule in own.rules):
             continue
         is_adopted = edit.mark is None or not edit.mark.build
-        if (is_adopted and new.is_enforced) or any(rule["enable"] == "1" for rule in rules):
+        if (is_adopted and new.is_enforced) or _filters_by_itself(own):
             return True
     if content is None or all(rule["action"] == "ACCEPT" for rule in content.rules):
         return False
@@ -37,6 +37,14 @@ def rules_cut_off(change: AccessChange) -> bool:
         for one in admitted(change.found)
         for address in one.addresses
     )
+
+
+def _filters_by_itself(own: GuestFirewall) -> bool:
+    """Return whether a guest has settings that the group would override or activate."""
+    incoming = own.options.get("policy_in") if own.is_on else "ACCEPT"
+    policies = {incoming, own.options.get("policy_out", "ACCEPT")}
+    switches = {own.options.get("ipfilter"), *(rule["enable"] for rule in own.rules)}
+    return policies != {"ACCEPT"} or "1" in switches
 
 
 def write_cuts_off(source: PlanInput, service: ServiceName, action: WriteFile) -> bool:
