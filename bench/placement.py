@@ -10,7 +10,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.units import GIB
 from qlop.planner import planner
 from qlop.planner.audit.audit import checked
-from qlop.planner.balance.node_failures import node_failures
+from qlop.planner.node_balance.node_failures import node_failures
 from qlop.planner.placement.search import place
 from tests import builders
 from tests.planner.drain import clusters

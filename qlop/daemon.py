@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import structlog
 
 from qlop import __version__
+from qlop.audit_trail.writer import Trail
 from qlop.controller.background import in_background
 from qlop.controller.cycle import CycleResult
 from qlop.controller.git.git_watch import GitWatch
@@ -50,7 +51,6 @@ from qlop.telemetry import log as logs
 from qlop.telemetry import systemd
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.telemetry.metrics import CycleOutcome, Metrics
-from qlop.trail.writer import Trail
 from qlop.web import secret_requests, server, standby_requests
 from qlop.web.listening import Listener, LocalSocket, Port, listening
 from qlop.web.tokens import Tokens

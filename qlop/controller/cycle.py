@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Protocol
 
+from qlop.audit_trail.decisions import DecisionTrail
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.git import commit_progress
 from qlop.controller.load_tests.runner import LoadTestRunner, failed_tests
@@ -41,7 +42,6 @@ from qlop.planner.lost_answers import FollowTask, Settled, settle, settle_object
 from qlop.planner.removal import backup_check
 from qlop.planner.unchanged import is_unchanged
 from qlop.ports import Clock, Ids
-from qlop.trail.decisions import DecisionTrail
 
 QUESTION_ROUNDS = 3
 """How often a cycle observes again because its plan needs more data. Data that is still missing

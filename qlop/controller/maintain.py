@@ -14,7 +14,7 @@ from qlop.model.observed.state import Observed
 from qlop.model.orders import NO_END, Approve, Drain, Order, Revoke, approval_id
 from qlop.model.plan.drain import DrainState, MaintenanceStep, NodeDrain
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.planner.balance.maintenance_step import step_of
+from qlop.planner.node_balance.maintenance_step import step_of
 from qlop.ports import Clock, ErrorKind, Ids, PortError
 from qlop.render.drain import summary_text
 

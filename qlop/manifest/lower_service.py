@@ -18,7 +18,7 @@ from qlop.manifest.lower import copies, devices, guest_files, health_and_updates
 from qlop.manifest.lower.exporters import with_exporters
 from qlop.manifest.lower.software import provision
 from qlop.manifest.lower.traffic.access import declared_access
-from qlop.manifest.schema import windows
+from qlop.manifest.schema import maintenance_windows
 from qlop.manifest.schema.cluster.policy import PolicyPart
 from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE, ClusterSpec
 from qlop.manifest.schema.guest.lifecycle import Changes, Placement, Shutdown
@@ -244,14 +244,14 @@ def _windows(spec: ServiceSpec, cluster: ClusterSpec | None) -> tuple[Window, ..
     known, zone = _cluster_windows(cluster)
     if spec.windows is None:
         return tuple(known.values())
-    return windows.chosen_windows(spec.windows, known, zone)
+    return maintenance_windows.chosen_windows(spec.windows, known, zone)
 
 
 def _cluster_windows(cluster: ClusterSpec | None) -> tuple[Mapping[str, Window], str]:
     """Return the windows of the cluster by name, and its time zone."""
     policy = (cluster.policy if cluster is not None else None) or PolicyPart.with_defaults()
-    zone = policy.timezone or windows.DEFAULT_ZONE
-    known = windows.lower_windows(policy.windows or (), zone)
+    zone = policy.timezone or maintenance_windows.DEFAULT_ZONE
+    known = maintenance_windows.lower_windows(policy.windows or (), zone)
     return {window.name: window for window in known}, zone
 
 

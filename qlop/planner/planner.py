@@ -31,7 +31,6 @@ from qlop.model.plan.verdict import Held, Hold
 from qlop.planner import existing_guest, removed_guest, unmanaged_guests
 from qlop.planner.access import first_start, plan_access
 from qlop.planner.adoption import adopt_guest, claim, cluster_rename, hint, release, renaming
-from qlop.planner.balance import rebalance
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.copies import plan_copies
@@ -49,6 +48,7 @@ from qlop.planner.gates import (
 )
 from qlop.planner.healing import heal_guests, ordered_restarts
 from qlop.planner.load_tests import gate as load_tests
+from qlop.planner.node_balance import rebalance
 from qlop.planner.preconditions import (
     guest_running_qlop,
     in_flight,

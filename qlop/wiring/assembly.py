@@ -5,6 +5,9 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import timedelta
 
+from qlop.audit_trail.decisions import DecisionTrail
+from qlop.audit_trail.recorded_api import RecordedApi
+from qlop.audit_trail.writer import Trail
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.cycle import CycleRunner
 from qlop.controller.dumps.runner import DumpAccess, DumpRunner
@@ -41,9 +44,6 @@ from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.telemetry.machine import own_machine
 from qlop.telemetry.metrics import Metrics
-from qlop.trail.decisions import DecisionTrail
-from qlop.trail.recorded_api import RecordedApi
-from qlop.trail.writer import Trail
 from qlop.wiring.cluster_access import api_for_changes, node_shell, open_api, read_only_shell
 from qlop.wiring.components import Components
 

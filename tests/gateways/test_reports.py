@@ -11,6 +11,7 @@ import pytest
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import GuestSpec
 from pvesim.guests import files
+from qlop.audit_trail.writer import Trail
 from qlop.controller.background import in_background
 from qlop.controller.traffic.gateway_trail import GatewayTrail
 from qlop.controller.traffic.gateway_watch import GatewayWatch
@@ -22,7 +23,6 @@ from qlop.model.status import BEFORE_FIRST_CYCLE, SubjectStatus
 from qlop.notify import problems
 from qlop.render.formats.line import plain
 from qlop.render.traffic import vpn
-from qlop.trail.writer import Trail
 from tests.e2e import served
 from tests.gateways.examples import UNREAD, WITH_REMOVED_PEER, audit_trail, vpn_with
 from tests.manifest import trees

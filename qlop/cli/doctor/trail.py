@@ -5,8 +5,8 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
+from qlop.audit_trail import writer
 from qlop.model.check_result import CheckResult, passed, skipped, warning
-from qlop.trail import writer
 
 RSYSLOG = Path("/etc/rsyslog.d")
 

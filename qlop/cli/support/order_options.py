@@ -13,6 +13,7 @@ from typing import Annotated
 import typer
 
 from qlop import paths
+from qlop.audit_trail.writer import Trail
 from qlop.cli.support import daemon_client, options, terminal
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.journal import order_json
@@ -27,7 +28,6 @@ from qlop.render.formats.json_value import Plain, documents_in
 from qlop.render.formats.line import Span, Tone, line
 from qlop.render.order import order_document, order_text
 from qlop.telemetry.clock import SystemIds
-from qlop.trail.writer import Trail
 from qlop.web import local_socket
 
 

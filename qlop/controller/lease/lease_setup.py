@@ -7,13 +7,13 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from datetime import timedelta
 
+from qlop.audit_trail.recorded_api import RecordedApi
+from qlop.audit_trail.writer import Trail
 from qlop.controller.lease.cluster_lease import RETRY_S, TAKEOVER_S, ClusterLease, LeaseState
 from qlop.controller.lease.fence import Fence
 from qlop.controller.lease.mapping_store import MappingStore
 from qlop.ports import ErrorKind, LeaseStore, PortError, PveApi
 from qlop.settings.settings import Settings
-from qlop.trail.recorded_api import RecordedApi
-from qlop.trail.writer import Trail
 
 CALL_TIMEOUT = timedelta(seconds=5)
 """If a node hangs, the next one must be asked before the lease expires."""

@@ -5,6 +5,7 @@ from contextlib import asynccontextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
+from qlop.audit_trail.writer import Trail
 from qlop.controller.background import in_background
 from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.model.desired.commit import Commit
@@ -12,7 +13,6 @@ from qlop.model.finding import Finding
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock
-from qlop.trail.writer import Trail
 
 if TYPE_CHECKING:
     from qlop.controller.lease.standby import Standby

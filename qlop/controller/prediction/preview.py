@@ -23,7 +23,7 @@ from qlop.model.observed.vmid_uses import VmidUses
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.preview import Preview
 from qlop.observer.limits import WantedReads
-from qlop.planner.balance.node_failures import node_failures
+from qlop.planner.node_balance.node_failures import node_failures
 from qlop.ports import ErrorKind, Ids, PortError
 
 

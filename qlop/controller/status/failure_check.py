@@ -4,7 +4,7 @@ from datetime import datetime, timedelta
 
 from qlop.model.plan.node_failure import NodeFailure
 from qlop.model.plan.plan import PlanInput
-from qlop.planner.balance.node_failures import node_failures
+from qlop.planner.node_balance.node_failures import node_failures
 
 PAUSE_PER_GUEST = timedelta(milliseconds=20)
 """A cluster that keeps changing is checked less often if it is large: every minute at 3,000."""

@@ -7,10 +7,10 @@ from pathlib import Path
 import structlog
 
 from qlop import atomic_file
+from qlop.audit_trail.writer import Trail
 from qlop.model.ids import GuestName
 from qlop.model.observed.gateway import GatewayEvent
 from qlop.render.formats.json_value import Document, json_value
-from qlop.trail.writer import Trail
 
 RUNS_KEPT = 2000
 """Old runs are remembered, because a restored gateway reports their events again."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
-from qlop.manifest.checks.windows import check_windows, names_of
+from qlop.manifest.checks.maintenance_windows import check_windows, names_of
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema import suggestions
 from qlop.manifest.schema.documents import ClusterSpec

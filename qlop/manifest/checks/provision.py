@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from datetime import timedelta
 
-from qlop.manifest.checks.windows import check_window
+from qlop.manifest.checks.maintenance_windows import check_window
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.lower.software.provision import files_of
 from qlop.manifest.schema import suggestions

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 from qlop.manifest.lower import cluster_objects, restore_tests
 from qlop.manifest.lower.traffic import networks
-from qlop.manifest.schema import windows
+from qlop.manifest.schema import maintenance_windows
 from qlop.manifest.schema.cluster.policy import (
     BackoffPart,
     FusePart,
@@ -108,7 +108,7 @@ def _check_windows(entry: Entry, part: PolicyPart) -> Iterator[Finding]:
     names: set[str] = set()
     for position, window in enumerate(part.windows or ()):
         path: Path = ("spec", "policy", "windows", position)
-        problem = windows.problem(window)
+        problem = maintenance_windows.problem(window)
         if problem is not None:
             key, message, hint = problem
             yield error(entry.document, (*path, key), "window", message, hint)
@@ -157,7 +157,7 @@ def lower_cluster(entry: Entry, spec: ClusterSpec) -> DesiredCluster:
 def _policy(part: PolicyPart) -> Policy:
     default = Policy()
     backoff = part.backoff or BackoffPart.with_defaults()
-    zone = part.timezone or windows.DEFAULT_ZONE
+    zone = part.timezone or maintenance_windows.DEFAULT_ZONE
     return Policy(
         prune=_pruning(part.prune or PrunePart.with_defaults()),
         fuse=_fuse(part.fuse or FusePart.with_defaults()),
@@ -172,8 +172,8 @@ def _policy(part: PolicyPart) -> Policy:
         storage_reserve_share=_or(part.storage_reserve, default.storage_reserve_share),
         backoff_first=backoff.first or default.backoff_first,
         backoff_max=backoff.max or default.backoff_max,
-        windows=windows.lower_windows(part.windows or (), zone),
-        blackouts=tuple(windows.lower_blackouts(part.blackouts or (), zone)),
+        windows=maintenance_windows.lower_windows(part.windows or (), zone),
+        blackouts=tuple(maintenance_windows.lower_blackouts(part.blackouts or (), zone)),
         timezone=zone,
         rebalance=Rebalancing(
             **(part.rebalance.model_dump(exclude_none=True) if part.rebalance else {})

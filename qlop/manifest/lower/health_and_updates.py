@@ -5,7 +5,7 @@ from hashlib import sha256
 from typing import Any
 
 from qlop.manifest.lower import secrets
-from qlop.manifest.schema import windows
+from qlop.manifest.schema import maintenance_windows
 from qlop.manifest.schema.guest import health_and_updates
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.model.desired.healing import HealingMode, HealingRule, HealingStep, StepKind
@@ -48,7 +48,9 @@ def checks(spec: ServiceSpec) -> tuple[Check, ...]:
 def healing(spec: ServiceSpec, known: Mapping[str, Window], zone: str) -> tuple[HealingRule, ...]:
     """Return the healing rules of a service. ``known`` are the windows of the cluster."""
     return tuple(
-        _healing_rule(part.heal, _check(part), windows.chosen_windows(closed, known, zone))
+        _healing_rule(
+            part.heal, _check(part), maintenance_windows.chosen_windows(closed, known, zone)
+        )
         for part in spec.health or ()
         if part.heal is not None
         for closed in (part.heal.not_during or (),)

@@ -4,7 +4,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from qlop.manifest.schema import database_dump, restore_tests, windows
+from qlop.manifest.schema import database_dump, maintenance_windows, restore_tests
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.cluster import cluster_objects
 from qlop.manifest.schema.cluster.inventory import NodeHardware
@@ -163,4 +163,4 @@ KINDS: dict[str, type[ManifestModel]] = {
 def zone_of(cluster: ClusterSpec | None) -> str:
     """Return the time zone of the site. ``cluster`` is None if its document is not valid."""
     policy = cluster.policy if cluster is not None else None
-    return (policy.timezone if policy is not None else None) or windows.DEFAULT_ZONE
+    return (policy.timezone if policy is not None else None) or maintenance_windows.DEFAULT_ZONE

@@ -14,11 +14,11 @@ from qlop.manifest.schema.guest import (
 )
 from qlop.manifest.schema.guest.exporters import Exporter
 from qlop.manifest.schema.load_tests.load_test import LoadTest
+from qlop.manifest.schema.maintenance_windows import WindowOrName
 from qlop.manifest.schema.software.provision import OsUpdates, Provision
 from qlop.manifest.schema.traffic.access import AccessPart, AllowFrom
 from qlop.manifest.schema.traffic.balancer import Publish
 from qlop.manifest.schema.values import field_types, pve_limits
-from qlop.manifest.schema.windows import WindowOrName
 
 MAX_REPLICAS = 1000
 

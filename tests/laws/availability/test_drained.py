@@ -13,7 +13,7 @@ from qlop.model.ids import VmId
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.plan.drain import DrainState, MoveState
 from qlop.model.plan.plan import Plan
-from qlop.planner.balance.node_failures import node_failures
+from qlop.planner.node_balance.node_failures import node_failures
 from tests import builders as b
 from tests.laws.support.busy_worlds import busy_worlds
 from tests.laws.support.world import after, limit_of

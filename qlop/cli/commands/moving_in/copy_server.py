@@ -11,6 +11,7 @@ from typing import Annotated
 
 import typer
 
+from qlop.audit_trail.writer import Trail
 from qlop.cli.commands.moving_in import new_guest, permission, records
 from qlop.cli.commands.moving_in.records import RecordFile
 from qlop.cli.commands.nodes import drain
@@ -29,7 +30,6 @@ from qlop.ports import PortError
 from qlop.render.formats.line import line
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemIds
-from qlop.trail.writer import Trail
 
 _SOURCE = re.compile(r"(?:root@)?(\w[\w.-]*)(?::([1-9]\d{0,4}))?", re.ASCII)
 _NAME = re.compile(r"\w[\w.@:-]*", re.ASCII)

@@ -11,6 +11,8 @@ from typing import Annotated
 import typer
 from pydantic import ValidationError
 
+from qlop.audit_trail.recorded_api import RecordedApi
+from qlop.audit_trail.writer import Trail
 from qlop.cli.commands.moving_in import permission, records
 from qlop.cli.commands.moving_in.copy_server import say
 from qlop.cli.commands.recovery.restore_dump import Confirm
@@ -32,8 +34,6 @@ from qlop.secrets import secret_file
 from qlop.settings.connections import ApiSettings
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock, SystemIds
-from qlop.trail.recorded_api import RecordedApi
-from qlop.trail.writer import Trail
 
 Url = Annotated[str, typer.Argument(help="The other PVE: https://HOST:8006.")]
 Vms = Annotated[

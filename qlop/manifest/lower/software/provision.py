@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from hashlib import sha256
 
 from qlop.manifest.lower import secrets
-from qlop.manifest.schema import windows
+from qlop.manifest.schema import maintenance_windows
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.software.provision import Provision
 from qlop.model.desired.maintenance_window import Window
@@ -69,7 +69,7 @@ def os_updates(spec: ServiceSpec, known: Mapping[str, Window], zone: str) -> OsU
     if part is None or part.enabled is False or part.window is None:
         return None
     return OsUpdates(
-        windows=windows.chosen_windows([part.window], known, zone),
+        windows=maintenance_windows.chosen_windows([part.window], known, zone),
         takes_snapshot=part.snapshot is not False,
         rolls_back=part.rollback == "auto",
         may_reboot=part.reboot is not False,

@@ -7,8 +7,8 @@ from pydantic import Field
 from qlop.manifest.schema import restore_tests
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.cluster.rebalance import RebalancePart
+from qlop.manifest.schema.maintenance_windows import Blackout, Window
 from qlop.manifest.schema.values import field_types
-from qlop.manifest.schema.windows import Blackout, Window
 
 
 class FuseLimit(ManifestModel):

@@ -5,9 +5,9 @@ from typing import Annotated, Literal
 from pydantic import ConfigDict, Field
 
 from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.maintenance_windows import WindowOrName
 from qlop.manifest.schema.secrets import Header
 from qlop.manifest.schema.values import field_types, value_formats
-from qlop.manifest.schema.windows import WindowOrName
 
 _STATUS_PATTERN = r"^[1-5]\d\d-[1-5]\d\d$"
 

@@ -5,9 +5,9 @@ from typing import Annotated, Any, Literal
 from pydantic import Field
 
 from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.maintenance_windows import WindowOrName
 from qlop.manifest.schema.secrets import FileSecret
 from qlop.manifest.schema.values import field_types
-from qlop.manifest.schema.windows import WindowOrName
 
 ProvisionPath = Annotated[
     str,

@@ -10,15 +10,15 @@ from typing import Any
 
 import pytest
 
+from qlop.audit_trail.writer import Trail
 from qlop.cli.doctor import trail
-from qlop.trail.writer import Trail
+from tests.audit_trail.system_log import journald, rsyslog
 from tests.e2e import served
 from tests.e2e.served import free_port, managed_vm, run_daemon, serve_site, service, wait_until
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell
 from tests.secrets.test_rotation import write_private
 from tests.sources import git_server
-from tests.trail.system_log import journald, rsyslog
 
 pytestmark = [
     pytest.mark.real,

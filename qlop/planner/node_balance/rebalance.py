@@ -16,13 +16,13 @@ from qlop.model.observed.reading import Known
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Converged
 from qlop.model.units import GIB
-from qlop.planner.balance.node_failures import after_moves, unplaced_count
 from qlop.planner.builder.capacity import promised_bytes
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal
 from qlop.planner.drain import obstacles, plan_moves, targets
 from qlop.planner.drain.move import Move, moves_of
 from qlop.planner.facets import power
+from qlop.planner.node_balance.node_failures import after_moves, unplaced_count
 from qlop.planner.placement import search
 from qlop.planner.preconditions.readiness import condition_of
 

@@ -8,11 +8,11 @@ from qlop.model.ids import NodeName
 from qlop.model.plan.drain import MaintenanceStep
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Hold
-from qlop.planner.balance.node_failures import after_moves, node_failures
-from qlop.planner.balance.spare_targets import best_targets
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.drain import plan_moves, progress
 from qlop.planner.drain.move import Move
+from qlop.planner.node_balance.node_failures import after_moves, node_failures
+from qlop.planner.node_balance.spare_targets import best_targets
 
 
 def step_of(source: PlanInput, plan: Plan, node: NodeName) -> MaintenanceStep:

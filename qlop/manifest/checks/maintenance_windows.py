@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from qlop.manifest.inherit.resolve import ValueOrigins
-from qlop.manifest.schema import suggestions, windows
+from qlop.manifest.schema import maintenance_windows, suggestions
 from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding
@@ -11,7 +11,7 @@ from qlop.model.finding import Finding
 
 def check_windows(
     origins: ValueOrigins,
-    parts: Sequence[windows.Window],
+    parts: Sequence[maintenance_windows.Window],
     path: Path,
     cluster: ClusterSpec | None,
 ) -> Iterator[Finding]:
@@ -21,17 +21,20 @@ def check_windows(
 
 
 def check_window(
-    origins: ValueOrigins, window: windows.Window, path: Path, cluster: ClusterSpec | None
+    origins: ValueOrigins,
+    window: maintenance_windows.Window,
+    path: Path,
+    cluster: ClusterSpec | None,
 ) -> Iterator[Finding]:
     """Yield the errors in one window, which is at ``path`` in the manifest."""
-    if windows.is_name(window):
+    if maintenance_windows.is_name(window):
         known = names_of(cluster)
         if window.name not in known and cluster is not None:
             otherwise = "policy.windows of the Cluster has the names"
             hint = suggestions.did_you_mean(str(window.name), known, otherwise)
             message = f"the cluster has no maintenance window {window.name}"
             yield origins.error(path, "unknown-window", message, hint)
-    elif (problem := windows.problem(window)) is not None:
+    elif (problem := maintenance_windows.problem(window)) is not None:
         key, message, hint = problem
         yield origins.error((*path, key), "window", message, hint)
 

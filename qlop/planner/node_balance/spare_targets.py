@@ -9,10 +9,10 @@ from itertools import combinations, islice, product
 
 from qlop.model.ids import NodeName, VmId
 from qlop.model.plan.plan import PlanInput
-from qlop.planner.balance.node_failures import after_moves, unplaced_count
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.drain import targets
 from qlop.planner.drain.move import Move
+from qlop.planner.node_balance.node_failures import after_moves, unplaced_count
 from qlop.planner.placement import search
 from qlop.planner.placement.search import Demand
 

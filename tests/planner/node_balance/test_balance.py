@@ -18,8 +18,8 @@ from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Freeze, Order, Rebalance
 from qlop.model.plan.plan import PlanInput
-from qlop.planner.balance.maintenance_step import step_of
-from qlop.planner.balance.node_failures import after_moves, node_failures
+from qlop.planner.node_balance.maintenance_step import step_of
+from qlop.planner.node_balance.node_failures import after_moves, node_failures
 from qlop.ports import Json
 from qlop.pve.migration import parse_limits
 from tests import builders as b

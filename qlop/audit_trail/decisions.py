@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Collection
 
+from qlop.audit_trail.writer import Trail
 from qlop.model import active_orders, orders
 from qlop.model.action.action import nodes_of
 from qlop.model.action.action_id import approval_key
@@ -13,7 +14,6 @@ from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
 from qlop.render.formats.json_value import Document, Plain, json_value
 from qlop.render.order import what_text
 from qlop.render.plan import action_document
-from qlop.trail.writer import Trail
 
 _SHOWN = ("verb", "subject", "vmid", "node", "summary", "reason", "impact", "changes")
 

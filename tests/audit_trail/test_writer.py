@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
+from qlop.audit_trail.writer import Trail
 from qlop.cli.doctor import trail
 from qlop.model.check_result import Outcome
-from qlop.trail.writer import Trail
 
 pytestmark = pytest.mark.real
 
