@@ -70,7 +70,9 @@ def watching(root: Path, test: Callable[[Changes], Awaitable[None]]) -> None:
         listener = asyncio.create_task(listen(watch.changes(root)))
         try:
             if exists:
-                await changes.make(saving(root / "first.yaml"))
+                # The first notice comes without a change. A change here could be noticed later,
+                # during the test.
+                await changes.wait()
             else:
                 await asyncio.sleep(0)  # Let it notice that the directory does not exist.
             await test(changes)
