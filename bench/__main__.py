@@ -49,9 +49,9 @@ def main() -> None:
         case ["fleet", nodes, guests, directory]:
             serve.serve_spec(cluster_spec.fleet(int(nodes), int(guests)), Path(directory))
         case ["idle", guests]:
-            _tell(idle.measure(int(guests)))
+            _print_json(idle.measure(int(guests)))
         case [name] if name in PARTS:
-            _tell(importlib.import_module(f"bench.{name}").measure())
+            _print_json(importlib.import_module(f"bench.{name}").measure())
         case []:
             _all()
         case _:
@@ -69,7 +69,7 @@ def _all() -> None:
     console.print_json(data=results)
 
 
-def _tell(figures: dict[str, Any] | list[dict[str, Any]]) -> None:
+def _print_json(figures: dict[str, Any] | list[dict[str, Any]]) -> None:
     sys.stdout.write(json.dumps(figures) + "\n")
 
 

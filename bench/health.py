@@ -86,21 +86,21 @@ async def _checks(port: int) -> tuple[float, float]:
     prober = _CountingProber()
     monitor = HealthMonitor(_no_api(), prober, SystemClock())
     desired, observed = _site(port)
-    monitor.look(desired, observed)
+    monitor.health(desired, observed)
     running = asyncio.create_task(monitor.run())
     await asyncio.sleep(INTERVAL.total_seconds() * 1.5)
     gc.collect()
     before, cpu, began = prober.count, time.process_time(), time.perf_counter()
     while time.perf_counter() - began < MEASURED_S:
         await asyncio.sleep(INTERVAL.total_seconds() / 2)
-        monitor.look(desired, observed)
+        monitor.health(desired, observed)
     took = time.perf_counter() - began
     used = time.process_time() - cpu
     checks = prober.count - before
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)
     await prober.close()
-    health = monitor.look(desired, observed)
+    health = monitor.health(desired, observed)
     bad = [vmid for vmid, found in health.items() if found.condition is not Condition.HEALTHY]
     assert not bad, f"{len(bad)} guests are not healthy"
     return checks / took, used / checks * GUESTS / INTERVAL.total_seconds()

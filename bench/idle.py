@@ -77,7 +77,7 @@ async def _measure(real: ProxmoxerApi, guests: int) -> Idle:
     api = _Counting(real)
     clock = SystemClock()
     history = History()
-    engine = CycleRunner(
+    cycle_runner = CycleRunner(
         manifests=Manifests(lambda: worlds.manifests(guests)),
         observer=Observer(api, clock),
         executor=None,
@@ -89,16 +89,16 @@ async def _measure(real: ProxmoxerApi, guests: int) -> Idle:
     )
     metrics = Metrics(version="bench")
     began = time.perf_counter()
-    await engine.cycle(read_manifests=True, act=False)
-    while engine.last is None or engine.last.status.ready < guests:
-        result = await engine.cycle(read_manifests=False, act=False)
+    await cycle_runner.cycle(read_manifests=True, act=False)
+    while cycle_runner.last is None or cycle_runner.last.status.ready < guests:
+        result = await cycle_runner.cycle(read_manifests=False, act=False)
         if time.perf_counter() - began > serve.STARTUP_S:
             first = next(one for one in result.status.subjects if not one.is_ready)
             raise RuntimeError(f"not converged: {first}")
     first_cycle_s = time.perf_counter() - began
 
     async def cycle() -> None:
-        result = await engine.cycle(read_manifests=False, act=False)
+        result = await cycle_runner.cycle(read_manifests=False, act=False)
         metrics.cycle_finished(CycleOutcome.SUCCEEDED, 0.1)
         metrics.publish(result.status, queued=0)
         assert result.plan is not None
@@ -120,7 +120,7 @@ async def _measure(real: ProxmoxerApi, guests: int) -> Idle:
     gc.collect()
     before = api.count
     cycles, bares = await _paired(cycle, bare)
-    source = engine.last.source
+    source = cycle_runner.last.source
     assert source is not None
     planned = []
     for _ in range(5):

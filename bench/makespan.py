@@ -78,7 +78,7 @@ async def _measure(guests: int) -> Makespan:
         triggers.request_cycle()
 
     executor = Executor(api=api, ledger=ledger, clock=clock, on_event=lambda _: None, on_end=ended)
-    engine = CycleRunner(
+    cycle_runner = CycleRunner(
         manifests=Manifests(lambda: _manifests(guests)),
         observer=observer,
         executor=executor,
@@ -104,7 +104,7 @@ async def _measure(guests: int) -> Makespan:
         raise error
 
     loop = Loop(
-        engine=engine,
+        cycle_runner=cycle_runner,
         triggers=triggers,
         clock=clock,
         ids=SystemIds(2),

@@ -97,17 +97,17 @@ async def _plan(wanted: Desired, guests: int) -> Plan:
     cluster = Cluster(empty, now=start - 60)
     cluster.advance(start)
     observer = Observer(InProcessApi(cluster, clock), clock)
-    interest = WantedReads(cluster=wanted.cluster.name, snapshots_of=frozenset())
+    reads = WantedReads(cluster=wanted.cluster.name, snapshots_of=frozenset())
     plan = planner.plan(
         PlanInput(
             desired=wanted,
-            observed=await observer.observe(interest),
+            observed=await observer.observe(reads),
             history=CONFIRMED,
             now=clock.now(),
         )
     )
     # Free VMIDs are known only after the reads that the first plan asks for.
-    observed = await observer.observe(replace(interest, questions=plan.questions))
+    observed = await observer.observe(replace(reads, questions=plan.questions))
     return planner.plan(
         PlanInput(desired=wanted, observed=observed, history=CONFIRMED, now=clock.now())
     )

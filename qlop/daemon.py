@@ -77,7 +77,7 @@ _LOGGED_BY_EXECUTOR = frozenset(
 
 _WARNINGS = frozenset(
     {
-        EventKind.GLASS_BROKEN,
+        EventKind.BREAK_GLASS,
         EventKind.DUMP_FAILED,
         EventKind.GUEST_UNHEALTHY,
         EventKind.GUESTS_UNREACHABLE,
@@ -371,10 +371,10 @@ class Daemon:
 
     async def preview(self, tree: SourceTree) -> Preview:
         """Return the plan for other manifests, with the last observation of the cluster."""
-        last = self._parts.engine.last if self._parts is not None else None
+        last = self._parts.cycle_runner.last if self._parts is not None else None
         if self._parts is None or last is None:
             raise PortError(ErrorKind.NOT_FOUND, "the daemon has not read the cluster yet")
-        records, orders = self._parts.records(), self._parts.engine.ordering.read()
+        records, orders = self._parts.records(), self._parts.cycle_runner.order_watch.read()
         async with self._planning:
             manifests = KnownManifests(await self._manifests.preview(tree))
             # In a thread, so that cycles and requests continue.

@@ -527,7 +527,7 @@ def finished(
         at=at,
         action=ActionId(action if action is not None else f"{service}/{verb.value}/f00d"),
         attempt=attempt,
-        ending=Outcome.SUCCEEDED if succeeded else Outcome.FAILED,
+        outcome=Outcome.SUCCEEDED if succeeded else Outcome.FAILED,
         error="" if succeeded else "transient",
         message="" if succeeded else "it broke",
     )

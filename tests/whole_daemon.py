@@ -58,7 +58,7 @@ class WholeDaemon:
     lease: ClusterLease | None = None
     reads_usage: bool = False
     executor: Executor = field(init=False)
-    engine: CycleRunner = field(init=False)
+    cycle_runner: CycleRunner = field(init=False)
     loop: Loop = field(init=False)
     _observer: Observer = field(init=False)
     _paths: SimSiteProber = field(init=False)
@@ -89,7 +89,7 @@ class WholeDaemon:
             node_shell=self.node_shell,
             confirm_lease=self.lease.confirm if self.lease is not None else None,
         )
-        self.engine = CycleRunner(
+        self.cycle_runner = CycleRunner(
             manifests=self.manifests,
             observer=self._observer,
             executor=self.executor,
@@ -99,13 +99,13 @@ class WholeDaemon:
             is_leading=self.is_leading,
             on_event=self.on_event,
             health_monitor=self._monitor,
-            ordering=OrderWatch(self.book.orders),
+            order_watch=OrderWatch(self.book.orders),
             caller=self.caller,
             machine=self.machine,
             has_node_ssh=self.node_shell is not None,
         )
         if self.measure is not None:
-            self.engine.load_tests = LoadTestRunner(
+            self.cycle_runner.load_tests = LoadTestRunner(
                 measure=self.measure,
                 note=lambda record: self.executor.note([record]),
                 history=ledger.history,
@@ -113,7 +113,7 @@ class WholeDaemon:
                 request_cycle=self.triggers.request_cycle,
             )
         self.loop = Loop(
-            engine=self.engine,
+            cycle_runner=self.cycle_runner,
             triggers=self.triggers,
             clock=self.clock,
             ids=SystemIds(self.seed + 1),
@@ -129,10 +129,10 @@ class WholeDaemon:
                 group.create_task(self._observer.refresh_forever())
                 group.create_task(self._monitor.run())
                 group.create_task(
-                    access_proofs.run(self.engine, self._paths, self.triggers.request_cycle)
+                    access_proofs.run(self.cycle_runner, self._paths, self.triggers.request_cycle)
                 )
-                if self.engine.load_tests is not None:
-                    group.create_task(self.engine.load_tests.run())
+                if self.cycle_runner.load_tests is not None:
+                    group.create_task(self.cycle_runner.load_tests.run())
                 if self.reads_usage:
                     group.create_task(self._observer.usage.run())
                 await self.loop.run()

@@ -45,7 +45,7 @@ class DecisionTrail:
             "action": intended.action,
             "attempt": intended.attempt,
             "subject": intended.subject,
-            "result": finished.ending.value,
+            "result": finished.outcome.value,
             "message": finished.message,
         }
         self._trail.write("action-finished", facts)

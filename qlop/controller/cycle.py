@@ -59,7 +59,7 @@ class ObserverPort(Protocol):
         """Return a warning about the version of PVE, empty if there is none."""
         ...
 
-    async def observe(self, interest: WantedReads) -> Observed:
+    async def observe(self, wanted: WantedReads) -> Observed:
         """Return the current state of the cluster, including what could not be read."""
         ...
 
@@ -95,7 +95,7 @@ class CycleRunner:
     is_leading: Callable[[], bool]
     """Returns whether this qlop holds the lease."""
     on_event: Callable[[Event], None]
-    ordering: OrderWatch = field(default_factory=OrderWatch)
+    order_watch: OrderWatch = field(default_factory=OrderWatch)
     use_secrets: Callable[[Desired], Mapping[SecretRef, str]] = lambda _: {}
     """Provides the secrets of these manifests, and returns those that can't be used."""
     trail: DecisionTrail | None = None
@@ -232,7 +232,7 @@ class CycleRunner:
         if executor is not None:
             self._settle(executor, observed)
         if self.health_monitor is not None:
-            observed = replace(observed, health=self.health_monitor.look(desired, observed))
+            observed = replace(observed, health=self.health_monitor.health(desired, observed))
         history = self.history()
         ahead = self.cluster_clock.ahead if self.cluster_clock is not None else timedelta()
         return PlanInput(
@@ -240,7 +240,7 @@ class CycleRunner:
             observed=observed,
             history=as_of_observation(history, observed.taken_at),
             now=now,
-            orders=with_true_ends(self.ordering.read(), history.runs, ahead),
+            orders=with_true_ends(self.order_watch.read(), history.runs, ahead),
             caller=self.caller,
             machine=self.machine,
             has_node_ssh=self.has_node_ssh,
@@ -277,8 +277,8 @@ class CycleRunner:
             match settle(left, observed, now):
                 case FollowTask(upid=upid):
                     executor.settle(*attempt, Outcome.SUCCEEDED, "", upid=upid)
-                case Settled(ending=ending, message=message):
-                    executor.settle(*attempt, ending, message)
+                case Settled(outcome=outcome, message=message):
+                    executor.settle(*attempt, outcome, message)
                 case None:
                     for vmid in left.intended.touches:
                         self.observer.touch(vmid)
@@ -286,7 +286,7 @@ class CycleRunner:
             settled = settle_object(change, observed, now) if change.ambiguous else None
             if settled is not None:
                 attempt = change.intended.action, change.intended.attempt
-                executor.settle(*attempt, settled.ending, settled.message)
+                executor.settle(*attempt, settled.outcome, settled.message)
 
     def _plan(self, source: PlanInput) -> Plan:
         """Return the checked plan. If nothing has changed, this is the plan of the last cycle."""
@@ -384,13 +384,13 @@ class CycleRunner:
 
     def _file_error(self) -> str:
         """Return why orders can't be read, or the journal can't be written. Empty if both work."""
-        if self.ordering.error:
-            return f"people's orders can't be read: {self.ordering.error}"
+        if self.order_watch.error:
+            return f"people's orders can't be read: {self.order_watch.error}"
         return self.executor.journal_error if self.executor is not None else ""
 
     def _may_act(self, plan: Plan) -> bool:
         has_work = bool(plan.actions or plan.journal_notes or plan.trial_results or plan.seen)
-        return has_work and not self.ordering.error and self.is_leading()
+        return has_work and not self.order_watch.error and self.is_leading()
 
     def _record_notes(self, executor: Executor, plan: Plan) -> bool:
         """Record the notes of the plan. Return whether they may change the next plan."""

@@ -30,7 +30,7 @@ class Loop:
     ended a cycle. A failed cycle does not affect the next one.
     """
 
-    engine: CycleRunner
+    cycle_runner: CycleRunner
     triggers: Triggers
     clock: Clock
     ids: Ids
@@ -57,7 +57,7 @@ class Loop:
     async def run(self) -> None:
         """Run cycles until ``stop`` is called."""
         while not self._stopping:
-            now, last = self.clock.now(), self.engine.last
+            now, last = self.clock.now(), self.cycle_runner.last
             reads = (
                 self.triggers.take_read()
                 or self._read_at is None
@@ -70,11 +70,11 @@ class Loop:
             if not self._stopping:
                 await self.clock.sleep(MIN_GAP)
                 await self.triggers.wait(self._pause())
-        self.engine.end()
+        self.cycle_runner.end()
 
     async def _cycle(self, *, read_manifests: bool) -> None:
         started_s = asyncio.get_running_loop().time()
-        cycle = self.engine.cycle(read_manifests=read_manifests, act=self.act)
+        cycle = self.cycle_runner.cycle(read_manifests=read_manifests, act=self.act)
         self._cycle_task = asyncio.create_task(cycle, name="cycle")
         try:
             result = await self._cycle_task
@@ -93,7 +93,7 @@ class Loop:
 
     def _pause(self) -> timedelta:
         """Return how long to wait for a request: one interval, or until the end of a backoff."""
-        last = self.engine.last
+        last = self.cycle_runner.last
         if last is not None and last.noted:
             return MIN_GAP
         interval = self.interval

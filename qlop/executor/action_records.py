@@ -30,7 +30,7 @@ class ActionRecords:
     def finished(
         self,
         intended: AnyIntended,
-        ending: Outcome,
+        outcome: Outcome,
         message: str = "",
         error: ErrorKind | None = None,
         *,
@@ -41,7 +41,7 @@ class ActionRecords:
             at=self.clock.now(),
             action=intended.action,
             attempt=intended.attempt,
-            ending=ending,
+            outcome=outcome,
             error=error.value if error is not None else "",
             message=message,
             without_effect=without_effect,
@@ -56,8 +56,8 @@ class ActionRecords:
         without_effect: bool = False,
     ) -> Finished:
         """Return the result of a failed action. If the answer was lost, the result is unknown."""
-        ending = Outcome.UNKNOWN if error is ErrorKind.AMBIGUOUS else Outcome.FAILED
-        return self.finished(intended, ending, message, error, without_effect=without_effect)
+        outcome = Outcome.UNKNOWN if error is ErrorKind.AMBIGUOUS else Outcome.FAILED
+        return self.finished(intended, outcome, message, error, without_effect=without_effect)
 
     def not_sent(
         self, intended: AnyIntended, message: str, error: ErrorKind | None = None

@@ -45,7 +45,7 @@ from qlop.ports import (
     RemoteShell,
 )
 from qlop.pve.software.run_records import RunReader
-from qlop.render.action import ending_text
+from qlop.render.action import outcome_text
 from qlop.secrets.store import SecretStore
 
 JOURNAL_PAUSE_FIRST_S = 1.0
@@ -197,14 +197,14 @@ class Executor:
         self,
         action: ActionId,
         attempt: int,
-        ending: Outcome,
+        outcome: Outcome,
         message: str,
         *,
         upid: Upid | None = None,
     ) -> bool:
         """Record the result of an action in flight, as an observation has shown it.
 
-        With ``upid`` the task was found: it is followed, and ``ending`` is ignored. Return False,
+        With ``upid`` the task was found: it is followed, and ``outcome`` is ignored. Return False,
         and record nothing, if this attempt is not in flight, if its request is being sent at this
         moment, or if the journal can't be written.
         """
@@ -216,8 +216,8 @@ class Executor:
         before = self._running.get(intended.subject)
         if before is not None and not found[0].dispatched:
             return False
-        error = ErrorKind.TRANSIENT if ending is Outcome.FAILED else None
-        finished = self._records.finished(intended, ending, message, error)
+        error = ErrorKind.TRANSIENT if outcome is Outcome.FAILED else None
+        finished = self._records.finished(intended, outcome, message, error)
         if not self._write(finished if upid is None else self._records.dispatched(intended, upid)):
             return False
         if before is not None:
@@ -305,18 +305,18 @@ class Executor:
     def _report(self, intended: AnyIntended, finished: Finished) -> None:
         self.finished_count += 1
         self._last_end[intended.subject] = self.finished_count
-        is_ok = finished.ending in {Outcome.SUCCEEDED, Outcome.SUPERSEDED}
+        is_ok = finished.outcome in {Outcome.SUCCEEDED, Outcome.SUPERSEDED}
         write = log.info if is_ok else log.error
         write(
             "action finished",
             subject=intended.subject,
             verb=intended.verb.value,
-            ending=finished.ending.value,
+            ending=finished.outcome.value,
             error=finished.error,
             message=finished.message,
         )
         kind = EventKind.ACTION_FINISHED if is_ok else EventKind.ACTION_FAILED
-        self._emit(intended, kind, ending_text(intended, finished))
+        self._emit(intended, kind, outcome_text(intended, finished))
         self._on_end(intended, finished)
 
     def _emit(self, intended: AnyIntended, kind: EventKind, message: str) -> None:

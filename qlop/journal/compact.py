@@ -49,7 +49,7 @@ class _Attempt:
     intended: AnyIntended
     indexes: list[int]
     newest: datetime
-    ending: Outcome | None = None
+    outcome: Outcome | None = None
     was_sent: bool = False
     """PVE accepted the action, or may have accepted it."""
 
@@ -71,7 +71,7 @@ def forgettable(records: Sequence[JournalRecord], keep_after: datetime) -> froze
         for index in attempt.indexes
     )
     gone |= _outdated_notices(records, history, keep_after)
-    gone |= _outdated_sightings(records, keep_after)
+    gone |= _outdated_guests_seen(records, keep_after)
     gone |= _outdated_commits(records, history, keep_after)
     kept = [record for index, record in enumerate(records) if index not in gone]
     return gone if _without_counts(fold(kept)) == _without_counts(history) else frozenset()
@@ -122,7 +122,9 @@ def _outdated_commits(
     return frozenset(found)
 
 
-def _outdated_sightings(records: Sequence[JournalRecord], keep_after: datetime) -> frozenset[int]:
+def _outdated_guests_seen(
+    records: Sequence[JournalRecord], keep_after: datetime
+) -> frozenset[int]:
     """Return the indexes of old ``GuestsSeen`` with newer ones for each of their guests."""
     newest: dict[VmId | tuple[ServiceName | str, int] | None, int] = {}
     seen = [
@@ -159,10 +161,10 @@ def _attempts(records: Sequence[JournalRecord]) -> list[_Attempt]:
                 known.indexes.append(index)
                 known.newest = max(known.newest, record.at)
                 known.was_sent |= (
-                    isinstance(record, Dispatched) or record.ending is Outcome.UNKNOWN
+                    isinstance(record, Dispatched) or record.outcome is Outcome.UNKNOWN
                 )
-                if isinstance(record, Finished) and known.ending in {None, Outcome.UNKNOWN}:
-                    known.ending = record.ending
+                if isinstance(record, Finished) and known.outcome in {None, Outcome.UNKNOWN}:
+                    known.outcome = record.outcome
             case _:
                 pass
     return attempts
@@ -175,11 +177,11 @@ def _needed(attempts: Sequence[_Attempt]) -> Iterator[_Attempt]:
     for attempt in attempts:
         last |= dict.fromkeys(_entries(attempt), attempt)
         in_a_row = failures.setdefault((attempt.intended.subject, attempt.intended.verb), [])
-        if attempt.ending is Outcome.FAILED:
+        if attempt.outcome is Outcome.FAILED:
             if in_a_row and in_a_row[-1].intended.action != attempt.intended.action:
                 in_a_row.clear()
             in_a_row.append(attempt)
-        elif attempt.ending is Outcome.SUCCEEDED:
+        elif attempt.outcome is Outcome.SUCCEEDED:
             in_a_row.clear()
     yield from last.values()
     for in_a_row in failures.values():
@@ -189,17 +191,17 @@ def _needed(attempts: Sequence[_Attempt]) -> Iterator[_Attempt]:
 def _entries(attempt: _Attempt) -> Iterator[tuple[object, ...]]:
     """Yield the entries of the history that an attempt sets, until a later attempt sets them."""
     intended = attempt.intended
-    if attempt.ending is None or attempt.ending is Outcome.UNKNOWN:
+    if attempt.outcome is None or attempt.outcome is Outcome.UNKNOWN:
         yield ("in flight", intended.subject)
     if isinstance(intended, Intended):
         yield from _guest_entries(attempt, intended)
         if intended.verb in CHANGING_RUNS:
             run = (intended.replica, intended.vmid, fingerprint_of(intended), intended.role)
-            yield ("run", *run, attempt.was_sent, attempt.ending)
+            yield ("run", *run, attempt.was_sent, attempt.outcome)
     elif service_of(intended.subject):
         yield ("security group", intended.subject)
     elif HA_MODE in intended.options and attempt.was_sent:
-        yield (HA_MODE, intended.subject, intended.options[HA_MODE], attempt.ending)
+        yield (HA_MODE, intended.subject, intended.options[HA_MODE], attempt.outcome)
 
 
 def _guest_entries(attempt: _Attempt, intended: Intended) -> Iterator[tuple[object, ...]]:
@@ -208,11 +210,11 @@ def _guest_entries(attempt: _Attempt, intended: Intended) -> Iterator[tuple[obje
     is_creation = TRAITS[intended.verb].is_creation
     if is_creation:
         yield ("reserved", replica)
-        if attempt.ending is Outcome.FAILED and attempt.was_sent:
+        if attempt.outcome is Outcome.FAILED and attempt.was_sent:
             yield ("creation", intended.vmid)
     if intended.role is not TrialRole.NONE:
         yield ("trial", replica, intended.role, intended.verb)
-    if attempt.ending is not Outcome.SUCCEEDED:
+    if attempt.outcome is not Outcome.SUCCEEDED:
         return
     yield from _written_entries(intended)
     if is_creation:

@@ -78,6 +78,7 @@ _KINDS_BY_NAME = {name: kind for kind, (name, _) in _KINDS.items()}
 
 _STORED_NAMES = {
     "hardware_id": "witness",
+    "outcome": "ending",
     "queues": "takes",
     "role": "part",
     "result": "judgment",

@@ -29,7 +29,7 @@ class SqliteFile(Generic[T]):
 
     name: str
     application_id: int
-    """A number in the header of the file, by which one kind is told from another."""
+    """The number in the header of the file that identifies its kind."""
     table: str
     decode: Callable[[str], T]
     invalid: str

@@ -38,7 +38,7 @@ class EventKind(Enum):
     ORDER_GIVEN = "order-given"
     ORDER_ENDED = "order-ended"
     """The order has expired, was revoked, or was used."""
-    GLASS_BROKEN = "glass-broken"
+    BREAK_GLASS = "glass-broken"
     """Somebody declared an emergency: nothing waits for windows, approvals or fuses."""
     CLOCK_DIFFERS = "clock-differs"
     CLOCK_AGREES = "clock-agrees"

@@ -47,7 +47,7 @@ _ON_BACKUPS = frozenset({Verb.BACK_UP, Verb.DELETE_BACKUP, Verb.PROTECT_BACKUP})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Knowledge:
+class ObserverCache:
     """The data of an observer, which another observer can continue with."""
 
     guests: GuestCache
@@ -109,7 +109,7 @@ class Observer:
         for vmid in intended.touches:
             self.touch(vmid)
 
-    async def observe(self, interest: WantedReads) -> Observed:
+    async def observe(self, wanted: WantedReads) -> Observed:
         """Return the current state of the cluster. What could not be read is ``Unknown``."""
         if self._privileges_due is None:
             await self._read_privileges()
@@ -123,13 +123,13 @@ class Observer:
         if rows is not None:
             self._reader.take_offline(frozenset(overview.nodes) - overview.online)
             self._take_events(listings, gaps)
-            gaps += await self._reader.read_due(now, interest)
-            backups_of = interest.backups_of | interest.questions.missing
+            gaps += await self._reader.read_due(now, wanted)
+            backups_of = wanted.backups_of | wanted.questions.missing
             await self._backups.read_due(now, backups_of, overview)
-            if interest.rereads_objects:
+            if wanted.rereads_objects:
                 self._answers.forget_objects()
             guests, tasks = self._reader.memory.vmids, self._events.tasks.tasks
-            await self._answers.read_due(now, interest, guests, tasks, overview)
+            await self._answers.read_due(now, wanted, guests, tasks, overview)
         if self._missing_privilege:
             gaps.append(self._missing_privilege)
         if self._events.skipped:
@@ -137,11 +137,11 @@ class Observer:
             gaps.append(f"{number} of the task list or the cluster log could not be read")
         observed = self._observed(now, overview, gaps, listed=rows is not None)
         observed = self.usage.added_to(
-            observed, cluster=interest.cluster, rows=rows or (), node_rows=others or ()
+            observed, cluster=wanted.cluster, rows=rows or (), node_rows=others or ()
         )
-        if rows is None or not interest.silence_of:
+        if rows is None or not wanted.silence_of:
             return observed
-        return replace(observed, silent_s=self._silence.take(rows, interest.silence_of))
+        return replace(observed, silent_s=self._silence.take(rows, wanted.silence_of))
 
     async def usage_series(
         self, guest: ObservedGuest, period: str
@@ -151,17 +151,17 @@ class Observer:
         return await api_reads.ask(self._api, call, parse_usage.parse_guest_history)
 
     @property
-    def knowledge(self) -> Knowledge:
+    def cache(self) -> ObserverCache:
         """Return all observed data, so that another observer can continue with it."""
-        return Knowledge(guests=self._reader.memory, events=self._events)
+        return ObserverCache(guests=self._reader.memory, events=self._events)
 
-    def learn(self, knowledge: Knowledge) -> None:
+    def learn(self, cache: ObserverCache) -> None:
         """Continue with the data of another observer, so that only changes since then are read.
 
         The other observer must be closed, and not be used again.
         """
-        self._reader.learn(knowledge.guests)
-        self._events = knowledge.events
+        self._reader.learn(cache.guests)
+        self._events = cache.events
 
     async def close(self) -> None:
         """Cancel all reads."""

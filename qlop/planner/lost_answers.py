@@ -74,7 +74,7 @@ class FollowTask:
 class Settled:
     """The result of the action is known."""
 
-    ending: Outcome
+    outcome: Outcome
     message: str
 
 
@@ -104,7 +104,7 @@ def _settle_call(
         or _is_disk_moved(intended, observed)
         or _is_file_written(intended, observed)
     ):
-        return Settled(ending=Outcome.SUCCEEDED, message=_SEEN)
+        return Settled(outcome=Outcome.SUCCEEDED, message=_SEEN)
     if len(tasks) == 1:
         return FollowTask(upid=tasks[0].upid)
     lost_at = in_flight.doubtful_since or intended.at
@@ -115,11 +115,11 @@ def _settle_call(
     if tasks:
         return None
     if intended.verb is Verb.RESTART_UNIT:
-        return Settled(ending=Outcome.FAILED, message=_UNKNOWN_RESTART)
+        return Settled(outcome=Outcome.FAILED, message=_UNKNOWN_RESTART)
     if intended.verb is Verb.WRITE_FILE:
-        return Settled(ending=Outcome.FAILED, message=_FILE_NOT_SEEN)
+        return Settled(outcome=Outcome.FAILED, message=_FILE_NOT_SEEN)
     is_visible = TRAITS[intended.verb].effect is not Effect.NOTHING
-    return Settled(ending=Outcome.FAILED, message=_NOT_ARRIVED if is_visible else _REPEATED)
+    return Settled(outcome=Outcome.FAILED, message=_NOT_ARRIVED if is_visible else _REPEATED)
 
 
 def settle_object(
@@ -134,9 +134,9 @@ def settle_object(
     if subject is not None and subject.kind is SubjectKind.NODE:
         node = observed.nodes.get(NodeName(subject.name))
         if node is not None and node.maintenance == (intended.options[HA_MODE] == ENABLE):
-            return Settled(ending=Outcome.SUCCEEDED, message=_SEEN)
+            return Settled(outcome=Outcome.SUCCEEDED, message=_SEEN)
         is_over = observed.complete and min(now, observed.taken_at) - lost_at >= HA_SETTLE
-        return Settled(ending=Outcome.FAILED, message=_NOT_ARRIVED) if is_over else None
+        return Settled(outcome=Outcome.FAILED, message=_NOT_ARRIVED) if is_over else None
     objects = observed.objects.get(subject.kind) if subject is not None else None
     if objects is None or not isinstance(objects.found, Known) or objects.read_at < lost_at:
         return None
@@ -146,10 +146,10 @@ def settle_object(
     else:
         is_done = have is not None and intended.options.items() <= have.options.items()
     if is_done:
-        return Settled(ending=Outcome.SUCCEEDED, message=_SEEN)
+        return Settled(outcome=Outcome.SUCCEEDED, message=_SEEN)
     if min(now, objects.read_at) - lost_at < SETTLE:
         return None
-    return Settled(ending=Outcome.FAILED, message=_NOT_ARRIVED)
+    return Settled(outcome=Outcome.FAILED, message=_NOT_ARRIVED)
 
 
 def _has_servers(intended: Intended, observed: Observed) -> bool:
@@ -173,8 +173,8 @@ def _settle_rules(
     else:
         is_done = not found.has_leftovers
     if is_done:
-        return Settled(ending=Outcome.SUCCEEDED, message=_SEEN)
-    return Settled(ending=Outcome.FAILED, message="the change was interrupted before its end")
+        return Settled(outcome=Outcome.SUCCEEDED, message=_SEEN)
+    return Settled(outcome=Outcome.FAILED, message="the change was interrupted before its end")
 
 
 def _settle_run(in_flight: Inflight, observed: Observed, now: datetime) -> Settled | None:
@@ -184,12 +184,12 @@ def _settle_run(in_flight: Inflight, observed: Observed, now: datetime) -> Settl
     run = found.value.get(run_fold.kind_of(intended)) if isinstance(found, Known) else None
     if run is not None and run.id == run_fold.run_id(intended):
         if run.state is RunState.SUCCEEDED:
-            return Settled(ending=Outcome.SUCCEEDED, message=_SEEN)
+            return Settled(outcome=Outcome.SUCCEEDED, message=_SEEN)
         if run.state is RunState.FAILED:
-            return Settled(ending=Outcome.FAILED, message=run.error)
+            return Settled(outcome=Outcome.FAILED, message=run.error)
     if min(now, observed.taken_at) - (in_flight.doubtful_since or intended.at) < SETTLE:
         return None
-    return Settled(ending=Outcome.FAILED, message="the guest has not reported a result")
+    return Settled(outcome=Outcome.FAILED, message="the guest has not reported a result")
 
 
 def _failed_creation(guest: ObservedGuest, observed: Observed) -> Settled | None:
@@ -198,13 +198,13 @@ def _failed_creation(guest: ObservedGuest, observed: Observed) -> Settled | None
         return None
     if not guest.lock:
         return Settled(
-            ending=Outcome.FAILED, message=f"VMID {guest.vmid} was given to another guest"
+            outcome=Outcome.FAILED, message=f"VMID {guest.vmid} was given to another guest"
         )
     is_busy = any(task.vmid == guest.vmid and not task.exit_status for task in observed.tasks)
     if not observed.is_online(guest.node) or is_busy:
         return None
     return Settled(
-        ending=Outcome.FAILED,
+        outcome=Outcome.FAILED,
         message=f"it was interrupted: guest {guest.vmid} is still locked ({guest.lock}),"
         " and no task is working on it",
     )

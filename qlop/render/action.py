@@ -147,9 +147,9 @@ def started_text(intended: AnyIntended) -> str:
     return f"{intended.summary}: {intended.reason}" if intended.reason else intended.summary
 
 
-def ending_text(intended: AnyIntended, finished: Finished) -> str:
+def outcome_text(intended: AnyIntended, finished: Finished) -> str:
     """Return the effect of an action that has ended, and its result."""
-    match finished.ending:
+    match finished.outcome:
         case Outcome.SUCCEEDED:
             took = duration_text(finished.at - intended.at)
             note = f"; {finished.message}" if finished.message else ""

@@ -141,7 +141,7 @@ def _guests(
     problems = {name: _problem(subject) for name, subject in waiting.items()}
     last = {entry.intended.subject: entry for entry in attempts}
     for name, entry in last.items():
-        if entry.finished is not None and entry.finished.ending is Outcome.FAILED:
+        if entry.finished is not None and entry.finished.outcome is Outcome.FAILED:
             problems[GuestName(name)] = f"{entry.intended.summary}: {entry.finished.message}"
     states = {subject.name: power_text(subject) for subject in subjects}
     names = {*map(GuestName, last), *(name for name, problem in problems.items() if problem)}

@@ -33,7 +33,7 @@ _TONES: Mapping[EventKind, Tone] = {
     EventKind.RESUMED: Tone.GOOD,
     EventKind.ORDER_GIVEN: Tone.STRONG,
     EventKind.ORDER_ENDED: Tone.STRONG,
-    EventKind.GLASS_BROKEN: Tone.BAD,
+    EventKind.BREAK_GLASS: Tone.BAD,
     EventKind.APPROVAL_WANTED: Tone.WARN,
     EventKind.DUMP_VERIFIED: Tone.GOOD,
     EventKind.DUMP_FAILED: Tone.BAD,

@@ -144,7 +144,7 @@ def entry_lines(entry: Entry, *, now: datetime) -> list[Line]:
         result = Span(f"running for {age_text(now - intended.at)}", Tone.CHANGE)
     else:
         took = duration_text(finished.at - intended.at)
-        result = Span(f"{finished.ending.value} after {took}", _TONES[finished.ending])
+        result = Span(f"{finished.outcome.value} after {took}", _TONES[finished.outcome])
     lines = [line(when, f"{intended.summary or intended.action}{attempt}: ", result)]
     if intended.reason:
         lines.append(line(Span(f"    because {intended.reason}", Tone.DIM)))
@@ -256,7 +256,7 @@ def _attempt_document(attempt: Attempt) -> Document:
         "summary": intended.summary,
         "reason": intended.reason,
         "upid": attempt.upid,
-        "ending": finished.ending.value if finished else None,
+        "ending": finished.outcome.value if finished else None,
         "finished_at": json_value(finished.at) if finished else None,
         "error": finished.error if finished else "",
         "message": finished.message if finished else "",

@@ -151,7 +151,7 @@ def _held_lines(held: Sequence[tuple[SubjectVerdict, Held]], plan: Plan) -> list
 
 
 def fuse_lines(fuses: Iterable[TrippedFuse]) -> list[Line]:
-    """Return each blown fuse: what it holds, and the command that allows it."""
+    """Return each tripped fuse: what it holds, and the command that allows it."""
     lines: list[Line] = []
     for fuse in fuses:
         text = f"{fuse.message} Nothing is changed until: `qlop acknowledge {fuse.fingerprint}`"

@@ -13,7 +13,7 @@ QUIET_MS = 20
 """Changes are reported when nothing was written for this time."""
 DEBOUNCE_MS = 500
 """While files change continuously (a checkout), changes are reported at least this often."""
-LOOK_S = 1.0
+CHECK_EVERY_S = 1.0
 """How often to check that the path still belongs to the watched directory.
 
 The kernel watches the directory, not its path. If somebody replaces the directory, the kernel does
@@ -31,7 +31,7 @@ async def changes(root: Path) -> AsyncIterator[None]:
     """
     while True:
         while (identity := _identity(root)) is None:  # noqa: ASYNC110 - there is no event for this
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(CHECK_EVERY_S)
         with suppress(FileNotFoundError):  # The directory may disappear before the watch starts.
             async for _ in _changes_of(root, identity):
                 yield
@@ -49,7 +49,7 @@ async def _changes_of(root: Path, identity: _Identity) -> AsyncIterator[None]:
         watch_filter=ours,
         debounce=DEBOUNCE_MS,
         step=QUIET_MS,
-        rust_timeout=int(LOOK_S * 1000),
+        rust_timeout=int(CHECK_EVERY_S * 1000),
         yield_on_timeout=True,
     ):
         if batch or is_first:

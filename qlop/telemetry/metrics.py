@@ -163,10 +163,10 @@ class Metrics:
         if seconds is not None:
             self._cycle_seconds.observe(seconds)
 
-    def action_finished(self, verb: Verb, ending: Outcome, seconds: float) -> None:
+    def action_finished(self, verb: Verb, outcome: Outcome, seconds: float) -> None:
         """Count an action. Measure its duration only if it succeeded or failed."""
-        self._action_count.labels(verb=verb.value, ending=ending.value).inc()
-        if ending in {Outcome.SUCCEEDED, Outcome.FAILED}:
+        self._action_count.labels(verb=verb.value, ending=outcome.value).inc()
+        if outcome in {Outcome.SUCCEEDED, Outcome.FAILED}:
             self._action_seconds.labels(verb=verb.value).observe(seconds)
 
     def event_seen(self, kind: EventKind) -> None:

@@ -14,7 +14,7 @@ from typing_extensions import override
 
 WINDOW_S: Final = 300.0
 """A line is written at once. If it is repeated, it is written again after this time."""
-LOOK_S: Final = 1.0
+CHECK_EVERY_S: Final = 1.0
 """How often to check which lines must be written again."""
 LINES_MAX: Final = 1000
 """The maximum number of known lines. The oldest one is forgotten first."""
@@ -61,7 +61,7 @@ class Repeats:
 
     def due(self, now: float) -> Iterator[logging.LogRecord]:
         """Yield the last record of each repeated line that must be written again."""
-        if abs(now - self._checked_at) < LOOK_S:  # abs, because the clock may be set back.
+        if abs(now - self._checked_at) < CHECK_EVERY_S:  # abs, because the clock may be set back.
             return
         self._checked_at = now
         for key, line in tuple(self._lines.items()):

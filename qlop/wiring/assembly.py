@@ -89,13 +89,13 @@ def read_write_components(
             parts = _assemble(settings, api, ledger, on_event, manifests=manifests, clock=clock)
             parts.records, parts.tidy = journal.records, tidy
             trail = trail or Trail(settings.log.audit_socket)
-            parts.engine.trail = DecisionTrail(trail, ledger.history)
+            parts.cycle_runner.trail = DecisionTrail(trail, ledger.history)
             parts.gateways.trail = GatewayTrail(trail, settings.journal.with_name("gateways.json"))
             recorded = RecordedApi(api=acting, trail=trail, token_id=settings.api.token_id)
             _add_executor(parts, recorded, ledger, metrics, lease, settings=settings)
-            parts.engine.load_tests = _load_tests(parts, api, recorded)
+            parts.cycle_runner.load_tests = _load_tests(parts, api, recorded)
             parts.dumps = _dumps(settings, parts, api)
-            parts.engine.guest_tasks = parts.dumps.guest_tasks
+            parts.cycle_runner.guest_tasks = parts.dumps.guest_tasks
             yield parts
 
 
@@ -134,7 +134,7 @@ def _assemble(
         api, prober, clock, on_change=triggers.request_cycle, secrets=secrets
     )
     book = SqliteOrderBook(settings.orders_file)
-    engine = CycleRunner(
+    cycle_runner = CycleRunner(
         manifests=manifests,
         observer=observer,
         executor=None,
@@ -143,7 +143,7 @@ def _assemble(
         ids=ids,
         is_leading=lambda: True,
         on_event=on_event,
-        ordering=OrderWatch(book.orders),
+        order_watch=OrderWatch(book.orders),
         caller=settings.api.token_id,
         cluster_clock=cluster_clock,
         use_secrets=secrets.use,
@@ -153,7 +153,7 @@ def _assemble(
         health_monitor=health_monitor,
     )
     return Components(
-        engine=engine,
+        cycle_runner=cycle_runner,
         observer=observer,
         triggers=triggers,
         clock=clock,
@@ -183,9 +183,9 @@ def _add_executor(
 
     def on_end(intended: AnyIntended, finished: Finished) -> None:
         seconds = (finished.at - intended.at).total_seconds()
-        metrics.action_finished(intended.verb, finished.ending, seconds)
-        if parts.engine.trail is not None:
-            parts.engine.trail.note_end(intended, finished)
+        metrics.action_finished(intended.verb, finished.outcome, seconds)
+        if parts.cycle_runner.trail is not None:
+            parts.cycle_runner.trail.note_end(intended, finished)
         parts.observer.note_end(intended)
         parts.health_monitor.note_end(intended)
         parts.triggers.request_cycle()
@@ -197,11 +197,11 @@ def _add_executor(
         ssh=settings.probe_ssh,
         simulated=settings.simulated_network,
     )
-    parts.executor = parts.engine.executor = Executor(
+    parts.executor = parts.cycle_runner.executor = Executor(
         api=api,
         ledger=ledger,
         clock=parts.clock,
-        on_event=parts.engine.on_event,
+        on_event=parts.cycle_runner.on_event,
         on_end=on_end,
         path_prober=parts.path_prober,
         secrets=parts.secrets,
@@ -212,8 +212,8 @@ def _add_executor(
         may_dispatch=lambda: not lease.obstacle(),
         confirm_lease=lease.confirm,
     )
-    parts.engine.is_leading = lambda: lease.state is not LeaseState.OTHERS
-    parts.engine.lease_obstacle = lease.obstacle
+    parts.cycle_runner.is_leading = lambda: lease.state is not LeaseState.OTHERS
+    parts.cycle_runner.lease_obstacle = lease.obstacle
     parts.lease_findings = lease.findings
     lease.on_change = parts.triggers.request_cycle
 
@@ -226,7 +226,9 @@ def _guest_shells(
     opener = GuestShellOpener(
         api=api,
         settings=settings,
-        source=lambda: parts.engine.last.source if parts.engine.last is not None else None,
+        source=lambda: (
+            parts.cycle_runner.last.source if parts.cycle_runner.last is not None else None
+        ),
     )
     return opener.open
 
@@ -240,7 +242,7 @@ def _load_tests(parts: Components, api: PveApi, recorded: RecordedApi) -> LoadTe
     return LoadTestRunner(
         measure=K6(api=api, recorded=recorded, clock=parts.clock).measure,
         note=note,
-        history=parts.engine.history,
+        history=parts.cycle_runner.history,
         clock=parts.clock,
         request_cycle=parts.triggers.request_cycle,
     )
@@ -252,12 +254,14 @@ def _dumps(settings: Settings, parts: Components, api: ProxmoxerApi) -> DumpRunn
         locks = settings.journal.parent
         access = DumpAccess(guests=settings.guest_ssh, dumps=settings.dumps, locks=locks)
     return DumpRunner(
-        source=lambda: parts.engine.last.source if parts.engine.last is not None else None,
+        source=lambda: (
+            parts.cycle_runner.last.source if parts.cycle_runner.last is not None else None
+        ),
         api=api,
         access=access,
         clock=parts.clock,
         ids=parts.ids,
-        on_event=parts.engine.on_event,
+        on_event=parts.cycle_runner.on_event,
         request_cycle=parts.triggers.request_cycle,
     )
 

@@ -43,7 +43,7 @@ class _Stopped(Exception):  # noqa: N818 - not an error
 class Components:
     """The components of qlop. ``executor`` is None if qlop must not change anything."""
 
-    engine: CycleRunner
+    cycle_runner: CycleRunner
     observer: Observer
     triggers: Triggers
     clock: SystemClock
@@ -81,7 +81,7 @@ class Components:
     ) -> None:
         """Run cycles until ``stop`` is called. Then wait for answers to calls that were sent."""
         self.loop = Loop(
-            engine=self.engine,
+            cycle_runner=self.cycle_runner,
             triggers=self.triggers,
             clock=self.clock,
             ids=self.ids,
@@ -98,17 +98,19 @@ class Components:
                 group.create_task(self.observer.usage.run(), name="usage")
                 group.create_task(self.gateways.run(), name="gateways")
                 group.create_task(self.health_monitor.run(), name="rounds")
-                watching = self.engine.ordering.watch(self.triggers.request_cycle, self.clock)
+                watching = self.cycle_runner.order_watch.watch(
+                    self.triggers.request_cycle, self.clock
+                )
                 group.create_task(watching, name="orders")
                 if self.path_prober is not None:
                     proofs = access_proofs.run(
-                        self.engine, self.path_prober, self.triggers.request_cycle
+                        self.cycle_runner, self.path_prober, self.triggers.request_cycle
                     )
                     group.create_task(proofs, name="probes")
                 if self.dumps is not None:
                     group.create_task(self.dumps.run(), name="dumps")
-                if self.engine.load_tests is not None:
-                    group.create_task(self.engine.load_tests.run(), name="load tests")
+                if self.cycle_runner.load_tests is not None:
+                    group.create_task(self.cycle_runner.load_tests.run(), name="load tests")
                 if self.fleet is not None:
                     group.create_task(self.fleet.run(), name="fleet")
                 if self.git is not None:

@@ -72,7 +72,7 @@ async def read_write(
             with read_write_components(
                 settings, metrics, shared, on_event, manifests=manifests
             ) as parts:
-                parts.engine.load_tests = None  # They take too long for a command.
+                parts.cycle_runner.load_tests = None  # They take too long for a command.
                 yield parts
     finally:
         lease.release()

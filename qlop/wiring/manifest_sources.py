@@ -91,6 +91,6 @@ def add_git(parts: Components, watch: GitWatch, comments: PullRequestComments | 
         return (*watch.findings(), *(comments.findings() if comments is not None else ()))
 
     parts.git, parts.comments = watch, comments
-    parts.engine.source_findings = findings
+    parts.cycle_runner.source_findings = findings
     watch.on_commit = parts.triggers.request_read
     watch.on_problem = parts.triggers.request_cycle

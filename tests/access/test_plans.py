@@ -33,7 +33,7 @@ from qlop.model.plan.verdict import Hold
 from qlop.planner.access_rules import security_group
 from qlop.planner.audit.audit import checked
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 from tests.planner.facets.test_guest_files import read
 
 QLOP = Allowed(source="qlop", addresses=("10.0.0.1/32",))
@@ -117,12 +117,12 @@ def publishing(source: PlanInput, listen: int) -> PlanInput:
     ],
 )
 def test_audit_requires_an_unused_approval(source: PlanInput) -> None:
-    approved = look.approved(source)
-    plan = look.audited(approved)
+    approved = planning.approved(source)
+    plan = planning.audited(approved)
     used = replace(source.history, tried=dict.fromkeys(approved.orders.approvals, b.NOW))
 
-    assert look.refusals(source, plan) == ["consent"]
-    assert look.refusals(replace(approved, history=used), plan) == ["consent"]
+    assert planning.refusals(source, plan) == ["consent"]
+    assert planning.refusals(replace(approved, history=used), plan) == ["consent"]
 
 
 @pytest.mark.parametrize(
@@ -135,15 +135,17 @@ def test_audit_requires_an_unused_approval(source: PlanInput) -> None:
     ],
 )
 def test_harmless_change_needs_no_approval(source: PlanInput) -> None:
-    assert len(look.audited(source).actions) == 1
+    assert len(planning.audited(source).actions) == 1
 
 
 @pytest.mark.parametrize("other", [web(2), replace(web(2), config=Unknown("no answer"))])
 def test_audit_keeps_a_group_that_another_guest_may_use(other: ObservedGuest) -> None:
-    source = look.approved(site(web(), want=None))
+    source = planning.approved(site(web(), want=None))
     observed = replace(source.observed, guests={**source.observed.guests, other.vmid: other})
 
-    assert look.refusals(replace(source, observed=observed), look.audited(source)) == ["not-empty"]
+    assert planning.refusals(replace(source, observed=observed), planning.audited(source)) == [
+        "not-empty"
+    ]
 
 
 @pytest.mark.parametrize(
@@ -153,47 +155,49 @@ def test_audit_keeps_a_group_that_another_guest_may_use(other: ObservedGuest) ->
         (site(b.guest(config=b.config(b.mark(), hardware_id="uuid:1")), rules=OPEN), "not-ours"),
         (site(web(), want=None, rules=OPEN), "unwanted"),
         (
-            look.ordered(site(web(), rules=OPEN), Suspend(**look.ORDER, scope=EVERYTHING)),
+            planning.ordered(site(web(), rules=OPEN), Suspend(**planning.ORDER, scope=EVERYTHING)),
             "suspended",
         ),
     ],
 )
 def test_audit_refuses_a_rule_for_the_wrong_guest(real: PlanInput, code: str) -> None:
-    assert look.refusals(real, look.audited(site(web(), rules=OPEN))) == [code]
+    assert planning.refusals(real, planning.audited(site(web(), rules=OPEN))) == [code]
 
 
 def test_audit_refuses_a_list_that_admits_more_than_the_firewall() -> None:
-    plan = look.audited(publishing(site(web(), want=REPORTED, have=REPORTED), 80))
+    plan = planning.audited(publishing(site(web(), want=REPORTED, have=REPORTED), 80))
 
-    assert look.refusals(publishing(site(web()), 80), plan) == ["unwanted"]
+    assert planning.refusals(publishing(site(web()), 80), plan) == ["unwanted"]
 
 
 def test_harmless_change_needs_an_approval_after_it_has_shut_a_path() -> None:
     source = site(web(), have=NO_WARDS)
-    (planned,) = look.audited(source).actions
+    (planned,) = planning.audited(source).actions
     failure = Failure(count=1, at=b.NOW, error="invalid", message="", has_shut_path=True)
     history = replace(source.history, failures={planned.id: failure})
 
-    assert len(look.audited(replace(source, history=history)).awaiting_approval) == 1
+    assert len(planning.audited(replace(source, history=history)).awaiting_approval) == 1
 
 
 def test_refused_rules_do_not_hold_the_guest() -> None:
     source = site(web(power=Power.STOPPED), want=NO_WARDS)
 
-    plan = checked(source, look.audited(look.approved(source)))
+    plan = checked(source, planning.audited(planning.approved(source)))
 
-    assert [one.action for one in plan.actions] == [look.START]
+    assert [one.action for one in plan.actions] == [planning.START]
 
 
 def test_fuse_holds_rules_that_cut_off_many_guests() -> None:
-    source = look.approved(site(*map(web, range(1, 5)), want=NO_WARDS))
-    held = look.audited(source)
+    source = planning.approved(site(*map(web, range(1, 5)), want=NO_WARDS))
+    held = planning.audited(source)
     (fuse,) = held.fuses
-    order = Acknowledge(**look.ORDER, fuse=fuse.fingerprint, actions=fuse.actions)
+    order = Acknowledge(**planning.ORDER, fuse=fuse.fingerprint, actions=fuse.actions)
 
     assert (held.actions, "disconnect 4 of 4 guests" in fuse.message) == ((), True)
-    for word in (order, BreakGlass(**look.ORDER, scope=EVERYTHING)):
-        assert look.refusals(source, look.audited(look.ordered(source, word))) == ["fuse"]
+    for word in (order, BreakGlass(**planning.ORDER, scope=EVERYTHING)):
+        assert planning.refusals(source, planning.audited(planning.ordered(source, word))) == [
+            "fuse"
+        ]
 
 
 def test_fuse_counts_guests_whose_rules_were_not_read() -> None:
@@ -201,16 +205,18 @@ def test_fuse_counts_guests_whose_rules_were_not_read() -> None:
     source = site(web(1), web(2), *unread, want=NO_WARDS)
     observed = replace(source.observed, firewalls=site(web(1), web(2)).observed.firewalls)
 
-    (fuse,) = look.audited(look.approved(replace(source, observed=observed))).fuses
+    (fuse,) = planning.audited(planning.approved(replace(source, observed=observed))).fuses
 
     assert "disconnect 4 of 4 guests" in fuse.message
 
 
 def test_fuse_counts_neither_stopped_guests_nor_new_sources() -> None:
-    three = look.approved(site(web(1), web(2), web(3), web(4, power=Power.STOPPED), want=NO_WARDS))
+    three = planning.approved(
+        site(web(1), web(2), web(3), web(4, power=Power.STOPPED), want=NO_WARDS)
+    )
 
-    assert look.audited(three).on_objects
-    assert look.audited(site(*map(web, range(1, 5)), have=NO_WARDS)).on_objects
+    assert planning.audited(three).on_objects
+    assert planning.audited(site(*map(web, range(1, 5)), have=NO_WARDS)).on_objects
 
 
 OFF = web(power=Power.STOPPED)
@@ -227,8 +233,8 @@ def never_ran(source: PlanInput, vmid: VmId = OFF.vmid) -> PlanInput:
     "source", [site(OFF, rules=OPEN), replace(site(OFF), observed=b.observed(OFF))]
 )
 def test_only_a_new_guest_waits_for_its_rule(source: PlanInput) -> None:
-    assert look.answer(look.audited(never_ran(source))) is Hold.DEPENDENCY
-    assert look.refusals(never_ran(source), look.audited(source)) == ["unfiltered"]
+    assert planning.answer(planning.audited(never_ran(source))) is Hold.DEPENDENCY
+    assert planning.refusals(never_ran(source), planning.audited(source)) == ["unfiltered"]
 
 
 def test_guest_of_an_interrupted_creation_waits_for_its_rule() -> None:
@@ -247,13 +253,13 @@ def test_guest_of_an_interrupted_creation_waits_for_its_rule() -> None:
     history = replace(source.history, interrupted_creations={OFF.vmid: creation})
     interrupted = replace(source, history=history)
 
-    assert look.answer(look.audited(interrupted)) is Hold.DEPENDENCY
-    assert look.refusals(interrupted, look.audited(source)) == ["unfiltered"]
+    assert planning.answer(planning.audited(interrupted)) is Hold.DEPENDENCY
+    assert planning.refusals(interrupted, planning.audited(source)) == ["unfiltered"]
 
 
 @pytest.mark.parametrize("source", [site(OFF), site(OFF, have=REPORTED, rules=OPEN)])
 def test_new_guest_starts_with_its_rule_or_before_rules_are_enforced(source: PlanInput) -> None:
-    assert look.actions(look.audited(never_ran(source))) == (look.START,)
+    assert planning.actions(planning.audited(never_ran(source))) == (planning.START,)
 
 
 def test_old_guest_runs_until_its_successor_has_the_rule() -> None:
@@ -262,8 +268,8 @@ def test_old_guest_runs_until_its_successor_has_the_rule() -> None:
     new = b.guest(10001, power=Power.STOPPED, config=config)
     source = replace(site(old, new, rules=OPEN), desired=site(old).desired)
 
-    assert look.answer(look.audited(source)) == ("shutdown", "start")
-    assert look.answer(look.audited(never_ran(source, new.vmid))) is Hold.DEPENDENCY
+    assert planning.answer(planning.audited(source)) == ("shutdown", "start")
+    assert planning.answer(planning.audited(never_ran(source, new.vmid))) is Hold.DEPENDENCY
 
 
 @pytest.mark.parametrize(
@@ -285,11 +291,11 @@ def test_unreadable_firewall_does_not_prolong_the_outage_of_a_replacement(
     last = Inflight(intended=b.intended(last_action), ended_at=b.NOW)
     history = replace(source.history, ended={last.intended.subject: last})
 
-    assert look.answer(look.audited(replace(source, history=history))) == answer
+    assert planning.answer(planning.audited(replace(source, history=history))) == answer
 
 
 def test_prediction_continues_after_the_rule_of_a_new_guest() -> None:
-    future = look_ahead(site(), look.audited(site()), ())
+    future = look_ahead(site(), planning.audited(site()), ())
 
     assert future.observed is not None
     assert future.observed.guests[b.WEB_VMID].power is Power.RUNNING
@@ -301,8 +307,8 @@ def test_audit_follows_the_last_rename_of_a_service(names: tuple[ServiceName, ..
     source = site(b.guest(config=b.config(mark)), rules=OPEN)
     for old, new in pairwise(names):
         order = Rename(
-            **look.ORDER | {"id": old}, old=old, new=new, guests={mark.vmid: mark.hardware_id}
+            **planning.ORDER | {"id": old}, old=old, new=new, guests={mark.vmid: mark.hardware_id}
         )
-        source = look.ordered(source, order)
+        source = planning.ordered(source, order)
 
-    assert look.audited(source).on_objects
+    assert planning.audited(source).on_objects

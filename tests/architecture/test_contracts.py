@@ -80,8 +80,8 @@ def test_texts_of_actions_differ() -> None:
 def test_metrics_contain_every_action_from_the_start(verb: Verb) -> None:
     text = Metrics(version="0").render().decode()
 
-    for ending in Outcome:
-        labels = f'{{ending="{ending.value}",verb="{verb.value}"}}'
+    for outcome in Outcome:
+        labels = f'{{ending="{outcome.value}",verb="{verb.value}"}}'
         assert f"qlop_actions_total{labels} 0.0" in text
 
 

@@ -45,7 +45,7 @@ class PublishedSite:
         ends = {
             (one.action, one.attempt): one.at
             for one in records
-            if isinstance(one, Finished) and one.ending is Outcome.SUCCEEDED
+            if isinstance(one, Finished) and one.outcome is Outcome.SUCCEEDED
         }
         return [
             (one.reason, (end - one.at).total_seconds())

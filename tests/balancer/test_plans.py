@@ -33,7 +33,7 @@ from tests import builders as b
 from tests.access import test_plans as access
 from tests.balancer import manifests
 from tests.balancer.manifests import HOST
-from tests.planner import look
+from tests.planner import planning
 from tests.planner.facets.test_guest_files import read
 from tests.planner.healing.test_ordered_restarts import ORDER
 
@@ -172,8 +172,8 @@ def test_working_service_leaves_the_configuration_only_with_an_approval() -> Non
     files = {DesiredFile(path=CONFIG_FILE, content=""): Absent()}
     source = with_files(files)
 
-    assert len(look.audited(with_files(files, ROUTE)).actions) == 1
-    assert look.refusals(source, look.audited(look.approved(source))) == ["consent"]
+    assert len(planning.audited(with_files(files, ROUTE)).actions) == 1
+    assert planning.refusals(source, planning.audited(planning.approved(source))) == ["consent"]
 
 
 TLS = f"{HOST}, tls: {{localSecret: web}}"
@@ -199,18 +199,18 @@ def test_endpoint_ends_only_with_an_approval(old: str, new: str, ended: str) -> 
     certificate = DesiredFile(path="/a.pem", content="")
     files = {certificate: Absent(), config_with(new): read(with_mark(config_with(old)))}
     source = with_files(files, replace(ROUTE, certificate=certificate.path))
-    plan = look.audited(source)
+    plan = planning.audited(source)
 
     assert plan.actions == ()
-    assert f"stop publishing web at {ended}, which" in look.held(plan, "lb-1").message
-    assert look.refusals(source, look.audited(look.approved(source))) == ["consent"]
+    assert f"stop publishing web at {ended}, which" in planning.held(plan, "lb-1").message
+    assert planning.refusals(source, planning.audited(planning.approved(source))) == ["consent"]
 
 
 @pytest.mark.parametrize("new", ["", TLS, f"{HOST}, waf: report"])
 def test_change_that_keeps_the_endpoint_needs_no_approval(new: str) -> None:
     source = with_files({config_with(new): read(with_mark(config_with(HOST)))}, ROUTE)
 
-    assert len(look.audited(source).actions) == 1
+    assert len(planning.audited(source).actions) == 1
 
 
 CERTIFICATE = DesiredFile(path="/a.pem", content="", is_generated=True)
@@ -224,7 +224,7 @@ def with_new_host(between: Mapping[DesiredFile, Reading[ObservedFile]]) -> PlanI
 
 
 def written(source: PlanInput) -> list[str]:
-    actions = look.actions(look.audited(source))
+    actions = planning.actions(planning.audited(source))
     return [action.file.path for action in actions if isinstance(action, WriteFile)]
 
 
@@ -236,7 +236,7 @@ def test_certificate_of_a_new_host_waits_with_the_list_of_clients() -> None:
     asking = replace(unknown, observed=replace(unknown.observed, firewalls=firewalls))
 
     assert written(unknown) == written(asking) == []
-    assert written(look.approved(asking)) == [clients.path]
+    assert written(planning.approved(asking)) == [clients.path]
 
 
 def test_certificate_waits_while_the_configuration_is_unreadable() -> None:
@@ -250,7 +250,7 @@ def test_waiting_certificate_does_not_delay_other_services() -> None:
     source = with_new_host({replace(CERTIFICATE, path="/b.pem"): Absent()})
 
     assert written(source) == ["/b.pem"]
-    assert written(look.approved(source)) == ["/b.pem", CERTIFICATE.path, CONFIG_FILE]
+    assert written(planning.approved(source)) == ["/b.pem", CERTIFICATE.path, CONFIG_FILE]
 
 
 def with_certificate(age_days: int, left_days: int, file: str = "/a.pem") -> PlanInput:

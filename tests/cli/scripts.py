@@ -18,7 +18,7 @@ from qlop.model.ids import ActionId, GuestName, VmId
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Act, Converged, Held
 from qlop.model.status import SubjectStatus
-from qlop.observer.observer import Knowledge
+from qlop.observer.observer import ObserverCache
 from qlop.settings.connections import ApiSettings
 from qlop.settings.settings import Settings
 from qlop.settings.values import Address
@@ -66,7 +66,7 @@ class ScriptedObserver:
     """Records which guests are to be read again, and what it is told about the cluster."""
 
     touched: list[VmId] = field(default_factory=list)
-    learned: list[Knowledge] = field(default_factory=list)
+    learned: list[ObserverCache] = field(default_factory=list)
 
     @property
     def remark(self) -> str:
@@ -75,8 +75,8 @@ class ScriptedObserver:
     def touch(self, vmid: VmId) -> None:
         self.touched.append(vmid)
 
-    def learn(self, knowledge: Knowledge) -> None:
-        self.learned.append(knowledge)
+    def learn(self, cache: ObserverCache) -> None:
+        self.learned.append(cache)
 
 
 @dataclass(kw_only=True)
@@ -90,7 +90,7 @@ class ScriptedHealth:
 
 
 @dataclass(kw_only=True)
-class _Engine:
+class _CycleRunner:
     results: list[CycleResult]
     allow: Callable[[Plan], Plan] = lambda plan: plan
     cycles: int = 0
@@ -118,7 +118,7 @@ class Script:
     health_monitor: ScriptedHealth = field(default_factory=ScriptedHealth)
 
     def __post_init__(self) -> None:
-        self.engine = _Engine(results=[*self.results])
+        self.cycle_runner = _CycleRunner(results=[*self.results])
 
     @property
     def parts(self) -> Components:
@@ -138,7 +138,7 @@ class Script:
             found = self.results[min(self.cycles, len(self.results) - 1)]
             self.cycles += 1
             if found.plan is not None:
-                allowed = [planned.id for planned in self.engine.allow(found.plan).actions]
+                allowed = [planned.id for planned in self.cycle_runner.allow(found.plan).actions]
                 self.started += [action for action in allowed if action not in self.started]
             on_cycle(found, 0.1)
             await asyncio.sleep(10)

@@ -55,8 +55,8 @@ class FakeObserver:
     touched: list[VmId] = field(default_factory=list)
     remark: str = ""
 
-    async def observe(self, interest: WantedReads) -> Observed:
-        self.interests.append(interest)
+    async def observe(self, wanted: WantedReads) -> Observed:
+        self.interests.append(wanted)
         return self.observations.pop(0) if len(self.observations) > 1 else self.observations[0]
 
     def touch(self, vmid: VmId) -> None:
@@ -92,13 +92,13 @@ class FakeExecutor:
         self,
         action: ActionId,
         attempt: int,
-        ending: Outcome,
+        outcome: Outcome,
         message: str,
         *,
         upid: Upid | None = None,
     ) -> bool:
         assert (attempt, bool(message)) == (1, upid is None)
-        self.settled.append((action, ending, upid))
+        self.settled.append((action, outcome, upid))
         return True
 
 
@@ -140,13 +140,13 @@ class Setup:
     events: list[Event] = field(default_factory=list)
     observer: FakeObserver = field(init=False)
     manifests: FixedManifests = field(init=False)
-    engine: CycleRunner = field(init=False)
+    cycle_runner: CycleRunner = field(init=False)
 
     def __post_init__(self) -> None:
         self.observer = FakeObserver(list(self.observations))
         self.manifests = FixedManifests(self.desired, self.findings)
         history = replace(fold(self.records), is_gap_confirmed=True)
-        self.engine = CycleRunner(
+        self.cycle_runner = CycleRunner(
             manifests=self.manifests,
             observer=self.observer,
             executor=cast("Executor", self.executor) if self.acting else None,

@@ -35,7 +35,7 @@ BAD = Finding(severity=Severity.ERROR, code="unknown-key", message="unknown key"
 async def test_ready_action_is_started() -> None:
     setup = Setup(WANT, [OFF])
 
-    result = await setup.engine.cycle(read_manifests=True, act=True)
+    result = await setup.cycle_runner.cycle(read_manifests=True, act=True)
 
     assert result.plan is not None
     assert result.started == tuple(setup.executor.started) == (result.plan.actions[0].id,)
@@ -52,7 +52,7 @@ async def test_ready_action_is_started() -> None:
     ],
 )
 async def test_nothing_is_started(setup: Setup, act: bool) -> None:  # noqa: FBT001 - a column
-    result = await setup.engine.cycle(read_manifests=True, act=act)
+    result = await setup.cycle_runner.cycle(read_manifests=True, act=act)
 
     assert (result.started, setup.executor.started) == ((), [])
     assert result.plan is not None
@@ -89,7 +89,7 @@ async def test_nothing_is_started(setup: Setup, act: bool) -> None:  # noqa: FBT
 async def test_reason_for_no_changes_is_in_the_status_and_an_event(
     setup: Setup, stalled: str
 ) -> None:
-    result = await setup.engine.cycle(read_manifests=True, act=True)
+    result = await setup.cycle_runner.cycle(read_manifests=True, act=True)
 
     assert result.status.stalled == stalled
     messages = [event.message for event in setup.events if event.kind is EventKind.STALLED]
@@ -100,7 +100,7 @@ async def test_error_of_the_journal_is_in_the_status() -> None:
     setup = Setup(WANT, [ON])
     setup.executor.journal_error = "disk full"
 
-    result = await setup.engine.cycle(read_manifests=True, act=True)
+    result = await setup.cycle_runner.cycle(read_manifests=True, act=True)
 
     assert result.status.stalled == "disk full"
 
@@ -108,7 +108,7 @@ async def test_error_of_the_journal_is_in_the_status() -> None:
 async def test_cluster_is_not_read_without_valid_manifests() -> None:
     setup = Setup(None, [ON], findings=(BAD,))
 
-    result = await setup.engine.cycle(read_manifests=True, act=True)
+    result = await setup.cycle_runner.cycle(read_manifests=True, act=True)
 
     assert (result.plan, result.source, setup.observer.interests) == (None, None, [])
     assert result.status.findings == (BAD,)
@@ -117,8 +117,8 @@ async def test_cluster_is_not_read_without_valid_manifests() -> None:
 async def test_manifests_are_read_only_if_requested() -> None:
     setup = Setup(WANT, [ON])
 
-    await setup.engine.cycle(read_manifests=True, act=True)
-    await setup.engine.cycle(read_manifests=False, act=True)
+    await setup.cycle_runner.cycle(read_manifests=True, act=True)
+    await setup.cycle_runner.cycle(read_manifests=False, act=True)
 
     assert setup.manifests.read == 1
 
@@ -155,7 +155,7 @@ async def test_guest_is_held_if_an_action_ended_during_the_observation(
 ) -> None:
     setup = Setup(WANT, [seen], records)
 
-    result = await setup.engine.cycle(read_manifests=True, act=True)
+    result = await setup.cycle_runner.cycle(read_manifests=True, act=True)
 
     (web,) = result.status.subjects
     assert isinstance(web.verdict, Held)
@@ -171,7 +171,7 @@ async def test_observation_after_the_end_of_an_action_counts(after_s: int) -> No
     seen = b.observed(b.guest(), taken_at=b.NOW + timedelta(seconds=after_s))
     setup = Setup(WANT, [seen], just_ended(Verb.START))
 
-    result = await setup.engine.cycle(read_manifests=True, act=True)
+    result = await setup.cycle_runner.cycle(read_manifests=True, act=True)
 
     assert [one.verdict for one in result.status.subjects] == [Converged()]
 
@@ -179,9 +179,9 @@ async def test_observation_after_the_end_of_an_action_counts(after_s: int) -> No
 async def test_plan_is_kept_if_nothing_has_changed() -> None:
     setup = Setup(WANT, [ON])
 
-    first = await setup.engine.cycle(read_manifests=True, act=True)
+    first = await setup.cycle_runner.cycle(read_manifests=True, act=True)
     setup.clock.instant += timedelta(seconds=15)
-    second = await setup.engine.cycle(read_manifests=False, act=True)
+    second = await setup.cycle_runner.cycle(read_manifests=False, act=True)
 
     assert second.plan is first.plan
     assert second.status.subjects is first.status.subjects
@@ -191,7 +191,9 @@ async def test_plan_is_kept_if_nothing_has_changed() -> None:
 async def test_change_leads_to_a_new_plan_and_events() -> None:
     setup = Setup(WANT, [ON, OFF, ON])
 
-    plans = [(await setup.engine.cycle(read_manifests=False, act=True)).plan for _ in range(3)]
+    plans = [
+        (await setup.cycle_runner.cycle(read_manifests=False, act=True)).plan for _ in range(3)
+    ]
 
     assert [len(plan.actions) for plan in plans if plan is not None] == [0, 1, 0]
     kinds = [event.kind for event in setup.events if event.subject == "web"]
@@ -200,10 +202,10 @@ async def test_change_leads_to_a_new_plan_and_events() -> None:
 
 async def test_incomplete_cycle_keeps_the_times_of_the_last_complete_one() -> None:
     setup = Setup(WANT, [ON, replace(ON, complete=False, taken_at=b.NOW + timedelta(hours=1))])
-    await setup.engine.cycle(read_manifests=True, act=True)
+    await setup.cycle_runner.cycle(read_manifests=True, act=True)
     setup.clock.instant += timedelta(hours=1)
 
-    result = await setup.engine.cycle(read_manifests=False, act=True)
+    result = await setup.cycle_runner.cycle(read_manifests=False, act=True)
 
     assert (result.status.observed_at, result.status.reconciled_at) == (b.NOW, b.NOW)
     assert result.status.at == b.NOW + timedelta(hours=1)
@@ -214,7 +216,7 @@ async def test_last_known_nodes_are_shown_while_they_can_not_be_read() -> None:
     setup = Setup(WANT, [ON, without_nodes, replace(ON, taken_at=b.NOW + timedelta(hours=2))])
     nodes = []
     for _ in range(3):
-        result = await setup.engine.cycle(read_manifests=True, act=True)
+        result = await setup.cycle_runner.cycle(read_manifests=True, act=True)
         nodes.append(result.status.nodes)
         setup.clock.instant += timedelta(hours=1)
 
@@ -228,7 +230,7 @@ async def test_observer_reads_the_data_that_the_manifests_need() -> None:
     with_snapshots = b.desired_guest("db", snapshots=Snapshots(keep=("a",)))
     setup = Setup(b.desired(b.desired_guest(), with_snapshots), [ON])
 
-    await setup.engine.cycle(read_manifests=True, act=True)
+    await setup.cycle_runner.cycle(read_manifests=True, act=True)
 
     first, second = setup.observer.interests
     assert first == WantedReads(
@@ -241,8 +243,8 @@ async def test_data_that_a_plan_needs_is_read_in_the_same_cycle() -> None:
     """Before a guest is created, a second observation lists the storages."""
     setup = Setup(WANT, [b.observed()])
 
-    await setup.engine.cycle(read_manifests=True, act=True)
-    await setup.engine.cycle(read_manifests=False, act=True)
+    await setup.cycle_runner.cycle(read_manifests=True, act=True)
+    await setup.cycle_runner.cycle(read_manifests=False, act=True)
 
     listed = Questions(vmid_uses=True, site=True)
     assert [one.questions for one in setup.observer.interests] == [FIRST, listed, listed]
@@ -253,7 +255,7 @@ LATE = b.NOW + timedelta(seconds=61)
 
 
 def without_answer() -> list[JournalRecord]:
-    end = Finished(at=b.NOW, action=START.action, attempt=1, ending=Outcome.UNKNOWN)
+    end = Finished(at=b.NOW, action=START.action, attempt=1, outcome=Outcome.UNKNOWN)
     return [START, end]
 
 
@@ -309,7 +311,7 @@ async def test_actions_with_lost_answers_are_settled_before_the_plan(
 ) -> None:
     setup.clock.instant = LATE
 
-    await setup.engine.cycle(read_manifests=True, act=True)
+    await setup.cycle_runner.cycle(read_manifests=True, act=True)
 
     assert (setup.executor.settled, setup.observer.touched) == (settled, touched)
     assert setup.executor.started == []
@@ -318,7 +320,7 @@ async def test_actions_with_lost_answers_are_settled_before_the_plan(
 async def test_nothing_is_settled_for_a_plan_only() -> None:
     setup = Setup(WANT, [ON], without_answer())
 
-    await setup.engine.cycle(read_manifests=True, act=False)
+    await setup.cycle_runner.cycle(read_manifests=True, act=False)
 
     assert setup.executor.settled == []
 
@@ -328,7 +330,7 @@ async def test_running_time_is_recorded_again_until_the_journal_has_it() -> None
     setup = Setup(WANT, [ON], [])
 
     for _ in range(3):
-        await setup.engine.cycle(read_manifests=False, act=True)
+        await setup.cycle_runner.cycle(read_manifests=False, act=True)
 
     assert len(setup.executor.heartbeats) == 3
 
@@ -344,9 +346,9 @@ async def test_guest_is_not_changed_while_qlop_works_in_it() -> None:
         user="qlop",
         started_at=b.NOW,
     )
-    setup.engine.guest_tasks = lambda: (work,)
+    setup.cycle_runner.guest_tasks = lambda: (work,)
 
-    result = await setup.engine.cycle(read_manifests=True, act=True)
+    result = await setup.cycle_runner.cycle(read_manifests=True, act=True)
 
     assert result.started == ()
     verdict = result.status.subjects[0].verdict

@@ -52,8 +52,8 @@ class FailingObserver(FakeObserver):
     """Fails in the first and third observation, as with a bug."""
 
     @override
-    async def observe(self, interest: WantedReads) -> Observed:
-        self.interests.append(interest)
+    async def observe(self, wanted: WantedReads) -> Observed:
+        self.interests.append(wanted)
         if len(self.interests) in {1, 3}:
             raise ZeroDivisionError
         return self.observations[0]
@@ -63,7 +63,7 @@ class WaitingObserver(FakeObserver):
     """Waits for an answer that never comes."""
 
     @override
-    async def observe(self, interest: WantedReads) -> Observed:
+    async def observe(self, wanted: WantedReads) -> Observed:
         await asyncio.Event().wait()
         raise AssertionError("there is no answer")
 
@@ -85,11 +85,11 @@ class LoopSetup:
 
     def __post_init__(self) -> None:
         self.setup = Setup(self.desired, [self.observation], list(self.records))
-        self.setup.engine = replace(self.setup.engine, clock=VirtualClock())
+        self.setup.cycle_runner = replace(self.setup.cycle_runner, clock=VirtualClock())
         if self.observer is not None:
-            self.setup.engine = replace(self.setup.engine, observer=self.observer)
+            self.setup.cycle_runner = replace(self.setup.cycle_runner, observer=self.observer)
         self.loop = Loop(
-            engine=self.setup.engine,
+            cycle_runner=self.setup.cycle_runner,
             triggers=Triggers(),
             clock=VirtualClock(),
             ids=FixedIds(self.jitter),

@@ -22,7 +22,7 @@ WANT = b.desired(b.desired_guest())
 OFF = b.observed(b.guest(power=Power.STOPPED))
 SOON = b.NOW + timedelta(hours=1)
 FREEZE = Freeze(id=OrderId("o1"), at=b.NOW, by="ani", reason="", until=SOON)
-GLASS = BreakGlass(
+EMERGENCY = BreakGlass(
     id=OrderId("o2"), at=b.NOW, by="ani", reason="fire", until=SOON, scope=EVERYTHING
 )
 
@@ -30,10 +30,10 @@ GLASS = BreakGlass(
 async def test_freeze_applies_from_the_next_cycle() -> None:
     book = MemoryOrderBook()
     setup = Setup(WANT, [OFF])
-    setup.engine.ordering = OrderWatch(book.orders)
-    first = await setup.engine.cycle(read_manifests=True, act=False)
+    setup.cycle_runner.order_watch = OrderWatch(book.orders)
+    first = await setup.cycle_runner.cycle(read_manifests=True, act=False)
     book.append(FREEZE)
-    second = await setup.engine.cycle(read_manifests=False, act=True)
+    second = await setup.cycle_runner.cycle(read_manifests=False, act=True)
 
     assert first.plan is not None
     assert first.plan.actions
@@ -47,10 +47,10 @@ async def test_freeze_applies_from_the_next_cycle() -> None:
 async def test_unchanged_cluster_is_planned_again_after_a_new_order() -> None:
     book = MemoryOrderBook()
     setup = Setup(WANT, [b.observed(b.guest())])
-    setup.engine.ordering = OrderWatch(book.orders)
-    await setup.engine.cycle(read_manifests=True, act=True)
+    setup.cycle_runner.order_watch = OrderWatch(book.orders)
+    await setup.cycle_runner.cycle(read_manifests=True, act=True)
     book.append(FREEZE)
-    result = await setup.engine.cycle(read_manifests=False, act=True)
+    result = await setup.cycle_runner.cycle(read_manifests=False, act=True)
 
     assert result.plan is not None
     assert result.plan.reconsider_at == SOON
@@ -60,10 +60,10 @@ async def test_nothing_is_changed_while_the_orders_can_not_be_read() -> None:
     book = MemoryOrderBook()
     book.is_damaged = True
     setup = Setup(WANT, [OFF])
-    setup.engine.ordering = OrderWatch(book.orders)
-    during = await setup.engine.cycle(read_manifests=True, act=True)
+    setup.cycle_runner.order_watch = OrderWatch(book.orders)
+    during = await setup.cycle_runner.cycle(read_manifests=True, act=True)
     book.is_damaged = False
-    after = await setup.engine.cycle(read_manifests=False, act=True)
+    after = await setup.cycle_runner.cycle(read_manifests=False, act=True)
 
     assert during.started == ()
     assert during.status.stalled == "people's orders can't be read: orders.sqlite3: damaged"
@@ -74,19 +74,19 @@ async def test_nothing_is_changed_while_the_orders_can_not_be_read() -> None:
 def test_last_known_orders_stay_active_while_they_can_not_be_read() -> None:
     book = MemoryOrderBook()
     book.append(FREEZE)
-    ordering = OrderWatch(book.orders)
-    ordering.read()
+    order_watch = OrderWatch(book.orders)
+    order_watch.read()
     book.is_damaged = True
 
-    assert ordering.read() == fold([FREEZE])
+    assert order_watch.read() == fold([FREEZE])
 
 
 async def test_new_order_and_unreadable_orders_each_request_a_cycle() -> None:
     book = MemoryOrderBook()
-    ordering, requests = OrderWatch(book.orders), list[float]()
+    order_watch, requests = OrderWatch(book.orders), list[float]()
     loop = asyncio.get_running_loop()
     watching = asyncio.create_task(
-        ordering.watch(lambda: requests.append(loop.time()), SystemClock())
+        order_watch.watch(lambda: requests.append(loop.time()), SystemClock())
     )
     await asyncio.sleep(10 * POLL.total_seconds())
     without_orders = len(requests)
@@ -102,13 +102,13 @@ async def test_new_order_and_unreadable_orders_each_request_a_cycle() -> None:
 
 def test_given_and_ended_orders_are_events() -> None:
     without = replace(worlds.STATUS, orders=(), awaiting_approval=(), fuses=())
-    with_orders = replace(without, orders=(FREEZE, GLASS), awaiting_approval=(worlds.REBOOT,))
+    with_orders = replace(without, orders=(FREEZE, EMERGENCY), awaiting_approval=(worlds.REBOOT,))
     given = status_events.events_between(without, with_orders)
     ended = status_events.events_between(with_orders, without)
 
     assert [(one.kind, one.subject) for one in given] == [
         (EventKind.ORDER_GIVEN, "cluster"),
-        (EventKind.GLASS_BROKEN, "cluster"),
+        (EventKind.BREAK_GLASS, "cluster"),
         (EventKind.APPROVAL_WANTED, "db"),
     ]
     assert [one.kind for one in ended] == [EventKind.ORDER_ENDED, EventKind.ORDER_ENDED]

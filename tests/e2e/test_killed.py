@@ -123,7 +123,7 @@ def finished(site: Site) -> set[Verb]:
     return {
         verbs[record.action]
         for record in records
-        if isinstance(record, Finished) and record.ending is Outcome.SUCCEEDED
+        if isinstance(record, Finished) and record.outcome is Outcome.SUCCEEDED
     }
 
 

@@ -92,7 +92,7 @@ def _word(entry: JournalRecord) -> str:
         case Dispatched():
             return "dispatched" if entry.upid is None else "task"
         case Finished():
-            return entry.ending.value
+            return entry.outcome.value
         case _:
             return type(entry).__name__.lower()
 
@@ -101,4 +101,4 @@ SUCCEEDED = (Outcome.SUCCEEDED, "", "")
 
 
 def result_of(finished: Finished) -> tuple[Outcome, str, str]:
-    return finished.ending, finished.error, finished.message
+    return finished.outcome, finished.error, finished.message

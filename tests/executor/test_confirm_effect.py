@@ -182,7 +182,7 @@ async def test_unreadable_answer_does_not_confirm_the_effect(
 
     end = await Harness(Garbled()).carry_out(planned(verb))
 
-    assert (end.ending, end.error) == (Outcome.FAILED, "transient")
+    assert (end.outcome, end.error) == (Outcome.FAILED, "transient")
     assert complaint in end.message
 
 
@@ -198,7 +198,7 @@ async def test_guest_with_unreadable_uptime_is_not_rebooted() -> None:
 
     end = await Harness(Garbled()).carry_out(planned(Verb.REBOOT))
 
-    assert (end.ending, end.error) == (Outcome.SUPERSEDED, "invalid")
+    assert (end.outcome, end.error) == (Outcome.SUPERSEDED, "invalid")
     assert cluster.mutations == []
 
 

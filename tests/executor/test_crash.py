@@ -109,8 +109,8 @@ def settle(harness: Harness, cluster: FakeCluster, left: Inflight) -> None:
     intended = left.intended
     tasks = [task for task in cluster.tasks.values() if task.vmid == intended.vmid]
     upid = Upid(tasks[0].upid) if tasks else None
-    ending = Outcome.SUCCEEDED if cluster.mutations else Outcome.FAILED
-    assert harness.executor.settle(intended.action, intended.attempt, ending, "seen", upid=upid)
+    outcome = Outcome.SUCCEEDED if cluster.mutations else Outcome.FAILED
+    assert harness.executor.settle(intended.action, intended.attempt, outcome, "seen", upid=upid)
 
 
 async def run_again(cluster: FakeCluster, verb: Verb, records: Sequence[JournalRecord]) -> Harness:

@@ -161,21 +161,21 @@ async def test_task_that_was_found_later_is_followed() -> None:
     assert len(cluster.mutations) == 1
 
 
-@pytest.mark.parametrize("ending", [Outcome.SUCCEEDED, Outcome.FAILED])
-async def test_result_from_an_observation_is_recorded_once(ending: Outcome) -> None:
+@pytest.mark.parametrize("outcome", [Outcome.SUCCEEDED, Outcome.FAILED])
+async def test_result_from_an_observation_is_recorded_once(outcome: Outcome) -> None:
     harness = Harness(cluster := cluster_for(Verb.START))
     cluster.after = refusing(ErrorKind.AMBIGUOUS, "connection reset", on=is_mutation)
 
     async with harness.resumed():
         harness.start(planned(Verb.START))
         await asyncio.sleep(1)
-        wrong = harness.executor.settle(planned(Verb.START).id, 2, ending, "seen")
-        right = harness.executor.settle(planned(Verb.START).id, 1, ending, "seen")
-        twice = harness.executor.settle(planned(Verb.START).id, 1, ending, "seen")
+        wrong = harness.executor.settle(planned(Verb.START).id, 2, outcome, "seen")
+        right = harness.executor.settle(planned(Verb.START).id, 1, outcome, "seen")
+        twice = harness.executor.settle(planned(Verb.START).id, 1, outcome, "seen")
 
     assert (wrong, right, twice) == (False, True, False)
-    assert harness.steps() == ["intended", "unknown", ending.value]
-    assert harness.results[-1].error == ("transient" if ending is Outcome.FAILED else "")
+    assert harness.steps() == ["intended", "unknown", outcome.value]
+    assert harness.results[-1].error == ("transient" if outcome is Outcome.FAILED else "")
 
 
 @pytest.mark.parametrize("with_task", [True, False])

@@ -52,9 +52,9 @@ async def test_refused_action_counts_as_not_sent() -> None:
     assert history.unsent[action].count == 2
 
 
-@pytest.mark.parametrize(("pressure", "ending"), [(49.9, "succeeded"), (50.0, "superseded")])
+@pytest.mark.parametrize(("pressure", "outcome"), [(49.9, "succeeded"), (50.0, "superseded")])
 async def test_guest_is_not_healed_while_its_node_is_overloaded(
-    pressure: float, ending: str
+    pressure: float, outcome: str
 ) -> None:
     harness = Harness(cluster := cluster_for(Verb.RESTART))
     only(cluster).pressure = pressure
@@ -63,7 +63,7 @@ async def test_guest_is_not_healed_while_its_node_is_overloaded(
         replace(planned(Verb.RESTART), expects={EXPECTS_HEALING: "restart"})
     )
 
-    assert end.ending.value == ending
+    assert end.outcome.value == outcome
 
 
 def adoption() -> PlannedAction:
@@ -85,7 +85,7 @@ async def test_owner_mark_is_not_written_to_a_changed_guest() -> None:
 
     end = await harness.carry_out(adoption())
 
-    assert (end.ending, end.error) == (Outcome.SUPERSEDED, "conflict")
+    assert (end.outcome, end.error) == (Outcome.SUPERSEDED, "conflict")
     assert "detected modified configuration" in end.message
     assert only(cluster).config["digest"] == "d2"
     assert "memory" not in only(cluster).config
@@ -241,7 +241,7 @@ async def test_guest_with_the_mark_of_another_replica_is_not_destroyed() -> None
 
     end = await harness.carry_out(planned(Verb.DESTROY))
 
-    assert end.ending is Outcome.SUPERSEDED
+    assert end.outcome is Outcome.SUPERSEDED
     assert MARK.index == 0
 
 
@@ -251,7 +251,7 @@ async def test_hibernated_guest_may_be_started_but_not_configured() -> None:
 
     end = await harness.carry_out(planned(Verb.CONFIGURE))
 
-    assert end.ending is Outcome.SUPERSEDED
+    assert end.outcome is Outcome.SUPERSEDED
 
     starting = Harness(cluster := cluster_for(Verb.START))
     only(cluster).config["lock"] = "suspended"
@@ -277,7 +277,7 @@ async def test_nothing_is_sent_if_the_configuration_is_invalid() -> None:
 
     end = await harness.carry_out(planned(Verb.START))
 
-    assert (end.ending, end.error) == (Outcome.SUPERSEDED, "invalid")
+    assert (end.outcome, end.error) == (Outcome.SUPERSEDED, "invalid")
     assert "PVE's answer about the configuration is invalid" in end.message
 
 
@@ -320,4 +320,4 @@ async def test_guest_is_destroyed_only_if_its_backup_has_not_changed(
     end = await harness.carry_out(replace(destroy, precondition=precondition))
 
     assert bool(cluster.mutations) is sent
-    assert (end.ending is Outcome.SUPERSEDED) is not sent
+    assert (end.outcome is Outcome.SUPERSEDED) is not sent

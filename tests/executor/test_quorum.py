@@ -52,7 +52,7 @@ async def test_nothing_is_sent_if_the_quorum_is_unknown() -> None:
 
     end = await harness.carry_out(planned(Verb.SHUTDOWN))
 
-    assert end.ending is Outcome.SUPERSEDED
+    assert end.outcome is Outcome.SUPERSEDED
     assert cluster.mutations == []
 
 

@@ -40,9 +40,9 @@ def fails_once(
     return hook
 
 
-async def outcome(cluster: FakeCluster) -> tuple[Outcome, str]:
+async def result_of(cluster: FakeCluster) -> tuple[Outcome, str]:
     end = await Harness(cluster).carry_out(planned(Verb.RESTART_UNIT))
-    return end.ending, end.message
+    return end.outcome, end.message
 
 
 def restarts(cluster: FakeCluster) -> int:
@@ -52,7 +52,7 @@ def restarts(cluster: FakeCluster) -> int:
 async def test_unit_is_restarted() -> None:
     cluster = cluster_for(Verb.RESTART_UNIT)
 
-    assert await outcome(cluster) == (Outcome.SUCCEEDED, "")
+    assert await result_of(cluster) == (Outcome.SUCCEEDED, "")
     assert [call.arrays["command"] for call in cluster.mutations] == [
         ("systemctl", "restart", UNIT)
     ]
@@ -63,7 +63,7 @@ async def test_lost_answer_is_looked_up_and_not_repeated(lost: Callable[[PveCall
     cluster = cluster_for(Verb.RESTART_UNIT)
     cluster.after = fails_once(lost, ErrorKind.AMBIGUOUS)
 
-    assert await outcome(cluster) == (Outcome.SUCCEEDED, "")
+    assert await result_of(cluster) == (Outcome.SUCCEEDED, "")
     assert restarts(cluster) == 1
 
 
@@ -71,9 +71,9 @@ async def test_restart_that_did_not_arrive_has_failed() -> None:
     cluster = cluster_for(Verb.RESTART_UNIT)
     cluster.before = fails_once(is_restart, ErrorKind.AMBIGUOUS)
 
-    ending, message = await outcome(cluster)
+    outcome, message = await result_of(cluster)
 
-    assert ending is Outcome.FAILED
+    assert outcome is Outcome.FAILED
     assert "app.service was not restarted" in message
 
 
@@ -81,16 +81,16 @@ async def test_silent_agent_is_a_failed_step_so_that_the_next_one_follows() -> N
     cluster = cluster_for(Verb.RESTART_UNIT)
     cluster.before = fails_once(is_restart, ErrorKind.CONFLICT)
 
-    assert await outcome(cluster) == (Outcome.FAILED, "QEMU guest agent is not running")
+    assert await result_of(cluster) == (Outcome.FAILED, "QEMU guest agent is not running")
 
 
 async def test_unreachable_node_does_not_count_as_a_step() -> None:
     cluster = cluster_for(Verb.RESTART_UNIT)
     cluster.before = fails_once(is_restart, ErrorKind.TRANSIENT, status=None)
 
-    ending, _ = await outcome(cluster)
+    outcome, _ = await result_of(cluster)
 
-    assert ending is Outcome.SUPERSEDED
+    assert outcome is Outcome.SUPERSEDED
 
 
 class Shell:
@@ -130,5 +130,5 @@ async def test_missing_login_is_a_failed_step() -> None:
 
     end = await Harness(cluster_for(Verb.RESTART_UNIT)).carry_out(step)
 
-    assert end.ending is Outcome.FAILED
+    assert end.outcome is Outcome.FAILED
     assert "the setting guest_ssh is missing" in end.message

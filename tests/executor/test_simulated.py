@@ -346,8 +346,8 @@ async def test_action_without_answer_is_not_sent_again(kind: GuestKind, verb: Ve
         await asyncio.sleep(120)
         again = () if verb in RUNS else harness.start(simulation.planned)
 
-    ending = ["dispatched", "succeeded"] if verb in RUNS else ["unknown"]  # A run has a record.
-    assert (harness.steps(), again) == (["intended", *ending], ())
+    outcome = ["dispatched", "succeeded"] if verb in RUNS else ["unknown"]  # A run has a record.
+    assert (harness.steps(), again) == (["intended", *outcome], ())
     assert mutations(simulation) == 1
 
 
@@ -374,7 +374,7 @@ async def test_configuration_with_an_old_digest_is_not_written() -> None:
 
     end = await Harness(simulation).carry_out(simulation.planned)
 
-    assert (end.ending, end.error) == (Outcome.FAILED, "conflict")
+    assert (end.outcome, end.error) == (Outcome.FAILED, "conflict")
     assert "file change by other user" in end.message
 
 
@@ -388,7 +388,7 @@ async def test_creation_with_a_used_vmid_is_a_conflict() -> None:
 
     end = await Harness(simulation).carry_out(simulation.planned)
 
-    assert (end.ending, end.error) == (Outcome.FAILED, "conflict")
+    assert (end.outcome, end.error) == (Outcome.FAILED, "conflict")
 
 
 async def test_reboot_has_ended_when_the_guest_runs_again() -> None:

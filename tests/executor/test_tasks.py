@@ -70,7 +70,7 @@ async def test_task_is_followed_while_its_node_does_not_answer() -> None:
     cluster.before = unreachable
     end = await harness.carry_out(planned(Verb.START))
 
-    assert end.ending is Outcome.SUCCEEDED
+    assert end.outcome is Outcome.SUCCEEDED
     assert 600 < now_s() < 612
     assert harness.steps() == ["intended", "task", "succeeded"]
 
@@ -85,7 +85,7 @@ async def test_error_of_a_poll_is_not_the_result_of_the_task(kind: ErrorKind) ->
 
     cluster.before = refused
 
-    assert (await harness.carry_out(planned(Verb.START))).ending is Outcome.SUCCEEDED
+    assert (await harness.carry_out(planned(Verb.START))).outcome is Outcome.SUCCEEDED
 
 
 async def test_result_of_a_task_that_its_node_no_longer_knows_is_unknown() -> None:
@@ -223,4 +223,4 @@ async def test_result_is_unknown_after_an_invalid_answer(answer: Json) -> None:
 
     end = await Harness(Odd()).carry_out(planned(Verb.START))
 
-    assert end.ending is (Outcome.SUCCEEDED if answer is None else Outcome.UNKNOWN)
+    assert end.outcome is (Outcome.SUCCEEDED if answer is None else Outcome.UNKNOWN)

@@ -111,9 +111,9 @@ async def _run_case(case: ActionCase, faults: Sequence[Fault], *, seed: int) -> 
         orders=case.orders,
         seed=seed % 1000,
     )
-    ending = asyncio.get_running_loop().create_task(_disarm(prepared.cluster))
+    outcome = asyncio.get_running_loop().create_task(_disarm(prepared.cluster))
     await daemon.run_until_idle(at_least=WINDOW + CALM_AFTER)
-    await ending
+    await outcome
     broken = violations(prepared, daemon)
     for _ in range(REMEDIES_MAX):
         if not await _resolve_hold(prepared, daemon):

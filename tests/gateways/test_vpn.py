@@ -16,7 +16,7 @@ from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from tests.gateways.examples import key_of, vpn_with
 from tests.manifest import trees
-from tests.planner import look
+from tests.planner import planning
 from tests.planner.facets.test_guest_files import read, site
 
 ENDED = ', until: "2020-01-31"'
@@ -154,4 +154,4 @@ def test_audit_refuses_lost_routes_without_an_approval(routes: str) -> None:
     new = list_of(vpn_with(1).replace("[10.10.20.10]", routes), RULES_PATH)
     source = site(read(with_mark(list_of(vpn_with(1), RULES_PATH))), new)
 
-    assert look.refusals(source, look.audited(look.approved(source))) == ["consent"]
+    assert planning.refusals(source, planning.audited(planning.approved(source))) == ["consent"]

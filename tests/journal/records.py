@@ -96,13 +96,13 @@ def dispatched(
 
 
 def finished(
-    minute: float, of: AnyIntended, ending: Outcome = Outcome.SUCCEEDED, error: str = ""
+    minute: float, of: AnyIntended, outcome: Outcome = Outcome.SUCCEEDED, error: str = ""
 ) -> Finished:
     return Finished(
         at=at(minute),
         action=of.action,
         attempt=of.attempt,
-        ending=ending,
+        outcome=outcome,
         error=error,
         message="said PVE" if error else "",
     )

@@ -45,9 +45,9 @@ def kept(records: list[JournalRecord], minute: float) -> list[JournalRecord]:
     return [entry for place, entry in enumerate(records) if place not in gone]
 
 
-def with_result(of: Intended, ending: Outcome = Outcome.SUCCEEDED) -> list[JournalRecord]:
+def with_result(of: Intended, outcome: Outcome = Outcome.SUCCEEDED) -> list[JournalRecord]:
     minute = (of.at - START) / timedelta(minutes=1)
-    return [of, dispatched(minute + 0.1, of), finished(minute + 0.2, of, ending)]
+    return [of, dispatched(minute + 0.1, of), finished(minute + 0.2, of, outcome)]
 
 
 def test_old_action_without_lasting_effect_is_deleted() -> None:

@@ -38,7 +38,7 @@ WEB = Scope(kind=ScopeKind.SERVICE, name="web")
 APPROVE = Approve(id=OrderId("o1"), at=AT, by="ani", reason="", until=UNTIL, action=ACTION)
 SUSPEND = Suspend(id=OrderId("o2"), at=AT, by="ani", reason="fsck", until=UNTIL, scope=WEB)
 FREEZE = Freeze(id=OrderId("o3"), at=AT, by="budi", reason="audit", until=UNTIL)
-GLASS = BreakGlass(
+EMERGENCY = BreakGlass(
     id=OrderId("o4"), at=AT, by="budi", reason="fire", until=UNTIL, scope=EVERYTHING
 )
 ACKNOWLEDGE = Acknowledge(
@@ -90,7 +90,7 @@ ALL_ORDERS: tuple[Order, ...] = (
     APPROVE,
     SUSPEND,
     FREEZE,
-    GLASS,
+    EMERGENCY,
     ACKNOWLEDGE,
     UNDELETE,
     ADOPT,
@@ -153,7 +153,7 @@ def test_active_orders_are_grouped_by_kind() -> None:
     assert fold(ALL_ORDERS) == Orders(
         approvals={ACTION: APPROVE},
         freezes=(FREEZE,),
-        emergencies=(GLASS,),
+        emergencies=(EMERGENCY,),
         acknowledged=(ACKNOWLEDGE,),
         undeleted={(ServiceName("old"), 2): UNDELETE},
         releases={RELEASE.vmid: RELEASE},

@@ -212,10 +212,10 @@ async def test_failover_with_a_journal_that_is_15_minutes_old() -> None:
         await asyncio.sleep(900)
 
     assert set(cluster.world.guests) == before
-    assert daemon.engine.last is not None
+    assert daemon.cycle_runner.last is not None
     holds = {
         one.name: held.reason
-        for one in daemon.engine.last.status.subjects
+        for one in daemon.cycle_runner.last.status.subjects
         if (held := held_in(one.verdict))
     }
     assert [*holds.items()] == [("deleted", Hold.JOURNAL_INCOMPLETE)]

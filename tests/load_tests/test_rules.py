@@ -36,7 +36,7 @@ from qlop.render.load_tests.report import report_lines
 from tests import builders as b
 from tests.load_tests.declared import BEGUN, TEST
 from tests.manifest.trees import CLUSTER, VM, file, loaded, service, tree
-from tests.planner import look
+from tests.planner import planning
 
 HEAD: dict[str, Any] = {
     "id": OrderId("o"),
@@ -45,7 +45,7 @@ HEAD: dict[str, Any] = {
     "reason": "",
     "until": NO_END,
 }
-GLASS = BreakGlass(**HEAD | {"id": "g"}, scope=EVERYTHING)
+EMERGENCY = BreakGlass(**HEAD | {"id": "g"}, scope=EVERYTHING)
 PASSED = replace(BEGUN, result=TestResult.PASSED)
 FAILED = replace(BEGUN, result=TestResult.FAILED, message="too slow")
 CHANGED = ("configure",)
@@ -73,7 +73,7 @@ def source(
     sender = b.guest(10500, name="k6", power=runner, config=b.config(b.mark("k6", 1, 10500)))
     desired = replace(desired, services={**desired.services, web.service: tested})
     return replace(
-        look.source_of(desired, b.observed(b.guest(), sender), records, orders),
+        planning.source_of(desired, b.observed(b.guest(), sender), records, orders),
         runs_load_tests=True,
     )
 
@@ -101,9 +101,13 @@ def source(
     ],
 )
 def test_guest_gets_neither_the_change_nor_load(given: PlanInput, hold: Hold) -> None:
-    plan = look.audited(given)
+    plan = planning.audited(given)
 
-    assert (look.held(plan).reason, plan.actions, plan.load_tests.measurement) == (hold, (), None)
+    assert (planning.held(plan).reason, plan.actions, plan.load_tests.measurement) == (
+        hold,
+        (),
+        None,
+    )
 
 
 @pytest.mark.parametrize(
@@ -111,7 +115,7 @@ def test_guest_gets_neither_the_change_nor_load(given: PlanInput, hold: Hold) ->
     [
         pytest.param(source(PASSED), id="passed"),
         pytest.param(source(option="onboot"), id="no-effect-on-the-running-guest"),
-        pytest.param(source(FAILED, orders=[GLASS]), id="emergency"),
+        pytest.param(source(FAILED, orders=[EMERGENCY]), id="emergency"),
         pytest.param(source(replace(FAILED, stage=Stage.BEFORE)), id="slow-before-the-change"),
         pytest.param(
             source(replace(FAILED, revision="old-test"), open_minutes=-1),
@@ -120,28 +124,28 @@ def test_guest_gets_neither_the_change_nor_load(given: PlanInput, hold: Hold) ->
     ],
 )
 def test_change_is_made(given: PlanInput) -> None:
-    plan = look.audited(given)
+    plan = planning.audited(given)
 
-    assert (look.verbs(plan), plan.load_tests.measurement) == (CHANGED, None)
+    assert (planning.verbs(plan), plan.load_tests.measurement) == (CHANGED, None)
 
 
 def test_emergency_allows_no_load_outside_of_a_window() -> None:
-    orders: list[Order] = [GLASS, RunLoadTest(**HEAD, service=BEGUN.service)]
+    orders: list[Order] = [EMERGENCY, RunLoadTest(**HEAD, service=BEGUN.service)]
 
-    plan = look.audited(source(orders=orders, open_minutes=-1))
+    plan = planning.audited(source(orders=orders, open_minutes=-1))
 
     assert plan.load_tests.due[BEGUN.service].reason is Hold.WINDOW
 
 
 def test_result_of_another_test_does_not_count() -> None:
-    plan = look.audited(source(replace(PASSED, revision="new-other")))
+    plan = planning.audited(source(replace(PASSED, revision="new-other")))
 
     assert plan.load_tests.measurement is not None
     assert (plan.load_tests.measurement.record.stage, plan.actions) == (Stage.BEFORE, ())
 
 
 def test_audit_refuses_an_unmanaged_runner() -> None:
-    plan = look.audited(source())
+    plan = planning.audited(source())
     assert plan.load_tests.measurement is not None
     wrong = replace(plan.load_tests.measurement, runner=(b.PVE1, VmId(101)))
 
@@ -152,11 +156,13 @@ def test_audit_refuses_an_unmanaged_runner() -> None:
     ("real", "verbs"), [(source(open_minutes=-1), CHANGED), (source(orders=[Freeze(**HEAD)]), ())]
 )
 def test_refused_load_test_is_held(real: PlanInput, verbs: tuple[str, ...]) -> None:
-    plan = replace(look.audited(source(PASSED)), load_tests=look.audited(source()).load_tests)
+    plan = replace(
+        planning.audited(source(PASSED)), load_tests=planning.audited(source()).load_tests
+    )
 
     allowed = checked(real, plan)
 
-    assert (look.verbs(allowed), allowed.load_tests.measurement) == (verbs, None)
+    assert (planning.verbs(allowed), allowed.load_tests.measurement) == (verbs, None)
     assert allowed.load_tests.due[BEGUN.service].reason is Hold.AUDIT
 
 
@@ -175,7 +181,7 @@ FIGURES = '{"missed": [], "figures": {"requests": 9, "failed": 0, "requests_per_
     ],
 )
 def test_only_a_complete_run_passes(status: int, output: str, result: TestResult) -> None:
-    wanted = look.audited(source()).load_tests.measurement
+    wanted = planning.audited(source()).load_tests.measurement
     assert wanted is not None
 
     record = k6_script.judged(

@@ -13,11 +13,11 @@ from qlop.controller.moving_in.server_record import Step
 from qlop.journal import order_json
 from qlop.model.orders import NO_END, Scope, ScopeKind, Suspend
 from tests.moving_in.test_checks import RECORD
-from tests.planner import look
+from tests.planner import planning
 
 REASON = "qlop copy-server old: copy files"
 BY_PERSON = Suspend(
-    **look.ORDER | {"reason": REASON, "until": NO_END},
+    **planning.ORDER | {"reason": REASON, "until": NO_END},
     scope=Scope(kind=ScopeKind.SERVICE, name="web"),
 )
 

@@ -49,7 +49,9 @@ GOOD, BAD = having(RUNNING), having(STOPPED)
 LATE = BackupStatus(guest=DB, state=BackupState.LATE, message="why")
 DUMP = DumpStatus(name="lis", guest=DB, zone="UTC", max_data_loss=timedelta(1), dumps=())
 FAILED_DUMP = replace(GOOD, dumps=(replace(DUMP, problem="why"),))
-GLASS = BreakGlass(id=OrderId("1"), at=NOW, by="ani", reason="why", until=NOW, scope=EVERYTHING)
+EMERGENCY = BreakGlass(
+    id=OrderId("1"), at=NOW, by="ani", reason="why", until=NOW, scope=EVERYTHING
+)
 UNCHECKED = Health(condition=Condition.UNKNOWN, since=NOW, message="starting")
 
 
@@ -111,7 +113,7 @@ async def test_short_problems_and_short_recoveries_are_not_sent(people: People) 
         pytest.param(finding("git-failed"), id="git"),
         pytest.param(finding("unknown-key", Severity.ERROR), id="manifests"),
         pytest.param(replace(GOOD, stalled="why"), id="stalled"),
-        pytest.param(replace(GOOD, orders=(GLASS,)), id="emergency"),
+        pytest.param(replace(GOOD, orders=(EMERGENCY,)), id="emergency"),
         pytest.param(
             replace(GOOD, fuses=(TrippedFuse(fingerprint="1", message="why"),)), id="fuse"
         ),

@@ -236,11 +236,11 @@ def observer(
 
 
 async def observed_once(
-    cluster: Cluster, interest: WantedReads = NO_EXTRAS, *, shell: RemoteShell | None = None
+    cluster: Cluster, wanted_reads: WantedReads = NO_EXTRAS, *, shell: RemoteShell | None = None
 ) -> tuple[Observer, Observed]:
     """Return an observer after its first observation, with the result."""
     reader = observer(cluster, shell=shell)
-    seen = await reader.observe(interest)
+    seen = await reader.observe(wanted_reads)
     cluster.counted()
     return reader, seen
 

@@ -159,7 +159,7 @@ async def test_observer_continues_with_the_data_of_another_one() -> None:
     cluster.edit(101, memory="2048")
     cluster.write_log("update VM 101: -memory 2048")
     other = observer(cluster)
-    other.learn(reader.knowledge)
+    other.learn(reader.cache)
 
     seen = await other.observe(NO_EXTRAS)
 

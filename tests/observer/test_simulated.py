@@ -49,8 +49,8 @@ class Setup:
         shell = Files(self.cluster) if ssh else None
         self.reader = Observer(self.api, self.clock, shell=shell)
 
-    async def observe(self, interest: WantedReads = NO_EXTRAS) -> Observed:
-        return await self.reader.observe(interest)
+    async def observe(self, wanted: WantedReads = NO_EXTRAS) -> Observed:
+        return await self.reader.observe(wanted)
 
     async def clone(self) -> None:
         clone = CloneGuest(

@@ -28,11 +28,11 @@ from tests.observer.fake_cluster import (
 
 
 async def reread(
-    cluster: Cluster, reader: Observer, interest: WantedReads = NO_EXTRAS
+    cluster: Cluster, reader: Observer, wanted_reads: WantedReads = NO_EXTRAS
 ) -> list[str]:
     """Observe, and return the reads besides the four calls of every observation."""
     cluster.counted()
-    await reader.observe(interest)
+    await reader.observe(wanted_reads)
     return [asked for asked in cluster.counted() if asked not in IDLE]
 
 

@@ -12,7 +12,7 @@ from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.plan.verdict import Converged, Hold
 from qlop.model.units import GIB
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 CHANGED = b.desired_guest(options={"cores": "4"})
 GUEST = b.guest()
@@ -54,10 +54,10 @@ def task(verb: str = "vzdump", exit_status: str = "", vmid: int = b.WEB_VMID) ->
     ],
 )
 def test_guest_that_can_not_be_changed_is_held(have: Observed, hold: Hold) -> None:
-    plan = look.plan_of(b.desired(CHANGED), have)
+    plan = planning.plan_of(b.desired(CHANGED), have)
 
     assert plan.actions == ()
-    assert look.held(plan).reason is hold
+    assert planning.held(plan).reason is hold
     assert plan.verdicts[CHANGED.name].vmid == b.WEB_VMID
 
 
@@ -69,7 +69,7 @@ def test_remedy_leaves_the_recovery_to_ha(*, ha_state: str, is_recovered: bool) 
     guest = b.guest(ha_state=ha_state)
     have = b.observed(guest, nodes=[b.node(b.PVE1, online=False), b.node(b.PVE2)])
 
-    remedy = look.held(look.plan_of(b.desired(CHANGED), have)).remedy
+    remedy = planning.held(planning.plan_of(b.desired(CHANGED), have)).remedy
 
     assert remedy.startswith("No action needed: PVE HA") is is_recovered
     assert ("by hand" in remedy) is not is_recovered
@@ -84,18 +84,18 @@ def test_remedy_leaves_the_recovery_to_ha(*, ha_state: str, is_recovered: bool) 
     ],
 )
 def test_unrelated_task_does_not_prevent_a_change(other: ObservedTask) -> None:
-    plan = look.plan_of(b.desired(CHANGED), b.observed(GUEST, tasks=(other,)))
+    plan = planning.plan_of(b.desired(CHANGED), b.observed(GUEST, tasks=(other,)))
 
-    assert look.answer(plan) == ("configure",)
+    assert planning.answer(plan) == ("configure",)
 
 
 def test_guest_with_another_vmid_is_held() -> None:
-    plan = look.plan_one(b.desired_guest(vmid=10007), GUEST)
+    plan = planning.plan_one(b.desired_guest(vmid=10007), GUEST)
 
     assert plan.actions == ()
-    assert look.held(plan).reason is Hold.UNSUPPORTED_CHANGE
+    assert planning.held(plan).reason is Hold.UNSUPPORTED_CHANGE
     assert (
-        look.held(plan).remedy
+        planning.held(plan).remedy
         == "Write vmid: 10000 in the manifest. Or back up the guest and restore it with the new VMID."
     )
 
@@ -117,10 +117,10 @@ def test_all_guests_are_held_without_quorum_or_a_complete_list(
     want = b.desired(CHANGED, b.desired_guest("db"))
     have = b.observed(GUEST, quorate=quorate, complete=complete, gaps=("pve2: no answer",))
 
-    plan = look.plan_of(want, have)
+    plan = planning.plan_of(want, have)
 
     assert plan.actions == ()
-    assert [look.answer(plan, name) for name in ("web", "db")] == [hold, hold]
+    assert [planning.answer(plan, name) for name in ("web", "db")] == [hold, hold]
     assert plan.verdicts[CHANGED.name].vmid == b.WEB_VMID
 
 
@@ -169,9 +169,9 @@ def disk(size_gib: int = 3) -> Disk:
 def test_changes_are_made_in_order(
     want: DesiredGuest, have: ObservedGuest, verbs: tuple[str, ...]
 ) -> None:
-    plan = look.plan_one(want, have)
+    plan = planning.plan_one(want, have)
 
-    assert look.verbs(plan) == verbs
+    assert planning.verbs(plan) == verbs
     chain = [planned.id for planned in plan.actions]
     assert [planned.after for planned in plan.actions] == [
         (),
@@ -182,10 +182,10 @@ def test_changes_are_made_in_order(
 def test_allowed_changes_are_made_while_others_are_held() -> None:
     want = b.desired_guest(options={"cores": "4", "onboot": "1"})
 
-    plan = look.plan_one(want, GUEST)
+    plan = planning.plan_one(want, GUEST)
 
-    assert look.verbs(plan) == ("configure",)
-    assert look.held(plan).reason is Hold.APPROVAL
+    assert planning.verbs(plan) == ("configure",)
+    assert planning.held(plan).reason is Hold.APPROVAL
 
 
 def test_holds_of_one_guest_are_merged() -> None:
@@ -197,7 +197,7 @@ def test_holds_of_one_guest_are_merged() -> None:
         config=b.config(b.mark(), options={"cores": "2"}, pending=("cores",)),
     )
 
-    found = look.held(look.plan_one(want, have))
+    found = planning.held(planning.plan_one(want, have))
 
     assert found.reason is Hold.HA_MANAGED
     assert found.message == (
@@ -210,14 +210,14 @@ def test_undeclared_disks_are_noted() -> None:
         config=b.config(b.mark(), disks=[disk(), b.disk("scsi5")], unused={"unused0": "nas:x"})
     )
 
-    plan = look.plan_one(b.desired_guest(), have)
+    plan = planning.plan_one(b.desired_guest(), have)
 
-    assert look.verdict(plan) == Converged(
+    assert planning.verdict(plan) == Converged(
         note="disks that are not in the manifest: scsi5; detached volumes: nas:x"
     )
 
 
 def test_disk_of_the_template_is_not_noted() -> None:
-    plan = look.plan_one(b.desired_guest(), b.guest(config=b.config(b.mark(), disks=[disk()])))
+    plan = planning.plan_one(b.desired_guest(), b.guest(config=b.config(b.mark(), disks=[disk()])))
 
-    assert look.verdict(plan) == Converged()
+    assert planning.verdict(plan) == Converged()

@@ -20,9 +20,9 @@ from tests.executor.planned import GUEST_VERBS
 from tests.journal.records import object_intended
 
 SUCCEEDED = Settled(
-    ending=Outcome.SUCCEEDED, message="the answer was lost, but the change has taken effect"
+    outcome=Outcome.SUCCEEDED, message="the answer was lost, but the change has taken effect"
 )
-NOT_ARRIVED = Settled(ending=Outcome.FAILED, message="the request did not arrive")
+NOT_ARRIVED = Settled(outcome=Outcome.FAILED, message="the request did not arrive")
 GUEST = b.guest(config=b.config(b.mark(), digest="d1"))
 OTHER_GUEST = b.guest(config=b.config(hardware_id="uuid:x", digest="d1"))
 LOCKED = replace(OTHER_GUEST, lock="clone")
@@ -173,7 +173,7 @@ def test_result_of_a_restarted_unit_stays_unknown() -> None:
     found = settle_at_observation(unanswered(Verb.RESTART_UNIT), observed(GUEST, after_s=60))
 
     assert isinstance(found, Settled)
-    assert found.ending is Outcome.FAILED
+    assert found.outcome is Outcome.FAILED
     assert found.message.startswith("it is unknown whether the unit was restarted")
 
 
@@ -209,7 +209,7 @@ def test_result_waits_if_the_clock_was_set_back() -> None:
         pytest.param(
             replace(OTHER_GUEST, lock="create"),
             Settled(
-                ending=Outcome.FAILED,
+                outcome=Outcome.FAILED,
                 message="it was interrupted: guest 10000 is still locked (create), and no task is working on it",
             ),
             id="interrupted",
@@ -217,7 +217,7 @@ def test_result_waits_if_the_clock_was_set_back() -> None:
         pytest.param(b.guest(config=Unknown("no answer")), None, id="unreadable"),
         pytest.param(
             OTHER_GUEST,
-            Settled(ending=Outcome.FAILED, message="VMID 10000 was given to another guest"),
+            Settled(outcome=Outcome.FAILED, message="VMID 10000 was given to another guest"),
             id="other-guest",
         ),
     ],
@@ -260,7 +260,7 @@ def test_locked_guest_after_two_finished_clone_tasks_has_failed() -> None:
     )
 
     assert isinstance(found, Settled)
-    assert found.ending is Outcome.FAILED
+    assert found.outcome is Outcome.FAILED
 
 
 def test_task_of_an_incomplete_container_is_followed() -> None:
@@ -347,7 +347,7 @@ def test_update_of_a_cloud_init_drive_is_repeated() -> None:
     found = settle_at_observation(unanswered(Verb.REGENERATE), observed(GUEST, after_s=60))
 
     assert isinstance(found, Settled)
-    assert found.ending is Outcome.FAILED
+    assert found.outcome is Outcome.FAILED
     assert "does no harm" in found.message
 
 

@@ -19,7 +19,7 @@ from qlop.model.orders import Order
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 from tests.planner.ownership.test_ownership import journal_of_clone
 from tests.planner.test_existing_guest import task
 
@@ -52,7 +52,7 @@ def planned(
 ) -> Plan:
     seen = have if isinstance(have, Observed) else b.observed(have)
     pruning = prune if isinstance(prune, Pruning) else Pruning(mode=prune)
-    return look.plan_of(b.desired(policy=Policy(prune=pruning)), seen, history, orders)
+    return planning.plan_of(b.desired(policy=Policy(prune=pruning)), seen, history, orders)
 
 
 def with_backups(
@@ -65,7 +65,7 @@ def with_backups(
 def test_running_guest_is_shut_down_without_a_tombstone(prune: Prune) -> None:
     plan = planned(prune, ON)
 
-    assert look.actions(plan) == (SHUTDOWN,)
+    assert planning.actions(plan) == (SHUTDOWN,)
     assert (plan.on_guests[0].impact, plan.journal_notes) == (Impact.DOWNTIME, ())
 
 
@@ -73,7 +73,7 @@ def test_stopped_guest_gets_a_tombstone() -> None:
     plan = planned(Prune.DESTROY, OFF)
 
     assert (plan.on_guests, plan.journal_notes) == ((), (b.tombstone(),))
-    held = look.held(plan, NAME)
+    held = planning.held(plan, NAME)
     assert (held.reason, held.until) == (Hold.TOMBSTONED, b.NOW + GRACE)
     assert plan.reconsider_at == b.NOW + GRACE
 
@@ -84,7 +84,7 @@ def test_guest_is_kept_in_its_grace_period() -> None:
     plan = planned(NO_BACKUP_NEEDED, OFF, [b.tombstone(at=at)])
 
     assert (plan.on_guests, plan.journal_notes) == ((), ())
-    held = look.held(plan, NAME)
+    held = planning.held(plan, NAME)
     assert (held.reason, held.until) == (Hold.TOMBSTONED, b.NOW + timedelta(seconds=1))
     assert "`qlop undelete web`." in held.remedy
 
@@ -92,10 +92,10 @@ def test_guest_is_kept_in_its_grace_period() -> None:
 def test_guest_is_destroyed_after_its_grace_period() -> None:
     plan = planned(NO_BACKUP_NEEDED, OFF, [TOMBSTONE])
 
-    assert look.actions(plan) == (DESTROY,)
+    assert planning.actions(plan) == (DESTROY,)
     (destroy,) = plan.on_guests
     assert destroy.impact is Impact.DATA_LOSS
-    assert destroy.precondition == look.premise(b.mark(), Power.STOPPED)
+    assert destroy.precondition == planning.precondition(b.mark(), Power.STOPPED)
     assert "destroy:pve1" in destroy.queues
 
 
@@ -104,7 +104,7 @@ def test_guest_with_a_backup_is_destroyed_after_its_grace_period() -> None:
         BACKUP_REQUIRED, with_backups(OFF, BACKUP, b.backup(taken_at=b.NOW)), [TOMBSTONE]
     )
 
-    assert look.actions(plan) == (DESTROY,)
+    assert planning.actions(plan) == (DESTROY,)
     precondition = plan.on_guests[0].precondition
     assert precondition is not None
     assert precondition.backup == b.backup(taken_at=b.NOW)
@@ -115,9 +115,9 @@ def test_backup_without_known_damage_is_accepted(verification: Verification) -> 
     good = b.backup(taken_at=AFTER_SHUTDOWN, verification=verification)
     bad = b.backup(taken_at=b.NOW, verification=Verification.FAILED)
 
-    assert look.actions(planned(BACKUP_REQUIRED, with_backups(OFF, good, bad), [TOMBSTONE])) == (
-        DESTROY,
-    )
+    assert planning.actions(
+        planned(BACKUP_REQUIRED, with_backups(OFF, good, bad), [TOMBSTONE])
+    ) == (DESTROY,)
 
 
 EXCLUDED = b.guest(power=Power.STOPPED, config=b.config(b.mark(), disks=[b.disk(backup="0")]))
@@ -194,8 +194,8 @@ def test_guest_without_a_usable_backup_is_kept(have: Observed, hold: Hold, text:
     plan = planned(BACKUP_REQUIRED, have, [TOMBSTONE])
 
     assert plan.on_guests == ()
-    assert look.held(plan, NAME).reason is hold
-    assert text in look.held(plan, NAME).message
+    assert planning.held(plan, NAME).reason is hold
+    assert text in planning.held(plan, NAME).message
 
 
 def test_mount_point_without_backup_option_counts_as_excluded() -> None:
@@ -211,7 +211,7 @@ def test_mount_point_without_backup_option_counts_as_excluded() -> None:
 
     plan = planned(BACKUP_REQUIRED, with_backups(guest, backup), [tombstone])
 
-    assert "Backups of this guest do not include mp0" in look.held(plan, NAME).message
+    assert "Backups of this guest do not include mp0" in planning.held(plan, NAME).message
 
 
 def test_missing_backup_is_mentioned_in_the_grace_period() -> None:
@@ -219,8 +219,10 @@ def test_missing_backup_is_mentioned_in_the_grace_period() -> None:
 
     plan = planned(BACKUP_REQUIRED, with_backups(OFF), [b.tombstone(at=at)])
 
-    assert look.held(plan, NAME).reason is Hold.TOMBSTONED
-    assert "A backup is required first: The guest has no backup" in look.held(plan, NAME).message
+    assert planning.held(plan, NAME).reason is Hold.TOMBSTONED
+    assert (
+        "A backup is required first: The guest has no backup" in planning.held(plan, NAME).message
+    )
 
 
 @pytest.mark.parametrize(
@@ -276,18 +278,18 @@ def test_tombstone_is_cancelled_with_a_reason(have: Observed, prune: Pruning, wh
     plan = planned(prune, have, [TOMBSTONE])
 
     assert reasons(plan) == [(b.WEB_VMID, why)]
-    assert not any(isinstance(action, DestroyGuest) for action in look.actions(plan))
+    assert not any(isinstance(action, DestroyGuest) for action in planning.actions(plan))
 
 
 def test_restored_manifest_cancels_the_tombstone_and_starts_the_guest() -> None:
-    plan = look.plan_of(
+    plan = planning.plan_of(
         b.desired(b.desired_guest(), policy=Policy(prune=NO_BACKUP_NEEDED)),
         b.observed(OFF),
         [TOMBSTONE],
     )
 
     assert reasons(plan) == [(b.WEB_VMID, "the guest is in the manifests again")]
-    assert look.actions(plan) == (START,)
+    assert planning.actions(plan) == (START,)
 
 
 @pytest.mark.parametrize(
@@ -307,7 +309,7 @@ def test_tombstone_is_kept_while_the_guest_is_unknown(have: ObservedGuest) -> No
 def test_undeleted_guest_is_started_and_loses_its_tombstone() -> None:
     plan = planned(NO_BACKUP_NEEDED, OFF, [TOMBSTONE], [b.undelete()])
 
-    assert look.actions(plan) == (START,)
+    assert planning.actions(plan) == (START,)
     assert reasons(plan) == [(b.WEB_VMID, "root cancelled the deletion")]
 
 
@@ -317,13 +319,13 @@ def test_undeleted_guest_is_kept_until_the_order_ends() -> None:
     plan = planned(NO_BACKUP_NEEDED, ON, [], [order])
 
     assert (plan.on_guests, plan.journal_notes) == ((), ())
-    held = look.held(plan, NAME)
+    held = planning.held(plan, NAME)
     assert (held.reason, held.until) == (Hold.ORPHANED, order.until)
     assert plan.reconsider_at == order.until
 
 
 def test_expired_undelete_order_is_ignored() -> None:
-    assert look.actions(planned(NO_BACKUP_NEEDED, ON, [], [b.undelete(until=b.NOW)])) == (
+    assert planning.actions(planned(NO_BACKUP_NEEDED, ON, [], [b.undelete(until=b.NOW)])) == (
         SHUTDOWN,
     )
 
@@ -347,8 +349,8 @@ def test_one_guest_of_a_node_is_destroyed_at_a_time_oldest_tombstone_first() -> 
 
     plan = planned(NO_BACKUP_NEEDED, have, tombstones(1, 3, 2))
 
-    assert [action.vmid for action in look.actions(plan)] == [10002, 10003]
-    assert look.held(plan, "web-1").reason is Hold.BUDGET
+    assert [action.vmid for action in planning.actions(plan)] == [10002, 10003]
+    assert planning.held(plan, "web-1").reason is Hold.BUDGET
 
 
 def test_fuse_limits_how_many_guests_are_destroyed_at_once() -> None:
@@ -367,8 +369,8 @@ def test_no_guest_is_destroyed_while_another_is_shut_down() -> None:
 
     plan = planned(NO_BACKUP_NEEDED, b.observed(stopped_guest(1), running), tombstones(1))
 
-    assert look.verbs(plan) == ("shutdown",)
-    assert look.held(plan, "web-1").reason is Hold.BUDGET
+    assert planning.verbs(plan) == ("shutdown",)
+    assert planning.held(plan, "web-1").reason is Hold.BUDGET
 
 
 def test_no_guest_is_destroyed_while_another_is_being_destroyed() -> None:
@@ -376,7 +378,7 @@ def test_no_guest_is_destroyed_while_another_is_being_destroyed() -> None:
 
     plan = planned(NO_BACKUP_NEEDED, OFF, [TOMBSTONE, in_flight])
 
-    assert look.held(plan, NAME).reason is Hold.BUDGET
+    assert planning.held(plan, NAME).reason is Hold.BUDGET
 
 
 PROTECTED = b.guest(power=Power.STOPPED, config=b.config(b.mark(), options={"protection": "1"}))
@@ -447,12 +449,12 @@ def test_removed_guest_is_held(prune: Prune | Pruning, have: Observed, hold: Hol
     plan = planned(prune, have, [tombstone])
 
     assert plan.on_guests == ()
-    assert look.held(plan, NAME).reason is hold
+    assert planning.held(plan, NAME).reason is hold
     assert plan.verdicts[NAME].vmid == b.WEB_VMID
 
 
 def test_guest_ignored_by_ha_is_destroyed() -> None:
-    assert look.actions(
+    assert planning.actions(
         planned(NO_BACKUP_NEEDED, replace(OFF, ha_state="ignored"), [TOMBSTONE])
     ) == (DESTROY,)
 
@@ -463,7 +465,7 @@ def test_clone_without_a_hardware_id_of_its_own_is_not_destroyed() -> None:
     plan = planned(NO_BACKUP_NEEDED, b.observed(clone), [*journal_of_clone(), TOMBSTONE])
 
     assert plan.on_guests == ()
-    assert look.held(plan, NAME).reason is Hold.IDENTITY_MISMATCH
+    assert planning.held(plan, NAME).reason is Hold.IDENTITY_MISMATCH
 
 
 @pytest.mark.parametrize(
@@ -488,7 +490,7 @@ def test_removed_guest_with_an_action_in_flight_is_held() -> None:
     plan = planned(NO_BACKUP_NEEDED, ON, [b.intended(Verb.START)])
 
     assert plan.on_guests == ()
-    assert look.held(plan, NAME).reason is Hold.IN_FLIGHT
+    assert planning.held(plan, NAME).reason is Hold.IN_FLIGHT
 
 
 def test_scaling_down_removes_the_last_replica() -> None:
@@ -499,9 +501,9 @@ def test_scaling_down_removes_the_last_replica() -> None:
     wants = [b.desired_guest(index=index, name=f"web-{index}") for index in (1, 2)]
     policy = Policy(prune=Pruning(mode=Prune.STOP))
 
-    plan = look.plan_of(b.desired(*wants, policy=policy), b.observed(*guests))
+    plan = planning.plan_of(b.desired(*wants, policy=policy), b.observed(*guests))
 
-    assert [(action.subject, action.vmid) for action in look.actions(plan)] == [
+    assert [(action.subject, action.vmid) for action in planning.actions(plan)] == [
         ("web-3", VmId(10003))
     ]
 
@@ -536,12 +538,12 @@ def test_removed_guest_with_the_name_of_another_gets_its_vmid_as_suffix() -> Non
     """Service ``web-1`` has one guest. Service ``web`` was removed."""
     other = b.guest(10005, config=b.config(b.mark("web-1", 1, 10005)))
 
-    plan = look.plan_of(
+    plan = planning.plan_of(
         b.desired(b.desired_guest("web-1")), b.observed(replace(ON, name="x"), other)
     )
 
-    assert look.answer(plan, "web-1") is None
-    assert look.held(plan, "web-1@10000").reason is Hold.ORPHANED
+    assert planning.answer(plan, "web-1") is None
+    assert planning.held(plan, "web-1@10000").reason is Hold.ORPHANED
 
 
 def after_days(days: float) -> datetime:
@@ -561,9 +563,9 @@ def test_guest_is_shut_down_kept_backed_up_and_destroyed() -> None:
         (after_days(7.2), OFF, [tombstone]),
     ):
         backups = (b.backup(taken_at=after_days(7.15)),) if now > after_days(7.15) else ()
-        source = replace(look.source_of(want, with_backups(guest, *backups), records), now=now)
-        plan = look.audited(source)
-        answers.append(look.answer(plan, NAME))
+        source = replace(planning.source_of(want, with_backups(guest, *backups), records), now=now)
+        plan = planning.audited(source)
+        answers.append(planning.answer(plan, NAME))
 
     assert answers == [
         ("shutdown",),
@@ -586,7 +588,7 @@ def test_policy_of_a_service_takes_precedence_over_the_cluster(
 ) -> None:
     pruning = Pruning(mode=mode, services={b.WEB: of_web})
 
-    assert look.verbs(planned(pruning, ON)) == verbs
+    assert planning.verbs(planned(pruning, ON)) == verbs
 
 
 def test_guest_of_a_service_that_is_never_pruned_is_not_destroyed() -> None:
@@ -595,4 +597,4 @@ def test_guest_of_a_service_that_is_never_pruned_is_not_destroyed() -> None:
     plan = planned(pruning, OFF, [TOMBSTONE])
 
     assert plan.on_guests == ()
-    assert look.held(plan, NAME).reason is Hold.ORPHANED
+    assert planning.held(plan, NAME).reason is Hold.ORPHANED

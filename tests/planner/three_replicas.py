@@ -19,7 +19,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import Plan
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 LOOSE = Policy(fuse=Fuse(guests=100))
 CHECK = TcpCheck(port=80)
@@ -124,11 +124,13 @@ def ended(
         before=dict(before or {}),
         fingerprint=fingerprint,
     )
-    ending = Outcome.SUCCEEDED if succeeded else Outcome.FAILED
+    outcome = Outcome.SUCCEEDED if succeeded else Outcome.FAILED
     return (
         record,
         Dispatched(at=at, action=action, attempt=1, upid=None),
-        Finished(at=at, action=action, attempt=1, ending=ending, message="" if succeeded else "x"),
+        Finished(
+            at=at, action=action, attempt=1, outcome=outcome, message="" if succeeded else "x"
+        ),
     )
 
 
@@ -173,7 +175,7 @@ def tried(
 
 
 def judged(
-    judgment: TrialResult, index: int = 1, *, at: datetime = b.NOW, fingerprint: str = FINGERPRINT
+    result: TrialResult, index: int = 1, *, at: datetime = b.NOW, fingerprint: str = FINGERPRINT
 ) -> TrialJudged:
     return TrialJudged(
         at=at,
@@ -181,7 +183,7 @@ def judged(
         service=ServiceName("web"),
         index=index,
         fingerprint=fingerprint,
-        result=judgment,
+        result=result,
         reason="it is unhealthy",
     )
 
@@ -199,7 +201,7 @@ def plan(
 ) -> Plan:
     """Return the plan at ``now``, after a check that the audit finds nothing."""
     folded = history if isinstance(history, History) else fold(history)
-    return look.audited(b.plan_input(want, have, folded, now))
+    return planning.audited(b.plan_input(want, have, folded, now))
 
 
 def stopped(index: int) -> ObservedGuest:

@@ -15,7 +15,7 @@ from qlop.model.action.action import (
 )
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import Outcome
-from qlop.render.action import action_text, ending_text, started_text
+from qlop.render.action import action_text, outcome_text, started_text
 from tests.executor.planned import GUEST_VERBS, OLD_BACKUP, action_of
 from tests.journal.records import finished, intended
 
@@ -97,7 +97,7 @@ def test_started_action_has_its_reason() -> None:
 
 
 @pytest.mark.parametrize(
-    ("minute", "ending", "text"),
+    ("minute", "outcome", "text"),
     [
         (2, Outcome.SUCCEEDED, "start simrs-1: done in 2m"),
         (0.005, Outcome.SUCCEEDED, "start simrs-1: done in 300ms"),
@@ -113,7 +113,7 @@ def test_started_action_has_its_reason() -> None:
         ),
     ],
 )
-def test_ended_action_has_its_result(minute: float, ending: Outcome, text: str) -> None:
-    error = "" if ending is Outcome.SUCCEEDED else "transient"
+def test_ended_action_has_its_result(minute: float, outcome: Outcome, text: str) -> None:
+    error = "" if outcome is Outcome.SUCCEEDED else "transient"
 
-    assert ending_text(START, finished(minute, START, ending, error)) == text
+    assert outcome_text(START, finished(minute, START, outcome, error)) == text

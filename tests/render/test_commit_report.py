@@ -29,9 +29,9 @@ def active(minute: float, commit: Commit, *services: ServiceName) -> CommitActiv
     return CommitActive(at=at(minute), commit=commit, services=services)
 
 
-def done(action: Intended, minutes: float, ending: Outcome = Outcome.SUCCEEDED) -> Finished:
+def done(action: Intended, minutes: float, outcome: Outcome = Outcome.SUCCEEDED) -> Finished:
     start = (action.at - at(0)) / timedelta(minutes=1)
-    return finished(start + minutes, action, ending)
+    return finished(start + minutes, action, outcome)
 
 
 def of(*records: JournalRecord, commit: Commit = FIRST) -> CommitReport:

@@ -1,4 +1,4 @@
-"""What people and programs are told about dumps."""
+"""The reports about dumps, as text and as JSON."""
 
 import json
 

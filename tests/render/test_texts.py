@@ -69,7 +69,7 @@ def test_status_as_text() -> None:
 
 
 def test_status_without_quorum_and_with_old_data() -> None:
-    trouble = replace(
+    failing = replace(
         worlds.STATUS,
         gaps=(),
         quorate=False,
@@ -84,7 +84,7 @@ def test_status_without_quorum_and_with_old_data() -> None:
     later = worlds.NOW + timedelta(minutes=10)
 
     golden.check(
-        "trouble.txt", line.plain(status.status_lines(trouble, now=later, stale_after=STALE))
+        "trouble.txt", line.plain(status.status_lines(failing, now=later, stale_after=STALE))
     )
 
 

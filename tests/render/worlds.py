@@ -214,7 +214,7 @@ RECORDS: tuple[JournalRecord, ...] = (
         at=INTENDED.at + timedelta(seconds=12),
         action=CLONE.id,
         attempt=1,
-        ending=Outcome.FAILED,
+        outcome=Outcome.FAILED,
         error="conflict",
         message="can't lock file '/var/lock/qemu-server/lock-9000.conf' - got timeout",
     ),

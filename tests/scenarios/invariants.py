@@ -68,7 +68,7 @@ class Invariants:
         if call.method is Method.DELETE and not is_firewall:
             self._check_removal(call, what, desired)
 
-    def look(self, result: CycleResult) -> None:
+    def record_cycle(self, result: CycleResult) -> None:
         """Look at the cluster and at qlop's status after a cycle."""
         for drain in result.status.drains:
             left = [

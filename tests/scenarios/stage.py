@@ -248,7 +248,7 @@ class StoryRun:
 
     def _note_cycle(self, result: CycleResult) -> None:
         self._last = result
-        self._invariants.look(result)
+        self._invariants.record_cycle(result)
         self._cycled.set()
 
     async def _sim(self, command: str) -> None:

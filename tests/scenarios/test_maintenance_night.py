@@ -15,7 +15,7 @@ def test_only_one_container_is_ever_down_and_all_guests_return() -> None:
 
     class EachSecond(Invariants):
         @override
-        def look(self, result: CycleResult) -> None:
+        def record_cycle(self, result: CycleResult) -> None:
             if not places:
                 self._sample()
 

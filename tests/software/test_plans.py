@@ -36,7 +36,7 @@ from qlop.planner.audit.audit import audit
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.gates.dependency import start_hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 from tests.planner import three_replicas as three
 
 WEB = ServiceName("web")
@@ -98,15 +98,15 @@ def _of_guest(index: int, runs: GuestRuns) -> GuestRuns:
     return {kind: replace(run, hardware_id=run.hardware_id or own) for kind, run in runs.items()}
 
 
-def ended(planned: PlannedAction, ending: Outcome) -> list[JournalRecord]:
+def ended(planned: PlannedAction, outcome: Outcome) -> list[JournalRecord]:
     return [
         intended_for(planned, cycle=CycleId("c"), attempt=1, at=b.NOW),
         Dispatched(at=b.NOW, action=planned.id, attempt=1),
-        Finished(at=b.NOW, action=planned.id, attempt=1, ending=ending),
+        Finished(at=b.NOW, action=planned.id, attempt=1, outcome=outcome),
     ]
 
 
-CASES: dict[str, tuple[PlanInput, list[look.Answer]]] = {
+CASES: dict[str, tuple[PlanInput, list[planning.Answer]]] = {
     "nothing-repeats-without-a-journal": (site([DONE] * 3), [None] * 3),
     "one-after-another": (site([DONE, OLD, OLD]), [None, RUN, Hold.ROLLOUT]),
     "closed-window": (site([OLD] * 3, mode=ChangeMode.WINDOW), [Hold.WINDOW] * 3),
@@ -134,17 +134,17 @@ CASES: dict[str, tuple[PlanInput, list[look.Answer]]] = {
 def test_plan(name: str) -> None:
     source, expected = CASES[name]
 
-    plan = look.audited(source)
+    plan = planning.audited(source)
 
-    assert [look.answer(plan, f"web-{n}") for n in (1, 2, 3)] == expected
+    assert [planning.answer(plan, f"web-{n}") for n in (1, 2, 3)] == expected
 
 
 def test_drift_is_reported_without_holding_the_guest() -> None:
-    plan = look.audited(site([DRIFTED, DONE, DONE]))
+    plan = planning.audited(site([DRIFTED, DONE, DONE]))
 
     held = held_in(plan.object_verdicts[ObjectId("provision/web-1")].verdict)
     assert held is not None
-    assert (held.reason, look.answer(plan, "web-1")) == (Hold.SOFTWARE_DRIFT, None)
+    assert (held.reason, planning.answer(plan, "web-1")) == (Hold.SOFTWARE_DRIFT, None)
 
 
 def test_dependents_wait_for_the_first_run() -> None:
@@ -156,12 +156,12 @@ def test_no_update_begins_while_a_replica_is_unhealthy() -> None:
     source = site([OUTDATED] * 3, os_updates=OsUpdates(windows=window(0)))
     observed = replace(source.observed, health=three.healths(web3=Condition.UNHEALTHY))
 
-    assert look.audited(replace(source, observed=observed)).actions == ()
+    assert planning.audited(replace(source, observed=observed)).actions == ()
 
 
 def test_audit_refuses_runs_without_a_basis() -> None:
     source = site([OLD] * 3)
-    plan = look.audited(source)
+    plan = planning.audited(source)
     (planned,) = plan.on_guests
 
     assert takes_down(planned.action, planned.impact)
@@ -194,7 +194,7 @@ def test_failed_run_is_undone(
 ) -> None:
     plan = plan_after_failure(service, hours, changes=4)
 
-    assert look.verbs(plan) == expected
+    assert planning.verbs(plan) == expected
     assert [one.result for one in plan.trial_results] == ([] if expected else [TrialResult.LOST])
 
 
@@ -213,13 +213,13 @@ def test_disks_are_rolled_back_only_if_the_update_may_have_installed_something(
 
     plan = plan_after_failure({"os_updates": updates}, 0, **result)
 
-    assert look.verbs(plan) == expected
+    assert planning.verbs(plan) == expected
 
 
 def plan_after_failure(service: dict[str, Any], hours: int, **result: Any) -> Plan:
     """Return the plan some hours after a run has failed in the first guest."""
     before = {**OLD, **OUTDATED}
-    snapshot, run = look.audited(site([before] * 3, **service)).on_guests
+    snapshot, run = planning.audited(site([before] * 3, **service)).on_guests
     records = [*ended(snapshot, Outcome.SUCCEEDED), *ended(run, Outcome.FAILED)]
     intended = records[3]
     assert isinstance(intended, Intended)
@@ -232,19 +232,19 @@ def plan_after_failure(service: dict[str, Any], hours: int, **result: Any) -> Pl
         **result,
     )
     runs = [{**before, **failed}, before, before]
-    records += look.audited(site(runs, fold(records), **service)).trial_results
+    records += planning.audited(site(runs, fold(records), **service)).trial_results
     source = site(runs, fold(records), **service)
     first = three.guest(1, "4", snapshots=(three.snapshot(intended.expects["snapshot"]),))
     observed = replace(source.observed, guests={**source.observed.guests, first.vmid: first})
 
-    return look.audited(replace(source, observed=observed, now=b.NOW + timedelta(hours=hours)))
+    return planning.audited(replace(source, observed=observed, now=b.NOW + timedelta(hours=hours)))
 
 
 def test_old_records_of_runs_can_be_deleted() -> None:
     records: list[JournalRecord] = []
-    for number, ending in enumerate((Outcome.FAILED, *[Outcome.SUCCEEDED] * 3)):
+    for number, outcome in enumerate((Outcome.FAILED, *[Outcome.SUCCEEDED] * 3)):
         source = site([record("a1", id=str(number))] * 3, rollback=three.AUTO)
-        records += ended(look.audited(source).on_guests[-1], ending)
+        records += ended(planning.audited(source).on_guests[-1], outcome)
         results = [TrialResult.GOOD] if number else [TrialResult.BAD, TrialResult.LOST]
         records += [three.judged(result, fingerprint="provision-b2") for result in results]
     records += three.tried()
@@ -255,8 +255,8 @@ def test_old_records_of_runs_can_be_deleted() -> None:
 
 def test_only_an_update_releases_the_snapshot_of_a_failed_update() -> None:
     updates = OsUpdates(windows=window(0))
-    snapshot, update = look.audited(site([OUTDATED] * 3, os_updates=updates)).on_guests
-    (playbook,) = look.audited(site([OLD] * 3)).on_guests
+    snapshot, update = planning.audited(site([OUTDATED] * 3, os_updates=updates)).on_guests
+    (playbook,) = planning.audited(site([OLD] * 3)).on_guests
     first = three.guest(1, "4", snapshots=(three.snapshot(update.expects["snapshot"]),))
     records = [*ended(snapshot, Outcome.SUCCEEDED), *ended(update, Outcome.FAILED)]
     records.append(three.judged(TrialResult.LOST))
@@ -265,4 +265,4 @@ def test_only_an_update_releases_the_snapshot_of_a_failed_update() -> None:
         records += [*ended(run, Outcome.SUCCEEDED), three.judged(TrialResult.GOOD)]
         source = site([DONE] * 3, fold(records))
         observed = replace(source.observed, guests={**source.observed.guests, first.vmid: first})
-        assert look.verbs(look.audited(replace(source, observed=observed))) == expected
+        assert planning.verbs(planning.audited(replace(source, observed=observed))) == expected

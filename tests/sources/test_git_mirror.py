@@ -149,8 +149,8 @@ def test_only_signed_commits_are_accepted(tmp_path: Path, clone: Clone) -> None:
     clone.push({"a.yaml": "a: 3\n"}, "Three")
     assert refusal(mirror).code == "git-unsigned"
 
-    stranger = sshd.keygen(tmp_path / "stranger")
-    clone.configuration = ["gpg.format=ssh", f"user.signingKey={stranger}"]
+    unknown_key = sshd.keygen(tmp_path / "stranger")
+    clone.configuration = ["gpg.format=ssh", f"user.signingKey={unknown_key}"]
     clone.push({"a.yaml": "a: 4\n"}, "Four", "-S")
     assert refusal(mirror).code == "git-unsigned"
 

@@ -95,7 +95,7 @@ def test_saved_file_is_noticed_at_once(tmp_path: Path) -> None:
 
     watching(tmp_path, test)
 
-    assert min(times_s) < watch.LOOK_S / 2, times_s
+    assert min(times_s) < watch.CHECK_EVERY_S / 2, times_s
 
 
 def test_files_of_git_and_editors_are_not_noticed(tmp_path: Path) -> None:

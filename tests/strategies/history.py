@@ -49,9 +49,9 @@ def _action_records(
     if draw(st.booleans()):
         records.append(Dispatched(at=b.NOW, action=record.action, attempt=number, upid=UPID))
     if draw(st.integers(0, 3)):
-        ending = choose(draw, [*Outcome])
+        outcome = choose(draw, [*Outcome])
         records.append(
-            Finished(at=b.NOW, action=record.action, attempt=number, ending=ending, error="x")
+            Finished(at=b.NOW, action=record.action, attempt=number, outcome=outcome, error="x")
         )
     return records
 

@@ -46,7 +46,7 @@ class DemoSetup:
     daemon: subprocess.Popen[bytes]
     log: Path
     monitoring: Monitoring | None = None
-    entrances: Mapping[str, int] = field(default_factory=dict)
+    ports_by_network: Mapping[str, int] = field(default_factory=dict)
     """With real guests: for each place, the local port that leads from there to the balancer."""
 
     @property
@@ -101,7 +101,7 @@ def set_up(
             shutil.copytree(manifests, copied)
             demo_administrator.adapt_manifests(copied, directory / SECRETS)
         before = _contents(copied)
-        with _cluster(directory, speed, real=real) as (connection, entrances):
+        with _cluster(directory, speed, real=real) as (connection, ports_by_network):
             listen = Address(host="127.0.0.1", port=_free_port(port))
             servers = demo_monitoring.running(
                 directory / "monitoring", listen.authority, Changes()
@@ -118,7 +118,7 @@ def set_up(
                     daemon=daemon,
                     log=directory / "daemon.log",
                     monitoring=started,
-                    entrances=entrances,
+                    ports_by_network=ports_by_network,
                 )
     finally:
         if not keep:
@@ -158,12 +158,12 @@ def _cluster(
     network = demo_network.real if real else demo_network.simulated
     default_directory = running.private(running.default_directory())
     with (
-        network(server.cluster.world, directory) as entrances,
+        network(server.cluster.world, directory) as ports_by_network,
         server.in_background(),
         running.announced(server, default_directory),
         running.announced(server, directory) as connection,
     ):
-        yield connection, entrances
+        yield connection, ports_by_network
 
 
 @contextmanager

@@ -186,7 +186,7 @@ def hints(setup: DemoSetup, vmid: int | None) -> list[Line]:
 
 
 def _browser_hints(setup: DemoSetup) -> list[Line]:
-    if not setup.entrances:
+    if not setup.ports_by_network:
         return [
             line(
                 "open SIMRS             needs real guests: ",
@@ -194,9 +194,9 @@ def _browser_hints(setup: DemoSetup) -> list[Line]:
             )
         ]
     pages = {
-        "SIMRS from a ward": f"http://simrs.localhost:{setup.entrances['ward']}/",
-        "SIMRS from outside": f"http://simrs.localhost:{setup.entrances['internet']}/",
-        "APM from outside": f"http://apm.localhost:{setup.entrances['internet']}/",
+        "SIMRS from a ward": f"http://simrs.localhost:{setup.ports_by_network['ward']}/",
+        "SIMRS from outside": f"http://simrs.localhost:{setup.ports_by_network['internet']}/",
+        "APM from outside": f"http://apm.localhost:{setup.ports_by_network['internet']}/",
     }
     return [line(f"{name:<23}", Span(text, Tone.STRONG)) for name, text in pages.items()]
 

@@ -14,7 +14,7 @@ from qlop.model.history.records import JournalRecord
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Hold, held_in
-from qlop.observer.observer import Knowledge
+from qlop.observer.observer import ObserverCache
 from qlop.settings.settings import Settings
 from qlop.wiring import for_commands
 from qlop.wiring.components import Components
@@ -29,12 +29,12 @@ HEALTH_WAIT_MAX = timedelta(seconds=10)
 _NEED_HEALTH = frozenset({Hold.HEALTH_UNKNOWN, Hold.DEPENDENCY, Hold.ROLLOUT, Hold.BUDGET})
 
 
-def read(settings: Settings) -> tuple[CycleResult, Knowledge]:
+def read(settings: Settings) -> tuple[CycleResult, ObserverCache]:
     """Return the state of the cluster with a plan, and all data that was read.
 
     Nothing is changed. Another reader can start from the data instead of reading it again.
     """
-    return asyncio.run(_read(settings, lambda parts: parts.observer.knowledge))
+    return asyncio.run(_read(settings, lambda parts: parts.observer.cache))
 
 
 def read_with_journal(
@@ -62,17 +62,17 @@ async def _read(
         return await observe(parts), also(parts)
 
 
-def read_complete(settings: Settings) -> tuple[PlanInput, Knowledge]:
+def read_complete(settings: Settings) -> tuple[PlanInput, ObserverCache]:
     """Return the state of the whole cluster, and all data that was read.
 
     Raises:
         CommandError: if the cluster could not be read completely, or the manifests have errors.
     """
-    result, knowledge = read(settings)
+    result, cache = read(settings)
     if problem := problem_of(result):
         raise CommandError(problem)
     assert result.source is not None, "problem_of has checked that the cluster was read"
-    return result.source, knowledge
+    return result.source, cache
 
 
 def read_more(
@@ -90,8 +90,8 @@ def read_more(
             seen = await observe(parts)
             check(seen)
             for ask in more:
-                parts.engine.also_read = parts.engine.also_read.joined(ask(seen))
-                seen = await parts.engine.cycle(read_manifests=False, act=False)
+                parts.cycle_runner.also_read = parts.cycle_runner.also_read.joined(ask(seen))
+                seen = await parts.cycle_runner.cycle(read_manifests=False, act=False)
             return seen
 
     return asyncio.run(read_all())
@@ -104,7 +104,7 @@ async def observe(parts: Components) -> CycleResult:
     could plan to start a guest that was started a moment ago. And changes that need healthy
     guests can be planned only after the first health checks.
     """
-    result = await parts.engine.cycle(read_manifests=True, act=False)
+    result = await parts.cycle_runner.cycle(read_manifests=True, act=False)
     uncertain = [
         planned.action.vmid
         for planned in (result.plan.actions if result.plan is not None else ())
@@ -113,10 +113,10 @@ async def observe(parts: Components) -> CycleResult:
     if 0 < len(uncertain) <= CHECKED_AGAIN_MAX:
         for vmid in uncertain:
             parts.observer.touch(vmid)
-        result = await parts.engine.cycle(read_manifests=False, act=False)
+        result = await parts.cycle_runner.cycle(read_manifests=False, act=False)
     if result.plan is not None and _needs_health(result.plan):
         await parts.health_monitor.wait_until_known(HEALTH_WAIT_MAX)
-        result = await parts.engine.cycle(read_manifests=False, act=False)
+        result = await parts.cycle_runner.cycle(read_manifests=False, act=False)
     return result
 
 

@@ -17,11 +17,11 @@ async def read_site(settings: Settings, desired: Desired | None) -> Observed:
     """
     guests = desired.guests.values() if desired is not None else ()
     files = {getattr(guest.source, "volume", None) for guest in guests}
-    interest = WantedReads(
+    wanted = WantedReads(
         cluster=desired.cluster.name if desired is not None else ClusterName(""),
         snapshots_of=frozenset(),
         questions=Questions(site=True, files=frozenset(filter(None, files))),
     )
     # The manifests are known, so their git server is not needed.
     async with for_commands.read_only(settings.model_copy(update={"git": None})) as parts:
-        return await parts.observer.observe(interest)
+        return await parts.observer.observe(wanted)

@@ -33,7 +33,7 @@ class DumpState:
     requests: list[tuple[str, DumpRequest]] = field(default_factory=list)
 
     @property
-    def trouble(self) -> str:
+    def current_problem(self) -> str:
         """Return the current problem, empty if there is none. A restart keeps the last test result."""
         dumps = self.archive.dumps if self.archive is not None else ()
         test = dumps[-1].test if dumps else None

@@ -49,8 +49,8 @@ from qlop.model.units import rounded_size
 from qlop.ports import Clock, ErrorKind, Ids, PortError, PveApi
 from qlop.settings.connections import DumpSettings, GuestSshSettings
 
-LOOK_EVERY: Final = timedelta(seconds=20)
-FIRST_LOOK: Final = timedelta(seconds=1)
+CHECK_EVERY: Final = timedelta(seconds=20)
+FIRST_CHECK: Final = timedelta(seconds=1)
 """The interval until the first plan exists."""
 READ_EVERY: Final = timedelta(minutes=15)
 """Somebody may delete dumps by hand, or a NAS may fail."""
@@ -122,7 +122,7 @@ class DumpRunner:
                     work = self._next(state) if state.is_idle else None
                     if work is not None:
                         state.work = group.create_task(self._guarded(state, work), name="dump")
-                pause = LOOK_EVERY if self.source() is not None else FIRST_LOOK
+                pause = CHECK_EVERY if self.source() is not None else FIRST_CHECK
                 try:
                     async with asyncio.timeout(pause.total_seconds()):
                         await self._news.wait()
@@ -143,7 +143,7 @@ class DumpRunner:
                 max_data_loss=state.dump.max_data_loss,
                 dumps=state.archive.dumps if state.archive is not None else (),
                 doing=state.doing,
-                problem=self._missing_settings() or state.trouble,
+                problem=self._missing_settings() or state.current_problem,
                 remarks=state.archive.problems if state.archive is not None else (),
                 missing_bytes=missing_bytes(state.archive) if state.archive is not None else 0,
             )
@@ -263,7 +263,7 @@ class DumpRunner:
         if result.archive is not None and result.archive.dumps:
             dump = result.archive.dumps[-1]
             text = f"{rounded_size(dump.size)} with {dump.row_count:,} rows restored completely"
-            self._tell(state, EventKind.DUMP_VERIFIED, text)
+            self._emit(state, EventKind.DUMP_VERIFIED, text)
         return self._succeeded(state)
 
     async def _restore(self, state: DumpState, request: RestoreRequest, report: Report) -> str:
@@ -276,7 +276,7 @@ class DumpRunner:
             names = ", ".join(new for _, new in request.databases)
             at = local_text(request.began_at, state.dump.schedule.zone)
             text = f"{names} in {request.into}, as of {at}"
-            self._tell(state, EventKind.DATABASE_RESTORED, text)
+            self._emit(state, EventKind.DATABASE_RESTORED, text)
         return result.problem
 
     async def _job(
@@ -304,7 +304,7 @@ class DumpRunner:
         state.archive = result.archive or state.archive
         unread = result.problem if result.archive is None else ""
         if unread and unread != state.unread and not steps:
-            self._tell(state, EventKind.DUMP_FAILED, unread)
+            self._emit(state, EventKind.DUMP_FAILED, unread)
         state.unread = unread
         return result
 
@@ -363,13 +363,13 @@ class DumpRunner:
     ) -> str:
         """Store the reason of a failure, and the time of the next attempt."""
         if problem != state.problem:
-            self._tell(state, EventKind.DUMP_FAILED, problem)
+            self._emit(state, EventKind.DUMP_FAILED, problem)
         state.failures += 1
         state.problem, state.failed = problem, what
         state.retry_at = self.clock.now() + (pause or due.pause_after(state.failures))
         return problem
 
-    def _tell(self, state: DumpState, kind: EventKind, message: str) -> None:
+    def _emit(self, state: DumpState, kind: EventKind, message: str) -> None:
         at, cycle = self.clock.now(), CycleId("")
         self.on_event(
             Event(at=at, cycle=cycle, kind=kind, subject=state.dump.name, message=message)

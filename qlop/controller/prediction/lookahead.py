@@ -57,7 +57,7 @@ class _Prediction:
         attempt = history.attempts.get(planned.id, 0) + 1
         self.folding.add(intended_for(planned, cycle=_CYCLE, attempt=attempt, at=self.now))
         self.folding.add(
-            Finished(at=self.now, action=planned.id, attempt=attempt, ending=Outcome.SUCCEEDED)
+            Finished(at=self.now, action=planned.id, attempt=attempt, outcome=Outcome.SUCCEEDED)
         )
         self.observed = predicted_effect.after(self.observed, planned, self.now)
         self.done[planned.id] = planned

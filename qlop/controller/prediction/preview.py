@@ -47,7 +47,7 @@ async def planned(
         raise PortError(ErrorKind.NOT_FOUND, "the daemon has not read the cluster yet")
     source = _with_vmid_uses(seen.source)
     current = source.orders if orders is None else orders
-    engine = CycleRunner(
+    cycle_runner = CycleRunner(
         manifests=manifests,
         observer=_LastObservation(source),
         executor=None,
@@ -56,7 +56,7 @@ async def planned(
         ids=ids,
         is_leading=lambda: True,
         on_event=lambda _: None,
-        ordering=OrderWatch(lambda: current),
+        order_watch=OrderWatch(lambda: current),
         caller=source.caller,
         machine=source.machine,
         has_node_ssh=source.has_node_ssh,
@@ -64,7 +64,7 @@ async def planned(
         failure_check=FailureCheck(source, seen.status.node_failures),
         last=replace(seen, source=source),
     )
-    result = await engine.cycle(read_manifests=True, act=False)
+    result = await cycle_runner.cycle(read_manifests=True, act=False)
     if result.plan is None or result.source is None or problem_of(result):
         return preview_of(result, Lookahead(), records)
     return preview_of(result, look_ahead(result.source, result.plan, records), records)
@@ -120,12 +120,12 @@ class _LastObservation:
     source: PlanInput
     remark: str = ""
 
-    async def observe(self, interest: WantedReads) -> Observed:
+    async def observe(self, wanted: WantedReads) -> Observed:
         """Return the last observation, if it has all data that is needed."""
         known = wanted_reads(self.source.desired)
         leftovers = {service for service, _ in self.source.history.leftovers}
-        is_known = interest.snapshots_of <= known.snapshots_of | leftovers
-        if interest.cluster != known.cluster or not is_known:
+        is_known = wanted.snapshots_of <= known.snapshots_of | leftovers
+        if wanted.cluster != known.cluster or not is_known:
             raise PortError(
                 ErrorKind.NOT_FOUND, "the daemon has not read the data that these manifests need"
             )

@@ -115,8 +115,8 @@ def _orders(before: Status | None, after: Status) -> Iterator[Event]:
     now = {order.id for order in after.orders}
     for order in after.orders:
         if order.id not in old:
-            is_glass = isinstance(order, BreakGlass)
-            kind = EventKind.GLASS_BROKEN if is_glass else EventKind.ORDER_GIVEN
+            is_emergency = isinstance(order, BreakGlass)
+            kind = EventKind.BREAK_GLASS if is_emergency else EventKind.ORDER_GIVEN
             yield _event(after, kind, subject_of(order), order_text(order))
     for order in before.orders:
         if order.id not in now:

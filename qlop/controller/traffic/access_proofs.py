@@ -12,24 +12,26 @@ from qlop.ports import PathProber
 PAUSE = timedelta(seconds=10)
 
 
-async def run(engine: CycleRunner, prober: PathProber, on_proof: Callable[[], None]) -> None:
+async def run(cycle_runner: CycleRunner, prober: PathProber, on_proof: Callable[[], None]) -> None:
     """Probe one service after another, until this is cancelled. Only the active qlop probes."""
-    while engine.executor is not None:
-        await engine.clock.sleep(PAUSE)
-        for status in _due(engine):
-            if status not in _due(engine):
+    while cycle_runner.executor is not None:
+        await cycle_runner.clock.sleep(PAUSE)
+        for status in _due(cycle_runner):
+            if status not in _due(cycle_runner):
                 continue
-            result = await proof.prove(prober, engine.clock, status)
-            if status in _due(engine):  # Otherwise the rules or the guests have changed meanwhile.
-                engine.executor.note([result])
+            result = await proof.prove(prober, cycle_runner.clock, status)
+            if status in _due(
+                cycle_runner
+            ):  # Otherwise the rules or the guests have changed meanwhile.
+                cycle_runner.executor.note([result])
                 on_proof()
 
 
-def _due(engine: CycleRunner) -> list[AccessStatus]:
-    last = engine.last
-    if last is None or not last.status.access or not engine.is_leading():
+def _due(cycle_runner: CycleRunner) -> list[AccessStatus]:
+    last = cycle_runner.last
+    if last is None or not last.status.access or not cycle_runner.is_leading():
         return []
-    changing = engine.history().objects_in_flight
+    changing = cycle_runner.history().objects_in_flight
     return [
         one
         for one in last.status.access

@@ -41,7 +41,7 @@ def interruptions(records: Iterable[JournalRecord]) -> tuple[Interruption, ...]:
     for record in records:
         if isinstance(record, Intended):
             intended[record.action, record.attempt] = record
-        if not isinstance(record, Finished) or record.ending is not Outcome.SUCCEEDED:
+        if not isinstance(record, Finished) or record.outcome is not Outcome.SUCCEEDED:
             continue
         action = intended.get((record.action, record.attempt))
         if action is None:

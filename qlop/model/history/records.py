@@ -172,7 +172,7 @@ class Finished:
     at: datetime
     action: ActionId
     attempt: int
-    ending: Outcome
+    outcome: Outcome
     error: str = ""
     """The kind of error, empty if there was none."""
     message: str = ""

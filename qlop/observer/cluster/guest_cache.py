@@ -38,7 +38,7 @@ class CachedGuest:
 
     ``row`` is its entry in the list of guests. ``applied`` is the number of the read that
     ``config`` comes from, so a slow answer never replaces a later one. ``pending_known`` is true
-    if ``config`` includes pending changes. ``underway`` is true while the guest is read because of
+    if ``config`` includes pending changes. ``is_being_read`` is true while the guest is read because of
     a change. ``failed`` is the number of the last read if it failed. It is 0 after a success or
     another change.
     """
@@ -51,7 +51,7 @@ class CachedGuest:
     applied: int = 0
     snapshots: Reading[tuple[ObservedSnapshot, ...]] = NOT_ASKED
     snapshots_due: bool = False
-    underway: bool = False
+    is_being_read: bool = False
     failed: int = 0
     override: Override | None = None
     guest: ObservedGuest | None = None

@@ -51,7 +51,7 @@ class GuestReader:
         self._stale_power: dict[VmId, StalePower] = {}
         self.suspects = 0
         """How many guests may have changed unnoticed. They are read again, the oldest data first."""
-        self._interest: WantedReads | None = None
+        self._wanted_reads: WantedReads | None = None
         self._reads = 0
         """The number of the last read."""
         self._workers = ReadWorkers(options.concurrency)
@@ -60,7 +60,7 @@ class GuestReader:
         """Continue with the data of another reader, which has been closed."""
         self.memory = memory
         for seen in memory.guests.values():
-            seen.underway = False
+            seen.is_being_read = False
             memory.dirty.add(seen.row.vmid)
             self._reads = max(self._reads, seen.applied, seen.failed)
         memory.removed = True  # So that `renew` builds a new mapping.
@@ -111,18 +111,18 @@ class GuestReader:
         seen = self.memory.find(vmid)
         return seen if seen is not None and self._is_reachable(seen) else None
 
-    async def read_due(self, now: datetime, interest: WantedReads) -> tuple[str, ...]:
+    async def read_due(self, now: datetime, wanted_reads: WantedReads) -> tuple[str, ...]:
         """Read outdated data within the time limit. Return the remaining gaps."""
-        if interest != self._interest:
-            self._interest = interest
+        if wanted_reads != self._wanted_reads:
+            self._wanted_reads = wanted_reads
             for seen in self.memory.guests.values():
-                self._update_interest(seen)
+                self._update_wanted_reads(seen)
         touched = {seen.row.vmid for seen in self._reachable(sorted(self._touched))}
         self._touched = set(touched)
         for vmid in touched:
             self.memory.mark_due(vmid)
             self.memory.mark_snapshots_due(vmid)
-        for vmid in interest.questions.configurations:
+        for vmid in wanted_reads.questions.configurations:
             self.memory.mark_due(vmid)
         self._expire_power(now)
         asked = self._reachable(self._without_power())
@@ -130,16 +130,18 @@ class GuestReader:
             sorted(self.memory.due, key=lambda vmid: (vmid not in touched, vmid))
         )
         jobs = [_job(seen, partial(self._read_power, seen, now)) for seen in asked]
-        fresh = [seen for seen in due if not seen.underway and not seen.failed]
+        fresh = [seen for seen in due if not seen.is_being_read and not seen.failed]
         jobs += [_job(seen, partial(self._read, seen)) for seen in fresh]
         jobs += self._retrying([seen for seen in due if seen.failed])
-        unsure = self._reachable(sorted(interest.reread - self.memory.due))[:REREADS_MAX]
+        rereads = self._reachable(sorted(wanted_reads.reread - self.memory.due))[:REREADS_MAX]
         jobs += [
-            _job(seen, partial(self.read_config, seen)) for seen in unsure if not seen.underway
+            _job(seen, partial(self.read_config, seen))
+            for seen in rereads
+            if not seen.is_being_read
         ]
         if await self._workers.work(jobs, self._options.reading_time):
             return ()
-        late = sum(seen.config_due or seen.underway for seen in due)
+        late = sum(seen.config_due or seen.is_being_read for seen in due)
         text = (
             f"{counted(late, 'guest')} could not be read in time; they are read in the next cycle"
         )
@@ -155,8 +157,8 @@ class GuestReader:
             stale = self._stale_power.get(vmid)
             guest = assemble.guest_of(
                 seen.row,
-                _current(seen.config, due=seen.config_due or seen.underway),
-                _current(seen.snapshots, due=seen.snapshots_due or seen.underway),
+                _current(seen.config, due=seen.config_due or seen.is_being_read),
+                _current(seen.snapshots, due=seen.snapshots_due or seen.is_being_read),
                 override=seen.override,
                 power_known=self._is_reachable(seen) and (stale is None or stale.is_answered),
             )
@@ -219,18 +221,18 @@ class GuestReader:
             seen.config = reading
             if before.options.get("parent") != after.options.get("parent"):
                 self.memory.mark_snapshots_due(vmid)
-        self._update_interest(seen)
+        self._update_wanted_reads(seen)
         self._finish(seen)
 
-    def _update_interest(self, seen: CachedGuest) -> None:
+    def _update_wanted_reads(self, seen: CachedGuest) -> None:
         """Begin or stop reading the snapshots of a guest, as its service needs them."""
         config = _value(seen.config)
         mark = config.mark if config is not None else None
         wanted = (
             mark is not None
-            and self._interest is not None
-            and mark.cluster == self._interest.cluster
-            and mark.service in self._interest.snapshots_of
+            and self._wanted_reads is not None
+            and mark.cluster == self._wanted_reads.cluster
+            and mark.service in self._wanted_reads.snapshots_of
         )
         if wanted and seen.snapshots is NOT_ASKED:
             seen.snapshots = NOT_READ
@@ -294,14 +296,14 @@ class GuestReader:
                 self.memory.dirty.add(seen.row.vmid)
 
     async def _read(self, seen: CachedGuest) -> None:
-        seen.underway = True
+        seen.is_being_read = True
         try:
             if seen.config_due:
                 await self.read_config(seen)
             if seen.snapshots_due and not seen.config_due:
                 await self._read_snapshots(seen)
         finally:
-            seen.underway = False
+            seen.is_being_read = False
             self.memory.dirty.add(seen.row.vmid)
 
     def _note_failure(self, seen: CachedGuest) -> None:
@@ -324,7 +326,7 @@ class GuestReader:
     async def _retry(self, guests: list[CachedGuest]) -> None:
         failures = 0
         for seen in guests:
-            if not seen.underway and seen.failed:
+            if not seen.is_being_read and seen.failed:
                 await self._read(seen)
                 failures += seen.failed > 0
             if failures == FAILURES_MAX:

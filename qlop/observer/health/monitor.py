@@ -97,7 +97,7 @@ class HealthMonitor:
         self._stale = False
         self._source: tuple[Desired, Mapping[VmId, ObservedGuest]] | None = None
 
-    def look(self, desired: Desired, observed: Observed) -> Mapping[VmId, Health]:
+    def health(self, desired: Desired, observed: Observed) -> Mapping[VmId, Health]:
         """Update the list of guests to check, and return the health of all of them.
 
         This is the same object until something changes.

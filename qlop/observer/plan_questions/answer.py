@@ -64,7 +64,7 @@ class AnswerReader:
     async def read_due(
         self,
         now: datetime,
-        interest: WantedReads,
+        wanted_reads: WantedReads,
         guests: frozenset[VmId],
         tasks: tuple[ObservedTask, ...],
         overview: Overview,
@@ -73,7 +73,7 @@ class AnswerReader:
 
         ``guests`` are all existing guests, ``tasks`` are the recent tasks of the cluster.
         """
-        asked = interest.questions
+        asked = wanted_reads.questions
         online = sorted(overview.online)
         await self._guest_tasks.read_due(asked.deleted, online)
         await self._vmid_uses.read_due(

@@ -39,8 +39,8 @@ def check_access(
     drops = content is not None and any(rule["action"] != "ACCEPT" for rule in content.rules)
     if content is not None and drops and not _admits_qlop(source, content):
         yield refused(planned, "lockout", "would lock qlop out")
-    has_consent = planned.impact is Impact.DISCONNECT and is_approved(source, orders, planned)
-    if (is_removal or lost_access.rules_cut_off(change)) and not has_consent:
+    is_allowed = planned.impact is Impact.DISCONNECT and is_approved(source, orders, planned)
+    if (is_removal or lost_access.rules_cut_off(change)) and not is_allowed:
         yield refused(planned, "consent", "lacks a required approval")
     yield from _check_service(source, planned, change)
 

@@ -47,7 +47,7 @@ def check_drains(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             arriving[action.target] += guest.memory_bytes
             if arriving[action.target] > _free_memory(source, action.target):
                 yield refused(planned, "overfull", f"needs more memory than {action.target} has")
-        yield from _check_consent(source, planned, action)
+        yield from _check_approval(source, planned, action)
         if (
             action.node in drained
             and _runs_qlop(source, guest)
@@ -60,7 +60,7 @@ def check_drains(source: PlanInput, plan: Plan) -> Iterator[Finding]:
                 yield refused(switch, "ha-mode", why)
 
 
-def _check_consent(
+def _check_approval(
     source: PlanInput, planned: PlannedAction, action: MigrateGuest
 ) -> Iterator[Finding]:
     guest, orders = source.observed.guests[action.vmid], in_force(source.orders, source.now)

@@ -58,7 +58,7 @@ CONSOLES = frozenset({"vncproxy", "vncshell", "termproxy", "spiceproxy", "spices
 
 _STARTS = frozenset(verb.value for verb, traits in TRAITS.items() if traits.brings_up)
 
-LOOK_AGAIN = timedelta(seconds=10)
+REPLAN_AFTER = timedelta(seconds=10)
 """How soon to plan again if the plan waits for something other than a time."""
 
 
@@ -367,7 +367,7 @@ class PlanBuilder:
         but not immediately, which would never end.
         """
         if at <= self.source.now:
-            at = self.source.now + LOOK_AGAIN
+            at = self.source.now + REPLAN_AFTER
         if self._reconsider_at is None or at < self._reconsider_at:
             self._reconsider_at = at
 

@@ -21,7 +21,7 @@ from qlop.planner.ownership import ownership
 from qlop.planner.ownership.ownership import config_of
 from qlop.planner.preconditions import availability
 
-_UNSETTLED = frozenset(
+_UNCERTAIN = frozenset(
     {Hold.VERIFYING, Hold.HALF_MADE, Hold.MISSING, Hold.IDENTITY_MISMATCH, Hold.JOURNAL_INCOMPLETE}
 )
 """Holds of guests whose identity or last change is not certain."""
@@ -115,7 +115,7 @@ def _plan_hold(builder: PlanBuilder, move: Move) -> Held | None:
         return None
     verdict = builder.verdicts.get(move.name)
     held = held_in(verdict.verdict) if verdict is not None else None
-    if held is not None and held.reason in _UNSETTLED:
+    if held is not None and held.reason in _UNCERTAIN:
         return held
     if (
         move.replica in builder.ownership.successors

@@ -11,7 +11,7 @@ from qlop.model.plan.plan import (
 )
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import MIB
-from qlop.planner.builder.plan_builder import LOOK_AGAIN, PlanBuilder
+from qlop.planner.builder.plan_builder import REPLAN_AFTER, PlanBuilder
 from qlop.planner.drain import homes, move_order
 from qlop.planner.drain.move import Move, is_starting, waiting
 
@@ -23,7 +23,7 @@ BYTES_PER_S = 50 * MIB
 def drains(builder: PlanBuilder, moves: Sequence[Move]) -> tuple[NodeDrain, ...]:
     """Return the nodes that are drained, or whose guests return."""
     if moves:
-        builder.replan_at(builder.source.now + LOOK_AGAIN)
+        builder.replan_at(builder.source.now + REPLAN_AFTER)
     nodes = sorted(builder.capacity.drained | {move.drain for move in moves})
     return tuple(
         _drain(builder, node, [move for move in moves if move.drain == node]) for node in nodes

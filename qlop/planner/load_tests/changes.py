@@ -99,7 +99,7 @@ def _is_exempt(builder: PlanBuilder, want: DesiredGuest, planned: PlannedAction)
     )
 
 
-def withhold(builder: PlanBuilder, change: PlannedAction) -> None:
+def hold_change(builder: PlanBuilder, change: PlannedAction) -> None:
     """Remove a change from the plan. The guest is still started, healed and backed up."""
     want = builder.source.desired.guests[change.action.subject]
     guest, chain = builder.ownership.owned[replica_of(want)], builder.actions.pop(want.name)
@@ -122,7 +122,7 @@ def withhold(builder: PlanBuilder, change: PlannedAction) -> None:
             del builder.awaiting_approval[waiting.id]
 
 
-def withhold_new_guests(builder: PlanBuilder, service: DesiredService) -> list[GuestName]:
+def hold_new_guests(builder: PlanBuilder, service: DesiredService) -> list[GuestName]:
     """Remove the creation of replicas, which would get the untested revision. Return their names."""
     names = [
         name

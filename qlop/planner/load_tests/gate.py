@@ -43,16 +43,18 @@ def plan_tests(builder: PlanBuilder) -> Gate:
     """Remove untested changes from the plan, and plan the next step of their tests."""
     gate, services = Gate(), builder.source.desired.services
     tested = sorted(name for name, one in services.items() if one.load_test and one.guests)
-    withheld = {name: _withhold(builder, gate, services[name]) for name in tested}
+    held_changes = {name: _hold_changes(builder, gate, services[name]) for name in tested}
     if builder.source.runs_load_tests:
         _plan_one(builder, gate)
-    for service, found in withheld.items():
+    for service, found in held_changes.items():
         for name, text in found.items():
             gate.holds[name] = _hold(builder, services[service], text, gate.states.get(service))
     return gate
 
 
-def _withhold(builder: PlanBuilder, gate: Gate, service: DesiredService) -> dict[GuestName, str]:
+def _hold_changes(
+    builder: PlanBuilder, gate: Gate, service: DesiredService
+) -> dict[GuestName, str]:
     """Remove the changes of a service that must wait, and return them as texts."""
     found = dict(changes.find(builder, service))
     due, verdict = due_test(builder, service, found), _verdict(builder, service)
@@ -69,8 +71,8 @@ def _withhold(builder: PlanBuilder, gate: Gate, service: DesiredService) -> dict
             return {}
         in_production.fail_trial(builder, service, verdict)
     for change in found.values():
-        changes.withhold(builder, change)
-    new = changes.withhold_new_guests(builder, service) if found else []
+        changes.hold_change(builder, change)
+    new = changes.hold_new_guests(builder, service) if found else []
     return {name: changes.text(one) for name, one in found.items()} | dict.fromkeys(
         new, "a new guest"
     )

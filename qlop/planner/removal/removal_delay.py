@@ -3,7 +3,7 @@
 from qlop.model.ids import ReplicaId
 from qlop.model.local_time import local_text
 from qlop.model.plan.verdict import Held, Hold
-from qlop.planner.builder.plan_builder import LOOK_AGAIN, PlanBuilder
+from qlop.planner.builder.plan_builder import REPLAN_AFTER, PlanBuilder
 
 
 def hold(builder: PlanBuilder, replica: ReplicaId) -> Held | None:
@@ -15,7 +15,7 @@ def hold(builder: PlanBuilder, replica: ReplicaId) -> Held | None:
     if reads.is_settled(replica, policy.prune.settle):
         return None
     builder.awaits_manifests = True
-    soon, due = builder.source.now + LOOK_AGAIN, reads.counts_at(replica, policy.prune.settle)
+    soon, due = builder.source.now + REPLAN_AFTER, reads.counts_at(replica, policy.prune.settle)
     if reads.busy:
         builder.replan_at(soon)
         return Held(

@@ -13,7 +13,7 @@ from qlop.planner.builder.proposal import replica_of
 from qlop.planner.preconditions.readiness import condition_of
 from qlop.planner.traffic.balancer_guest import BalancerGuest, name_of
 
-LOOK_AGAIN = timedelta(seconds=1)
+REPLAN_AFTER = timedelta(seconds=1)
 """How often the requests of a drained guest are counted."""
 
 
@@ -37,7 +37,7 @@ def hold(
     if is_serving:
         return _last_server(builder, balancer, replica)
     if slot is not None and slot.requests and slot.age_s < route.drain_timeout.total_seconds():
-        builder.replan_at(builder.source.now + LOOK_AGAIN)
+        builder.replan_at(builder.source.now + REPLAN_AFTER)
         return _waiting(f"The guest still answers requests from {name} (publish.drainTimeout).")
     return None
 

@@ -21,7 +21,7 @@ FAILURES_OPEN = 3
 class _Endpoint:
     authority: str
     failures: int = 0
-    rests_until: float = 0.0
+    paused_until: float = 0.0
     error: str = ""
     """The last error, empty after an answer."""
     lacked_quorum_at: float = -math.inf
@@ -45,11 +45,11 @@ class Endpoints:
         usable = [
             endpoint
             for endpoint in self._all.values()
-            if endpoint.rests_until <= now or endpoint.failures < FAILURES_OPEN
+            if endpoint.paused_until <= now or endpoint.failures < FAILURES_OPEN
         ]
         usable.sort(
             key=lambda endpoint: (
-                max(endpoint.rests_until, now),
+                max(endpoint.paused_until, now),
                 endpoint.lacked_quorum_at,
                 endpoint.failures > 0,
                 endpoint.authority != self._last_answered,
@@ -62,14 +62,14 @@ class Endpoints:
         endpoint = self._all[authority]
         if endpoint.failures < FAILURES_OPEN:
             return False
-        endpoint.rests_until = now + timeout_s
+        endpoint.paused_until = now + timeout_s
         return True
 
     def answered(self, authority: str) -> bool:
         """Note that an endpoint has answered. Return whether this closes the circuit."""
         was_open = self._is_open()
         endpoint = self._all[authority]
-        endpoint.failures, endpoint.rests_until, endpoint.error = 0, 0.0, ""
+        endpoint.failures, endpoint.paused_until, endpoint.error = 0, 0.0, ""
         self._last_answered = authority
         return was_open
 
@@ -77,8 +77,8 @@ class Endpoints:
         """Note that an endpoint has not answered. Return whether this opens the circuit."""
         was_open = self._is_open()
         endpoint = self._all[authority]
-        rest_s = min(REST_MAX_S, REST_FIRST_S * 2 ** min(endpoint.failures, 10))
-        endpoint.rests_until = now + rest_s
+        pause_s = min(REST_MAX_S, REST_FIRST_S * 2 ** min(endpoint.failures, 10))
+        endpoint.paused_until = now + pause_s
         endpoint.failures += 1
         endpoint.error = error
         return self._is_open() and not was_open
@@ -92,7 +92,7 @@ class Endpoints:
 
     def reopens_in_s(self, now: float) -> float:
         """Return the time until a call is sent again while the circuit is open."""
-        return max(0.0, min(endpoint.rests_until for endpoint in self._all.values()) - now)
+        return max(0.0, min(endpoint.paused_until for endpoint in self._all.values()) - now)
 
     def errors(self) -> str:
         """Return the errors of all endpoints that did not answer."""

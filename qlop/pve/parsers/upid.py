@@ -37,8 +37,8 @@ class UpidParts:
         The id is ``102-scsi2>101-scsi0`` if guest 102 gives a disk to guest 101
         (``move_vm_disk`` in PVE/API2/Qemu.pm). Then the task belongs to guest 102.
         """
-        giver, arrow, _ = self.subject.partition(">")
-        return vmid_of(giver.partition("-")[0] if arrow else giver)
+        source, arrow, _ = self.subject.partition(">")
+        return vmid_of(source.partition("-")[0] if arrow else source)
 
 
 def parse_upid(text: str) -> UpidParts | None:

@@ -13,18 +13,18 @@ from qlop.render.formats.line import Line, Span, Tone, line, table
 
 def summary_rows(dumps: Sequence[DumpStatus], now: datetime) -> list[tuple[Span, ...]]:
     """Return a row for each server: the age of the newest verified dump, and the current problem."""
-    return [(Span(one.name, Tone.STRONG), _age(one, now), _trouble(one)) for one in dumps]
+    return [(Span(one.name, Tone.STRONG), _age(one, now), _problem(one)) for one in dumps]
 
 
 def dumps_lines(dumps: Sequence[DumpStatus], now: datetime) -> list[Line]:
     """Return all dumps of each server, the newest first."""
     lines: list[Line] = []
     for status in dumps:
-        trouble = _trouble(status)
+        problem = _problem(status)
         lines.append(
             line(Span(status.name, Tone.STRONG), f" ({status.guest}): ", _age(status, now))
         )
-        lines += [line("  ", trouble)] if trouble.text else []
+        lines += [line("  ", problem)] if problem.text else []
         lines += [line("  ", Span(remark, Tone.WARN)) for remark in status.remarks]
         lines += table([_row(one, status.zone) for one in reversed(status.dumps)], indent="  ")
         lines.append(line())
@@ -44,7 +44,7 @@ def _age(status: DumpStatus, now: datetime) -> Span:
     return Span(text, Tone.GOOD)
 
 
-def _trouble(status: DumpStatus) -> Span:
+def _problem(status: DumpStatus) -> Span:
     if status.doing:
         return Span(status.doing, Tone.CHANGE)
     if status.problem:

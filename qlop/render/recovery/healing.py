@@ -87,7 +87,7 @@ def judged_cases(records: Iterable[JournalRecord]) -> tuple[JudgedCase, ...]:
                 sent[record.action, record.attempt] = record
             case Finished():
                 intended = sent.pop((record.action, record.attempt), None)
-                if intended is None or record.ending is Outcome.SUPERSEDED:
+                if intended is None or record.outcome is Outcome.SUPERSEDED:
                     continue
                 if intended.replica not in current:
                     current[intended.replica] = len(cases)

@@ -46,7 +46,7 @@ async def test_apply_ends_when_all_guests_are_converged() -> None:
 
     applied = await run(script)
 
-    assert (applied.ending, script.cycles) == (ApplyState.CONVERGED, 3)
+    assert (applied.state, script.cycles) == (ApplyState.CONVERGED, 3)
     assert text(applied) == "converged: 1/1 guests\n"
 
 
@@ -55,7 +55,7 @@ async def test_held_guest_is_shown_with_its_remedy() -> None:
 
     applied = await run(Script(results=[result(held, subject(Converged()))]))
 
-    assert applied.ending is ApplyState.HELD
+    assert applied.state is ApplyState.HELD
     assert text(applied) == (
         "held: apm: no node has 24GiB of memory left; not creating it\n"
         "  remedy: lower spec.memory, or add a node\n"
@@ -69,7 +69,7 @@ async def test_apply_waits_for_a_lock_for_90_seconds() -> None:
 
     applied = await run(script)
 
-    assert (applied.ending, script.cycles) == (ApplyState.HELD, 10)
+    assert (applied.state, script.cycles) == (ApplyState.HELD, 10)
 
 
 async def test_repeated_failure_is_shown_with_the_message_of_pve() -> None:
@@ -79,7 +79,7 @@ async def test_repeated_failure_is_shown_with_the_message_of_pve() -> None:
 
     applied = await run(Script(results=[result(backing_off, history=history)]))
 
-    assert applied.ending is ApplyState.FAILED
+    assert applied.state is ApplyState.FAILED
     assert text(applied) == "failed: web-1: no such disk\nconverged: 0/1 guests\n"
 
 
@@ -90,7 +90,7 @@ async def test_invalid_manifests_end_apply_at_once() -> None:
 
     applied = await run(Script(results=[blind]))
 
-    assert applied.ending is ApplyState.FAILED
+    assert applied.state is ApplyState.FAILED
     assert "error: a tab [x]" in text(applied)
     assert "stalled: no good manifests" in text(applied)
 
@@ -98,7 +98,7 @@ async def test_invalid_manifests_end_apply_at_once() -> None:
 async def test_exception_in_a_cycle_ends_apply() -> None:
     applied = await run(Script(results=[GOOD], crash=ValueError("boom")))
 
-    assert (applied.ending, text(applied)) == (ApplyState.FAILED, "error: ValueError: boom\n")
+    assert (applied.state, text(applied)) == (ApplyState.FAILED, "error: ValueError: boom\n")
 
 
 async def test_plan_file_is_carried_out(tmp_path: Path) -> None:
@@ -107,7 +107,7 @@ async def test_plan_file_is_carried_out(tmp_path: Path) -> None:
 
     applied = await run(script, plan_file.read(tmp_path / "plan"))
 
-    assert applied.ending is ApplyState.CONVERGED
+    assert applied.state is ApplyState.CONVERGED
     assert script.started == [planned.id for planned in worlds.PLAN.actions]
 
 
@@ -119,7 +119,7 @@ async def test_action_that_is_not_in_the_plan_file_is_not_done(tmp_path: Path) -
 
     applied = await run(script, plan_file.read(tmp_path / "plan"))
 
-    assert (applied.ending, script.cycles) == (ApplyState.HELD, 2)
+    assert (applied.state, script.cycles) == (ApplyState.HELD, 2)
     assert text(applied) == (
         "not in the plan, so not done: start db (10002) on pve1\nconverged: 0/1 guests\n"
     )
@@ -136,7 +136,7 @@ async def test_apply_waits_for_actions_in_the_plan_file_beside_other_actions(
 
     applied = await run(script, plan_file.read(tmp_path / "plan"))
 
-    assert (applied.ending, script.cycles) == (ApplyState.CONVERGED, 5)
+    assert (applied.state, script.cycles) == (ApplyState.CONVERGED, 5)
 
 
 async def test_outdated_plan_file_is_refused(tmp_path: Path) -> None:
@@ -146,7 +146,7 @@ async def test_outdated_plan_file_is_refused(tmp_path: Path) -> None:
 
     applied = await run(script, plan_file.read(tmp_path / "plan"))
 
-    assert applied.ending is ApplyState.FAILED
+    assert applied.state is ApplyState.FAILED
     assert script.started == []
     assert text(applied).startswith(
         "refused: the cluster or the manifests have changed since this plan was made\n  needed now: clone template 9000"

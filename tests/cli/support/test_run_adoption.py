@@ -14,12 +14,12 @@ from qlop.model.history.records import EXPECTS_OWNER, OURS, UNMANAGED, JournalRe
 from qlop.model.ids import VmId
 from qlop.observer.cluster.change_log import ChangeLog
 from qlop.observer.cluster.guest_cache import GuestCache
-from qlop.observer.observer import Knowledge
+from qlop.observer.observer import ObserverCache
 from tests import builders as b
 from tests.cli.scripts import Script, result
 
 VMIDS = tuple(VmId(100 + number) for number in range(20))
-KNOWLEDGE = Knowledge(guests=GuestCache(), events=ChangeLog())
+CACHE = ObserverCache(guests=GuestCache(), events=ChangeLog())
 INTENDED = b.intended(Verb.CONFIGURE, vmid=100, expects={EXPECTS_OWNER: OURS})
 FINISHED = b.finished(Verb.CONFIGURE)
 
@@ -31,7 +31,7 @@ def order(counts: dict[int, int]) -> MarkOrder:
         owner=OURS,
         at=INTENDED.at,
         done=lambda result: frozenset(VMIDS[: counts[id(result)]]),
-        knowledge=KNOWLEDGE,
+        cache=CACHE,
     )
 
 
@@ -48,7 +48,7 @@ async def test_adoption_continues_while_it_makes_progress() -> None:
 
     assert outcome.done == set(VMIDS)
     assert shown[-1] == len(VMIDS)
-    assert script.observer.learned == [KNOWLEDGE]
+    assert script.observer.learned == [CACHE]
 
 
 async def test_adoption_ends_after_a_minute_without_progress() -> None:
@@ -78,7 +78,7 @@ async def test_progress_of_a_daemon_is_read_from_its_journal() -> None:
     [
         pytest.param([INTENDED, FINISHED], {100}, id="written"),
         pytest.param([INTENDED], set(), id="in-flight"),
-        pytest.param([INTENDED, replace(FINISHED, ending=Outcome.FAILED)], set(), id="failed"),
+        pytest.param([INTENDED, replace(FINISHED, outcome=Outcome.FAILED)], set(), id="failed"),
         pytest.param([FINISHED], set(), id="another-action"),
         pytest.param(
             [replace(INTENDED, expects={EXPECTS_OWNER: UNMANAGED}), FINISHED], set(), id="released"

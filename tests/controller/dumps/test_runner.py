@@ -135,8 +135,8 @@ async def test_failed_dump_is_repeated_with_growing_pauses_and_reported_once() -
     done = await here.after(50)
 
     assert done == [("TakeDump", 0), ("TakeDump", 15), ("TakeDump", 45), ("VerifyDump", 45)]
-    told = [event.message for event in here.events if event.kind is EventKind.DUMP_FAILED]
-    assert told == ["disk full"]
+    messages = [event.message for event in here.events if event.kind is EventKind.DUMP_FAILED]
+    assert messages == ["disk full"]
 
 
 async def test_test_that_failed_does_not_delay_the_next_dump() -> None:

@@ -15,7 +15,7 @@ from qlop.model.observed.state import Observed
 from qlop.planner import planner
 from qlop.render.action import action_text
 from tests import builders as b
-from tests.planner import asking
+from tests.planner import change_policies
 
 DB = b.desired_guest("db", snapshots=Snapshots(keep=("accepted",), memory=True))
 WEB = b.desired_guest("web")
@@ -78,10 +78,10 @@ def test_action_that_needs_a_person_is_not_predicted() -> None:
 
 
 def test_action_in_a_maintenance_window_is_not_predicted() -> None:
-    policy = asking.saying(reboot=asking.WINDOW)
-    want = asking.want(policy, asking.SHUT, options=asking.CORES)
+    policy = change_policies.saying(reboot=change_policies.WINDOW)
+    want = change_policies.want(policy, change_policies.SHUT, options=change_policies.CORES)
     notes, board = signed_description("", b.mark()), b.mark().hardware_id.replace(":", "=")
-    guest = asking.having(cores="2", description=notes, smbios1=board)
+    guest = change_policies.having(cores="2", description=notes, smbios1=board)
     have = b.observed(b.template(), guest)
     plan = planner.plan(b.plan_input(b.desired(want), have))
 

@@ -22,7 +22,7 @@ HAVE = b.observed(b.template(), b.guest(b.WEB_VMID, config=b.config(b.mark())))
 
 
 async def run_cycle(setup: Setup) -> CycleResult:
-    return await setup.engine.cycle(read_manifests=True, act=False)
+    return await setup.cycle_runner.cycle(read_manifests=True, act=False)
 
 
 async def test_active_manifests_have_the_plan_of_the_daemon() -> None:
@@ -67,7 +67,7 @@ async def test_preview_reads_and_changes_nothing() -> None:
         [],
         [],
     )
-    assert setup.engine.last is last
+    assert setup.cycle_runner.last is last
 
 
 async def test_order_from_after_the_last_cycle_applies() -> None:

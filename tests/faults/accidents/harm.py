@@ -66,7 +66,7 @@ class HarmDetector(Invariants):
             self._check_interruption(guest, mark[2], what)
 
     @override
-    def look(self, result: CycleResult) -> None:
+    def record_cycle(self, result: CycleResult) -> None:
         """Remember which guests run."""
         self._note_running()
 

@@ -199,8 +199,8 @@ class _Watch(HarmDetector):
         self._read = len(self._records)
 
     @override
-    def look(self, result: CycleResult) -> None:
-        super().look(result)
+    def record_cycle(self, result: CycleResult) -> None:
+        super().record_cycle(result)
         names = {one.name: one.vmid for one in result.status.subjects}
         bad = {one.guest for one in result.status.backups if one.state not in HARMLESS}
         self.month.alerted = frozenset(vmid for name in bad if (vmid := names.get(name)))

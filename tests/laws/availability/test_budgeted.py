@@ -208,8 +208,8 @@ def test_budgets_are_kept_during_failures(world: World, data: st.DataObject) -> 
                 check_taken(time, [planned])
             time.begin(planned, is_listed=data.draw(st.booleans()))
         elif what == "end" and in_flight:
-            ending = data.draw(st.sampled_from([Outcome.SUCCEEDED, Outcome.FAILED]))
-            time.end(data.draw(st.sampled_from(in_flight)), ending)
+            outcome = data.draw(st.sampled_from([Outcome.SUCCEEDED, Outcome.FAILED]))
+            time.end(data.draw(st.sampled_from(in_flight)), outcome)
         elif owned := sorted(
             guest.vmid for guest in time.owned().values() if guest.name not in time.in_flight
         ):

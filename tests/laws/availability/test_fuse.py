@@ -22,7 +22,7 @@ COUNTER = CaseCounter()
 
 
 def check(world: World, plan: Plan) -> None:
-    """Check that a plan disrupts no more guests than allowed, and none if the fuse is blown."""
+    """Check that a plan disrupts no more guests than allowed, and none if the fuse has tripped."""
     disrupted = {
         planned.action.vmid
         for planned in plan.actions
@@ -34,21 +34,21 @@ def check(world: World, plan: Plan) -> None:
     }
     fuse = world.desired.cluster.policy.fuse
     owned = sum(is_ours(guest, world) for guest in world.observed.guests.values())
-    blown = [
+    tripped = [
         one
         for one in plan.verdicts.values()
         if isinstance(one.verdict, Held) and one.verdict.reason is Hold.FUSE
     ]
 
     assert len(disrupted) <= max(fuse.guests, int(fuse.share * owned))
-    assert not (blown and plan.actions)
+    assert not (tripped and plan.actions)
     COUNTER.note("disrupted", when=bool(disrupted))
-    COUNTER.note("blown", when=bool(blown))
+    COUNTER.note("tripped", when=bool(tripped))
 
 
 @pytest.mark.slow  # draws three times as many worlds as others
 @pytest.mark.timeout(120)
-@requires_cases(COUNTER, disrupted=2, blown=1)
+@requires_cases(COUNTER, disrupted=2, tripped=1)
 @given(worlds())
 @MORE_EXAMPLES
 def test_plan_disrupts_no_more_guests_than_the_fuse_allows(world: World) -> None:

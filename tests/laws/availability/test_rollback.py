@@ -160,7 +160,7 @@ def check_disks(trial: TrialRun) -> Iterator[str]:
         (one.action, one.attempt): one for one in trial.new_records() if isinstance(one, Intended)
     }
     for record in trial.new_records():
-        if not isinstance(record, Finished) or record.ending is not Outcome.SUCCEEDED:
+        if not isinstance(record, Finished) or record.outcome is not Outcome.SUCCEEDED:
             continue
         action = intended.get((record.action, record.attempt))
         if action is not None and action.verb is Verb.ROLLBACK:
@@ -229,8 +229,8 @@ def report(trial: TrialRun) -> list[str]:
         match record:
             case Intended():
                 events.append(f"{at:.1f} {record.summary} ({record.role.value})")
-            case Finished() if record.ending is not Outcome.SUCCEEDED:
-                events.append(f"{at:.1f} {record.action}: {record.ending.value} {record.message}")
+            case Finished() if record.outcome is not Outcome.SUCCEEDED:
+                events.append(f"{at:.1f} {record.action}: {record.outcome.value} {record.message}")
             case TrialJudged():
                 events.append(f"{at:.1f} {record.subject}: {record.result.value} {record.reason}")
             case _:
@@ -241,8 +241,8 @@ def report(trial: TrialRun) -> list[str]:
 def count(trial: TrialRun) -> None:
     """Count the cases that occurred."""
     judged = {one.result for one in judgments(trial)}
-    for judgment in TrialResult:
-        COUNTER.note(judgment.value, when=judgment in judged)
+    for result in TrialResult:
+        COUNTER.note(result.value, when=result in judged)
     COUNTER.note("disks", when=any(call.endswith("/rollback") for call in sent(trial)))
     COUNTER.note("killed", when=bool(trial.case.kills) and bool(judged))
     COUNTER.note("was_disrupted", when=bool(trial.disrupted) and bool(judged))

@@ -92,9 +92,9 @@ class ExistingCluster:
     async def _look(self) -> Observed:
         clock = VirtualClock(datetime.fromtimestamp(self.lab.now, UTC))
         observer = Observer(InProcessApi(self.lab.cluster, clock), clock)
-        interest = WantedReads(cluster=ClusterName("hospital"), snapshots_of=frozenset())
+        wanted = WantedReads(cluster=ClusterName("hospital"), snapshots_of=frozenset())
         for _ in range(10):
-            seen = await observer.observe(interest)
+            seen = await observer.observe(wanted)
             if all(isinstance(guest.config, Known) for guest in seen.guests.values()):
                 self.lab.now = clock.now().timestamp()
                 return seen

@@ -11,7 +11,7 @@ from qlop.model.ids import VmId
 from qlop.model.observed.reading import Absent, Known, Reading, Unknown
 from qlop.planner import planner
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 from tests.strategies.worlds import World, worlds
 
 NO_QUORUM: list[Reading[bool]] = [Known(value=False), Unknown("no answer"), Absent()]
@@ -79,6 +79,6 @@ def test_locked_or_busy_guest_is_not_changed(world: World) -> None:
 @pytest.mark.parametrize("gap", [(), ("pve2: no answer",)])
 def test_hold_names_what_could_not_be_read(gap: tuple[str, ...]) -> None:
     want = b.desired(b.desired_guest())
-    plan = look.plan_of(want, b.observed(complete=False, gaps=gap))
+    plan = planning.plan_of(want, b.observed(complete=False, gaps=gap))
 
-    assert (gap[0] if gap else "was not answered") in look.held(plan).message
+    assert (gap[0] if gap else "was not answered") in planning.held(plan).message

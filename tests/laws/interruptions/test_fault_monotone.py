@@ -56,17 +56,17 @@ def test_less_information_never_causes_more_actions(world: World, data: st.DataO
 
     complete, partial = planner.plan(world.source), planner.plan(less_seen.source)
 
-    if _is_fuse_blown(complete):
+    if _is_fuse_tripped(complete):
         assert not {verb for _, verb in _actions(partial)} & DISRUPTIONS
     else:
         assert _actions(partial) <= _actions(complete) | _short_of_room(complete)
 
 
 DISRUPTIONS = frozenset({"destroy", "shutdown", "reboot"})
-"""A blown fuse holds all actions. If fewer disruptions are visible, the others may continue."""
+"""A tripped fuse holds all actions. If fewer disruptions are visible, the others may continue."""
 
 
-def _is_fuse_blown(plan: Plan) -> bool:
+def _is_fuse_tripped(plan: Plan) -> bool:
     verdicts = [one.verdict for one in plan.verdicts.values()]
     return any(isinstance(one, Held) and one.reason is Hold.FUSE for one in verdicts)
 

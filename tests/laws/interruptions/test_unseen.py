@@ -30,12 +30,12 @@ VERBS = tuple(verb for verb in GUEST_VERBS if verb not in CREATING)
 @pytest.mark.timeout(60)  # generates twice as many worlds as it uses
 @given(worlds(), st.sampled_from(VERBS), st.sampled_from(FINAL), st.data())
 def test_guest_is_held_until_it_was_read_after_its_action(
-    world: World, verb: Verb, ending: Outcome, data: st.DataObject
+    world: World, verb: Verb, outcome: Outcome, data: st.DataObject
 ) -> None:
     subjects = sorted(_ours(world).items())
     assume(subjects)
     name, vmid = data.draw(st.sampled_from(subjects))
-    records = _records(world, name, vmid, verb, ending)
+    records = _records(world, name, vmid, verb, outcome)
     late = replace(world, records=(*world.records, *records)).source
     seen = replace(late, history=as_of_observation(late.history, world.observed.taken_at))
 
@@ -66,7 +66,7 @@ def _ours(world: World) -> dict[GuestName, VmId]:
 
 
 def _records(
-    world: World, name: GuestName, vmid: VmId, verb: Verb, ending: Outcome
+    world: World, name: GuestName, vmid: VmId, verb: Verb, outcome: Outcome
 ) -> tuple[JournalRecord, ...]:
     want = world.desired.guests[name]
     action = ActionId(f"{name}/{verb.value}/f00d")
@@ -79,7 +79,7 @@ def _records(
     return (
         begun,
         Dispatched(at=b.NOW, action=action, attempt=1, upid=None),
-        Finished(at=ENDED, action=action, attempt=1, ending=ending),
+        Finished(at=ENDED, action=action, attempt=1, outcome=outcome),
     )
 
 

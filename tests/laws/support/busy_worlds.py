@@ -212,12 +212,12 @@ class RunningWorld:
         if is_listed and takes_down(planned.action):
             self.set_guest(replace(before, power=Power.STOPPED))
 
-    def end(self, subject: GuestName, ending: Outcome) -> None:
+    def end(self, subject: GuestName, outcome: Outcome) -> None:
         """End an action. If it fails, its guest stays as it is listed."""
         planned, before = self.in_flight.pop(subject)
-        finished = Finished(at=b.NOW, action=planned.id, attempt=1, ending=ending, error="x")
+        finished = Finished(at=b.NOW, action=planned.id, attempt=1, outcome=outcome, error="x")
         self.world = replace(self.world, records=(*self.world.records, finished))
-        if ending is Outcome.SUCCEEDED:
+        if outcome is Outcome.SUCCEEDED:
             self.set_guest(before)
             self.world = replace(self.world, observed=done(self.world.observed, planned))
 

@@ -130,7 +130,7 @@ class Simulation:
         status = self.last.status if self.last is not None else None
         subjects = status.subjects if status is not None else ()
         done = [
-            f"{one.action}: {one.ending.value} {one.message}"
+            f"{one.action}: {one.outcome.value} {one.message}"
             for one in self.records
             if isinstance(one, Finished)
         ]

@@ -237,7 +237,7 @@ class TrialRun:
                 await self._snapshot(index, name)
         await simulation.run(min_s=40)
         simulation.timeout_s = TIMEOUT_S
-        simulation.watch = self._note_judgment
+        simulation.watch = self._note_result
         self.begun, self.began_s = len(simulation.records), VirtualClock().now().timestamp()
         simulation.desired = case.desired(RISKY)
         async with asyncio.TaskGroup() as group:
@@ -272,7 +272,7 @@ class TrialRun:
         left_s = self.began_s + DISRUPTIONS_S + 20 - VirtualClock().now().timestamp()
         self.rested = await self.simulation.run(min_s=left_s)
 
-    def _note_judgment(self, record: JournalRecord) -> None:
+    def _note_result(self, record: JournalRecord) -> None:
         if isinstance(record, TrialJudged):
             now = VirtualClock().now().timestamp()
             self.simulation.cluster.advance(now)

@@ -55,7 +55,7 @@ def after(world: World, planned: PlannedAction) -> World:
     lived = (
         intended,
         Dispatched(at=b.NOW, action=planned.id, attempt=attempt, upid=None),
-        Finished(at=b.NOW, action=planned.id, attempt=attempt, ending=Outcome.SUCCEEDED),
+        Finished(at=b.NOW, action=planned.id, attempt=attempt, outcome=Outcome.SUCCEEDED),
     )
     return replace(
         world,

@@ -20,7 +20,7 @@ def done(
     begin_s: float,
     took_s: float,
     *,
-    ending: Outcome = Outcome.SUCCEEDED,
+    outcome: Outcome = Outcome.SUCCEEDED,
     impact: Impact = Impact.NONE,
 ) -> tuple[JournalRecord, ...]:
     """Return the records of an action on a guest."""
@@ -30,7 +30,7 @@ def done(
         worlds.INTENDED, at=at, action=action, verb=verb, subject=WEB, impact=impact
     )
     end = at + timedelta(seconds=took_s)
-    return intended, Finished(at=end, action=action, attempt=intended.attempt, ending=ending)
+    return intended, Finished(at=end, action=action, attempt=intended.attempt, outcome=outcome)
 
 
 @pytest.mark.parametrize(
@@ -44,7 +44,7 @@ def done(
         ),
         pytest.param(done(Verb.START, 0, 9), [], id="guest-was-stopped-before"),
         pytest.param(done(Verb.SHUTDOWN, 0, 9), [], id="not-started-yet"),
-        pytest.param(done(Verb.REBOOT, 0, 40, ending=Outcome.FAILED), [], id="failed"),
+        pytest.param(done(Verb.REBOOT, 0, 40, outcome=Outcome.FAILED), [], id="failed"),
         pytest.param(done(Verb.MIGRATE, 0, 40, impact=Impact.HOT), [], id="live-migration"),
         pytest.param(done(Verb.MIGRATE, 0, 40, impact=Impact.DOWNTIME), [40], id="restart"),
         pytest.param(done(Verb.REBOOT, 0, -5), [0], id="clock-set-back"),

@@ -39,9 +39,9 @@ def sent(verb: Verb = Verb.START, upid: Upid | None = UPID, attempt: int = 1) ->
 
 
 def ended(
-    verb: Verb = Verb.START, ending: Outcome = Outcome.SUCCEEDED, attempt: int = 1
+    verb: Verb = Verb.START, outcome: Outcome = Outcome.SUCCEEDED, attempt: int = 1
 ) -> Finished:
-    return replace(b.finished(verb, attempt=attempt), ending=ending)
+    return replace(b.finished(verb, attempt=attempt), outcome=outcome)
 
 
 @pytest.mark.parametrize(
@@ -55,25 +55,25 @@ def ended(
             [START, sent(upid=None)], Inflight(intended=START, dispatched=True), id="done-at-once"
         ),
         pytest.param(
-            [START, ended(ending=Outcome.UNKNOWN)],
+            [START, ended(outcome=Outcome.UNKNOWN)],
             Inflight(intended=START, ambiguous=True, doubtful_since=b.NOW),
             id="answer-lost",
         ),
         pytest.param(
-            [START, sent(), ended(ending=Outcome.UNKNOWN)],
+            [START, sent(), ended(outcome=Outcome.UNKNOWN)],
             Inflight(
                 intended=START, upid=UPID, dispatched=True, ambiguous=True, doubtful_since=b.NOW
             ),
             id="end-of-the-task-lost",
         ),
         pytest.param(
-            [START, ended(ending=Outcome.UNKNOWN), sent()],
+            [START, ended(outcome=Outcome.UNKNOWN), sent()],
             Inflight(intended=START, upid=UPID, dispatched=True),
             id="task-found-later",
         ),
         pytest.param([START, sent(), ended()], None, id="succeeded"),
-        pytest.param([START, ended(ending=Outcome.FAILED)], None, id="failed"),
-        pytest.param([START, ended(ending=Outcome.SUPERSEDED)], None, id="not-sent"),
+        pytest.param([START, ended(outcome=Outcome.FAILED)], None, id="failed"),
+        pytest.param([START, ended(outcome=Outcome.SUPERSEDED)], None, id="not-sent"),
         pytest.param([START, sent(), ended(attempt=2)],
                      Inflight(intended=START, upid=UPID, dispatched=True),
                      id="another-attempt-ended"),
@@ -131,7 +131,7 @@ OTHER = "web/start/beef"
             [
                 *attempt(1, succeeded=False),
                 b.intended(attempt=2),
-                ended(attempt=2, ending=Outcome.SUPERSEDED),
+                ended(attempt=2, outcome=Outcome.SUPERSEDED),
             ],
             {"web/start/f00d": failed(1)},
             id="then-not-sent",
@@ -282,7 +282,7 @@ WRITE = [b.intended(Verb.CONFIGURE, expects={"cloud-init": "changed"}), ended(Ve
         pytest.param([*WRITE, b.intended(Verb.REGENERATE), ended(Verb.REGENERATE)], False,
                      id="drive-written"),
         pytest.param([*WRITE, START, ended()], False, id="started"),
-        pytest.param([*WRITE, START, ended(ending=Outcome.FAILED)], True, id="not-started"),
+        pytest.param([*WRITE, START, ended(outcome=Outcome.FAILED)], True, id="not-started"),
         pytest.param([*WRITE, b.intended(Verb.REBOOT), ended(Verb.REBOOT)], False, id="rebooted"),
         pytest.param([*WRITE, b.intended(Verb.DESTROY), ended(Verb.DESTROY)], False,
                      id="destroyed"),
@@ -302,7 +302,7 @@ def test_number_of_attempts_is_from_the_journal() -> None:
     assert fold([b.intended(attempt=7)]).attempts == {ActionId("web/start/f00d"): 7}
 
 
-ENDINGS = st.sampled_from(Outcome)
+OUTCOMES = st.sampled_from(Outcome)
 
 
 @st.composite
@@ -320,11 +320,11 @@ def journals(draw: st.DrawFn) -> list[JournalRecord]:
         records.append(record)
         if draw(st.booleans()):
             records.append(Dispatched(at=b.NOW, action=record.action, attempt=number, upid=UPID))
-        ending = draw(ENDINGS)
+        outcome = draw(OUTCOMES)
         records.append(
-            Finished(at=b.NOW, action=record.action, attempt=number, ending=ending, error="x")
+            Finished(at=b.NOW, action=record.action, attempt=number, outcome=outcome, error="x")
         )
-        if ending is Outcome.UNKNOWN:
+        if outcome is Outcome.UNKNOWN:
             open_until_ended.add(service)
     return records
 
@@ -353,7 +353,7 @@ def test_ended_action_is_never_in_flight(records: list[JournalRecord]) -> None:
         ended_ones = {
             (record.action, record.attempt)
             for record in records[:cut]
-            if isinstance(record, Finished) and record.ending is not Outcome.UNKNOWN
+            if isinstance(record, Finished) and record.outcome is not Outcome.UNKNOWN
         }
         for in_flight in history.inflight.values():
             assert (in_flight.intended.action, in_flight.intended.attempt) not in ended_ones
@@ -368,7 +368,7 @@ def test_nothing_is_in_flight_after_all_actions_ended(
             at=b.NOW,
             action=in_flight.intended.action,
             attempt=in_flight.intended.attempt,
-            ending=Outcome.FAILED,
+            outcome=Outcome.FAILED,
         )
         for in_flight in fold(records).inflight.values()
     ]

@@ -118,7 +118,7 @@ class MonitorSetup:
         return self.health(number).condition
 
     def health(self, number: int = 1) -> Health:
-        return self.monitor.look(self.desired, self.observed)[VmId(10000 + number)]
+        return self.monitor.health(self.desired, self.observed)[VmId(10000 + number)]
 
     def power(self, power: Power) -> None:
         guests = {vmid: replace(one, power=power) for vmid, one in self.observed.guests.items()}
@@ -126,7 +126,7 @@ class MonitorSetup:
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
-        self.monitor.look(self.desired, self.observed)
+        self.monitor.health(self.desired, self.observed)
         task = asyncio.create_task(self.monitor.run())
         try:
             yield
@@ -172,7 +172,7 @@ async def test_check_without_answer_ends_after_its_timeout() -> None:
     async with setup.running():
         await asyncio.sleep(90)
 
-    health = setup.monitor.look(setup.desired, setup.observed)[VmId(10001)]
+    health = setup.monitor.health(setup.desired, setup.observed)[VmId(10001)]
     assert health.condition is Condition.UNHEALTHY
     assert "does not answer in 5 s" in health.message
 
@@ -181,9 +181,9 @@ async def test_health_is_the_same_object_until_something_changes() -> None:
     setup = MonitorSetup(HTTP)
     async with setup.running():
         await asyncio.sleep(1)
-        before = setup.monitor.look(setup.desired, setup.observed)
+        before = setup.monitor.health(setup.desired, setup.observed)
         await asyncio.sleep(60)
-        after = setup.monitor.look(setup.desired, setup.observed)
+        after = setup.monitor.health(setup.desired, setup.observed)
 
     assert after is before
 
@@ -216,7 +216,7 @@ async def test_stopped_guest_is_unhealthy_and_not_checked() -> None:
     async with setup.running():
         await asyncio.sleep(60)
 
-    health = setup.monitor.look(setup.desired, setup.observed)[VmId(10001)]
+    health = setup.monitor.health(setup.desired, setup.observed)[VmId(10001)]
     assert (health.condition, setup.prober.asked) == (Condition.UNHEALTHY, [])
     assert "the guest is stopped" in health.message
 
@@ -246,13 +246,13 @@ async def test_only_managed_guests_are_checked() -> None:
     guests = {**setup.observed.guests, VmId(10002): copy}
     setup.observed = replace(setup.observed, guests=guests)
 
-    assert set(setup.monitor.look(setup.desired, setup.observed)) == {VmId(10001)}
+    assert set(setup.monitor.health(setup.desired, setup.observed)) == {VmId(10001)}
 
 
 async def test_guest_without_checks_has_no_health() -> None:
     setup = MonitorSetup()
 
-    assert setup.monitor.look(setup.desired, setup.observed) == {}
+    assert setup.monitor.health(setup.desired, setup.observed) == {}
 
 
 async def test_address_is_read_from_the_agent_once() -> None:

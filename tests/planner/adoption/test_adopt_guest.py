@@ -30,7 +30,7 @@ from qlop.planner import planner
 from qlop.planner.adoption import adopt_guest
 from qlop.planner.audit.audit import audit
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 UUID = "uuid:1111"
 UNTIL = b.NOW + timedelta(hours=1)
@@ -122,7 +122,7 @@ def test_adopted_guest_needs_no_further_action() -> None:
     plan = planned(source_of(wanted(), adopted))
 
     assert plan.on_guests == ()
-    assert isinstance(look.verdict(plan), Converged)
+    assert isinstance(planning.verdict(plan), Converged)
 
 
 @pytest.mark.parametrize(
@@ -230,7 +230,7 @@ def test_guest_that_does_not_match_is_held_although_its_adoption_was_ordered(
     plan = planned(source_of(want, have))
 
     assert [one for one in plan.on_guests if one.action.vmid == 100] == []
-    held = look.held(plan)
+    held = planning.held(plan)
     assert (held.reason, text in held.message) == (hold, True), held
 
 
@@ -240,7 +240,7 @@ def test_difference_that_needs_an_approval_prevents_an_adoption() -> None:
     plan = planned(source_of(want, unmanaged()))
 
     assert (plan.on_guests, plan.awaiting_approval) == ((), ())
-    assert "cores is 2, should be 4" in look.held(plan).message
+    assert "cores is 2, should be 4" in planning.held(plan).message
 
 
 def test_difference_that_would_disconnect_users_is_named() -> None:
@@ -250,7 +250,7 @@ def test_difference_that_would_disconnect_users_is_named() -> None:
 
     plan = planned(source_of(want, have))
 
-    assert "bridge=vmbr0, should be" in look.held(plan).message
+    assert "bridge=vmbr0, should be" in planning.held(plan).message
 
 
 def test_ignored_difference_does_not_prevent_an_adoption() -> None:
@@ -277,17 +277,17 @@ def test_guest_is_not_adopted_without_a_valid_order(orders: tuple[Order, ...]) -
     clone = planned(source_of(wanted(CLONE), unmanaged(), orders=orders))
 
     assert (existing.actions, clone.actions) == ((), ())
-    assert look.held(existing).reason is Hold.ADOPTION
-    assert look.held(existing).remedy == "Run `qlop adopt NAME`, or `qlop adopt --all`."
-    assert look.held(clone).reason is Hold.NOT_OURS
+    assert planning.held(existing).reason is Hold.ADOPTION
+    assert planning.held(existing).remedy == "Run `qlop adopt NAME`, or `qlop adopt --all`."
+    assert planning.held(clone).reason is Hold.NOT_OURS
 
 
 def test_missing_guest_with_source_existing_is_not_created() -> None:
     plan = planned(source_of(wanted()))
 
     assert plan.on_guests == ()
-    assert look.held(plan).reason is Hold.ADOPTION
-    assert "Guest 100 does not exist" in look.held(plan).message
+    assert planning.held(plan).reason is Hold.ADOPTION
+    assert "Guest 100 does not exist" in planning.held(plan).message
 
 
 def test_copy_of_a_managed_guest_can_be_adopted_as_another_service() -> None:
@@ -349,7 +349,7 @@ def test_guest_is_not_released_if_qlop_would_create_it_again() -> None:
     plan = planned(source_of(want, MANAGED, orders=(RELEASE,)))
 
     assert plan.on_guests == ()
-    assert "does not say vmid: 100" in look.held(plan).message
+    assert "does not say vmid: 100" in planning.held(plan).message
 
 
 def test_hibernated_guest_is_not_released() -> None:
@@ -359,7 +359,7 @@ def test_hibernated_guest_is_not_released() -> None:
     plan = planned(source_of(wanted(), hibernated, orders=(RELEASE,)))
 
     assert plan.on_guests == ()
-    assert look.held(plan).message == (
+    assert planning.held(plan).message == (
         "Guest 100 will be released when the guest is no longer locked (suspended)."
     )
 
@@ -379,7 +379,7 @@ def test_guest_is_not_released_while_a_task_is_running_on_it() -> None:
     plan = planned(busy)
 
     assert plan.on_guests == ()
-    assert look.held(plan).reason is Hold.TASK_RUNNING
+    assert planning.held(plan).reason is Hold.TASK_RUNNING
 
 
 def test_guest_that_is_adopted_again_is_not_released() -> None:

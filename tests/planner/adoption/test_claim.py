@@ -14,7 +14,7 @@ from qlop.model.orders import Claim
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 WANT = b.desired_guest(options={"cores": "4"})
 UNMARKED = b.guest(105, config=b.config(options={"cores": "2"}, hardware_id="uuid:x"))
@@ -32,7 +32,7 @@ ORDER = Claim(
 
 
 def plan_with(*guests: ObservedGuest) -> Plan:
-    return look.plan_of(b.desired(WANT), b.observed(*guests), orders=[ORDER])
+    return planning.plan_of(b.desired(WANT), b.observed(*guests), orders=[ORDER])
 
 
 @pytest.mark.parametrize(
@@ -48,9 +48,9 @@ def plan_with(*guests: ObservedGuest) -> Plan:
 def test_claimed_guest_only_gets_its_owner_mark_although_it_differs(notes: str, kept: str) -> None:
     config = b.config(options={"cores": "2", "description": notes}, hardware_id="uuid:x")
 
-    plan = plan_with(replace(UNMARKED, config=look.known(config)))
+    plan = plan_with(replace(UNMARKED, config=planning.known(config)))
 
-    (action,) = look.actions(plan)
+    (action,) = planning.actions(plan)
     assert isinstance(action, ConfigureGuest)
     mark = b.mark(vmid=105, hardware_id="uuid:x")
     assert (action.vmid, dict(action.set)) == (
@@ -63,9 +63,9 @@ def test_claimed_guest_is_configured_after_it_has_its_owner_mark() -> None:
     mark = b.mark(vmid=105, hardware_id="uuid:x")
     config = b.config(mark, options={"cores": "2"})
 
-    plan = plan_with(replace(UNMARKED, config=look.known(config)))
+    plan = plan_with(replace(UNMARKED, config=planning.known(config)))
 
-    assert look.verbs(plan) == ("configure",)
+    assert planning.verbs(plan) == ("configure",)
     assert [change.field for change in plan.on_guests[0].changes] == ["cores"]
 
 
@@ -90,14 +90,14 @@ def test_claimed_guest_is_held_until_its_notes_can_be_written(
     plan = plan_with(guest)
 
     assert plan.on_guests == ()
-    assert look.held(plan).reason is hold
+    assert planning.held(plan).reason is hold
 
 
 @pytest.mark.parametrize(
     "guest",
     [
         pytest.param(
-            replace(UNMARKED, config=look.known(b.config(hardware_id="uuid:y"))),
+            replace(UNMARKED, config=planning.known(b.config(hardware_id="uuid:y"))),
             id="another-hardware-id",
         ),
         pytest.param(
@@ -116,7 +116,7 @@ def test_order_does_not_apply_to_another_guest_with_the_same_vmid(guest: Observe
 
     plan = plan_with(guest, managed)
 
-    assert look.held(plan).reason is Hold.POSSIBLE_DUPLICATE
+    assert planning.held(plan).reason is Hold.POSSIBLE_DUPLICATE
     assert 105 not in {planned.action.vmid for planned in plan.on_guests}
 
 
@@ -124,6 +124,6 @@ def test_claimed_container_gets_its_owner_mark() -> None:
     guest = replace(UNMARKED, kind=GuestKind.CONTAINER)
     want = replace(WANT, kind=GuestKind.CONTAINER)
 
-    plan = look.plan_of(b.desired(want), b.observed(guest), orders=[ORDER])
+    plan = planning.plan_of(b.desired(want), b.observed(guest), orders=[ORDER])
 
-    assert look.verbs(plan) == ("configure",)
+    assert planning.verbs(plan) == ("configure",)

@@ -9,7 +9,7 @@ from qlop.model.ids import ClusterName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 NO_HINT = "Choose another vmid in the manifest."
 IF_NOT = "choose another vmid in the manifest."
@@ -29,20 +29,22 @@ def unmanaged(**fields: object) -> ObservedGuest:
             id="matching-guest",
         ),
         pytest.param(
-            unmanaged(config=look.known(b.config(options={"cores": "4"}, hardware_id="uuid:1"))),
+            unmanaged(
+                config=planning.known(b.config(options={"cores": "4"}, hardware_id="uuid:1"))
+            ),
             f"If that is this guest: `qlop adopt web --dry-run`. If not: {IF_NOT}",
             id="different-guest",
         ),
         pytest.param(unmanaged(kind=GuestKind.CONTAINER), NO_HINT, id="container-instead-of-vm"),
         pytest.param(unmanaged(template=True), NO_HINT, id="template"),
         pytest.param(
-            unmanaged(config=look.known(b.config(options={"cores": "2"}, hardware_id=""))),
+            unmanaged(config=planning.known(b.config(options={"cores": "2"}, hardware_id=""))),
             NO_HINT,
             id="no-hardware-id",
         ),
         pytest.param(
             unmanaged(
-                config=look.known(
+                config=planning.known(
                     b.config(replace(b.mark("db", vmid=100), cluster=ClusterName("else")))
                 )
             ),
@@ -51,7 +53,7 @@ def unmanaged(**fields: object) -> ObservedGuest:
         ),
         pytest.param(
             unmanaged(
-                kind=GuestKind.CONTAINER, config=look.known(b.config(b.mark("db", vmid=100)))
+                kind=GuestKind.CONTAINER, config=planning.known(b.config(b.mark("db", vmid=100)))
             ),
             NO_HINT,
             id="already-managed",
@@ -61,7 +63,7 @@ def unmanaged(**fields: object) -> ObservedGuest:
 def test_adoption_is_suggested_only_if_it_is_possible(guest: ObservedGuest, remedy: str) -> None:
     want = b.desired_guest(vmid=100, options={"cores": "2"})
 
-    held = look.held(look.plan_of(b.desired(want), b.observed(guest)))
+    held = planning.held(planning.plan_of(b.desired(want), b.observed(guest)))
 
     assert held.reason is Hold.NOT_OURS
     assert held.remedy == remedy
@@ -73,9 +75,9 @@ def test_hold_names_the_managed_guest_that_uses_the_vmid() -> None:
     other = b.guest(100, kind=GuestKind.CONTAINER, name="shop", config=config)
 
     third = b.guest(99, config=b.config(b.mark("app", vmid=99)))
-    removed = look.plan_of(b.desired(want), b.observed(third, other))
-    wanted = look.plan_of(b.desired(want, b.desired_guest("db")), b.observed(other))
+    removed = planning.plan_of(b.desired(want), b.observed(third, other))
+    wanted = planning.plan_of(b.desired(want, b.desired_guest("db")), b.observed(other))
 
     text = "VMID 100 is used by container shop on pve1, which qlop manages as "
-    assert look.held(removed).message == f"{text}db-1 (removed from the manifests)."
-    assert look.held(wanted).message == f"{text}db."
+    assert planning.held(removed).message == f"{text}db-1 (removed from the manifests)."
+    assert planning.held(wanted).message == f"{text}db."

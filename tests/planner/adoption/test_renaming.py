@@ -15,7 +15,7 @@ from qlop.model.orders import NO_END, Order, Rename, RenameCluster
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 OLD, NEW = ServiceName("web"), ServiceName("shop")
 OLD_CLUSTER = ClusterName("old")
@@ -61,12 +61,12 @@ def rename_cluster(guests: Mapping[VmId, str] = GUESTS) -> RenameCluster:
 
 
 def planned(want: Desired, *guests: ObservedGuest, orders: list[Order]) -> Plan:
-    return look.plan_of(want, b.observed(*guests), orders=orders)
+    return planning.plan_of(want, b.observed(*guests), orders=orders)
 
 
 def marks_written(plan: Plan) -> dict[int, OwnerMark | None]:
     found = {}
-    for action in look.actions(plan):
+    for action in planning.actions(plan):
         assert isinstance(action, ConfigureGuest)
         assert action.set.keys() == {"description"}
         found[int(action.vmid)] = parse_mark(action.set["description"])
@@ -89,9 +89,9 @@ def test_locked_guest_of_a_renamed_service_is_held_and_not_created_again() -> No
 
     plan = planned(WANTS, done, locked, orders=[rename()])
 
-    assert look.held(plan, "shop-2").reason is Hold.LOCKED
-    assert "guest 10001" in look.held(plan, "shop-2").message
-    assert {action.vmid for action in look.actions(plan)} <= {10000}
+    assert planning.held(plan, "shop-2").reason is Hold.LOCKED
+    assert "guest 10001" in planning.held(plan, "shop-2").message
+    assert {action.vmid for action in planning.actions(plan)} <= {10000}
 
 
 def test_rename_does_not_apply_to_a_later_service_with_the_old_name() -> None:
@@ -135,7 +135,7 @@ def test_guest_that_the_order_does_not_name_stays_in_the_old_cluster(order: Rena
     plan = planned(b.desired(b.desired_guest("web")), guest, orders=[order])
 
     assert plan.on_guests == ()
-    assert look.held(plan).reason is Hold.CLUSTER_RENAMED
+    assert planning.held(plan).reason is Hold.CLUSTER_RENAMED
 
 
 def test_successor_gets_its_new_owner_mark_before_the_active_guest() -> None:

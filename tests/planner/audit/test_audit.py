@@ -32,14 +32,14 @@ from qlop.model.plan.verdict import Hold
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit, checked, dropped
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 VM, NAME = GuestKind.VM, GuestName("web")
 DESTROY = Pruning(mode=Prune.DESTROY, grace=timedelta(days=7), backup=BackupNeed.NOT_NEEDED)
 WANT = b.desired(b.desired_guest())
 REMOVED = b.desired(policy=Policy(prune=DESTROY))
 OFF = b.guest(power=Power.STOPPED)
-STOPPED = look.premise(b.mark(), Power.STOPPED)
+STOPPED = planning.precondition(b.mark(), Power.STOPPED)
 
 
 def start(vmid: int = b.WEB_VMID) -> StartGuest:
@@ -79,7 +79,7 @@ def migrate(mode: MigrationMode) -> MigrateGuest:
     )
 
 
-OWNED = look.premise(b.mark())
+OWNED = planning.precondition(b.mark())
 
 
 def planned(
@@ -116,7 +116,7 @@ def codes(
     *actions: PlannedAction,
     records: list[JournalRecord] | None = None,
 ) -> list[str]:
-    found = audit(look.source_of(want, have, records or []), plan_with(*actions))
+    found = audit(planning.source_of(want, have, records or []), plan_with(*actions))
     assert all(one.message for one in found)
     return [one.code.removeprefix("audit-") for one in found]
 
@@ -381,7 +381,7 @@ def test_destruction_needs_tombstone_grace_period_and_backup(
 
 
 def test_undeleted_guest_is_not_destroyed() -> None:
-    source = look.source_of(REMOVED, stopped_guest(), [TOMBSTONE], [b.undelete()])
+    source = planning.source_of(REMOVED, stopped_guest(), [TOMBSTONE], [b.undelete()])
 
     assert [one.code for one in audit(source, plan_with(destruction()))] == ["audit-undeleted"]
 
@@ -398,7 +398,7 @@ def test_fuse_stops_plan_that_interrupts_too_many_guests(
         *(b.guest(vmid, power=Power.STOPPED, config=b.config(marks[vmid])) for vmid in vmids)
     )
     actions = [
-        planned(make(vmid), look.premise(marks[vmid], Power.STOPPED), number=vmid)
+        planned(make(vmid), planning.precondition(marks[vmid], Power.STOPPED), number=vmid)
         for vmid in vmids
     ]
     tombstones = [b.tombstone(vmid, at=OLD, hardware_id=marks[vmid].hardware_id) for vmid in vmids]
@@ -474,7 +474,7 @@ BOTH_OFF = b.observed(
 
 
 def test_refused_action_holds_only_its_own_guest() -> None:
-    source = look.source_of(TWO, BOTH_OFF)
+    source = planning.source_of(TWO, BOTH_OFF)
     plan = planner.plan(source)
     first, second = plan.on_guests
     unsafe = replace(first, impact=Impact.DATA_LOSS)
@@ -482,34 +482,34 @@ def test_refused_action_holds_only_its_own_guest() -> None:
     allowed = checked(source, replace(plan, actions=(unsafe, second)))
 
     assert allowed.actions == (second,)
-    assert look.held(allowed, "web-1").reason is Hold.AUDIT
-    assert look.held(allowed, "web-1").message.endswith(f"{first.id} would lose data.")
+    assert planning.held(allowed, "web-1").reason is Hold.AUDIT
+    assert planning.held(allowed, "web-1").message.endswith(f"{first.id} would lose data.")
     assert allowed.verdicts[GuestName("web-2")] == plan.verdicts[GuestName("web-2")]
     assert [(one.code, one.action) for one in allowed.findings] == [("audit-data-loss", first.id)]
 
 
 def test_plan_that_changes_an_unmanaged_guest_is_dropped() -> None:
-    source = look.source_of(TWO, BOTH_OFF)
+    source = planning.source_of(TWO, BOTH_OFF)
     plan = planner.plan(source)
     unmanaged = b.guest(10001, power=Power.STOPPED, config=b.config())
-    other = look.source_of(TWO, b.observed(OFF, unmanaged))
+    other = planning.source_of(TWO, b.observed(OFF, unmanaged))
 
     allowed = checked(other, plan)
 
     assert allowed.actions == ()
-    assert {look.held(allowed, name).reason for name in ("web-1", "web-2")} == {Hold.AUDIT}
+    assert {planning.held(allowed, name).reason for name in ("web-1", "web-2")} == {Hold.AUDIT}
     assert "audit-not-ours" in {one.code for one in allowed.findings}
 
 
 def test_safe_plan_is_returned_unchanged() -> None:
-    source = look.source_of(TWO, BOTH_OFF)
+    source = planning.source_of(TWO, BOTH_OFF)
     plan = planner.plan(source)
 
     assert checked(source, plan) is plan
 
 
 def test_held_guest_keeps_its_reason_when_the_plan_is_dropped() -> None:
-    source = look.source_of(WANT, b.observed(b.guest(), quorate=Unknown("x")))
+    source = planning.source_of(WANT, b.observed(b.guest(), quorate=Unknown("x")))
     plan = planner.plan(source)
 
     assert dropped(plan, (Finding(severity=Severity.ERROR, code="x", message="y"),)) == plan

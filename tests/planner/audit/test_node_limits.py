@@ -12,7 +12,7 @@ from qlop.model.ids import GuestName, VmId
 from qlop.model.observed.node_offers import Bridge, Site
 from qlop.planner.audit.audit import audit
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 from tests.planner.audit.test_audit import plan_with, planned
 
 NEW = VmId(10001)
@@ -70,7 +70,7 @@ def create(written: Mapping[str, str]) -> CreateGuest:
 def test_configuration_that_the_node_lacks_is_refused_except_to_undo(
     written: Mapping[str, str], missing: str
 ) -> None:
-    source = look.source_of(b.desired(b.desired_guest()), replace(b.observed(HAVE), site=SITE))
+    source = planning.source_of(b.desired(b.desired_guest()), replace(b.observed(HAVE), site=SITE))
     action = planned(configure(written))
 
     found = audit(source, plan_with(action))
@@ -88,12 +88,12 @@ def test_new_guest_is_refused_if_the_node_lacks_its_bridge_or_memory() -> None:
     )
 
     for want, expected in ((Power.RUNNING, 2), (Power.STOPPED, 1)):
-        source = look.source_of(b.desired(b.desired_guest(power=want)), have)
+        source = planning.source_of(b.desired(b.desired_guest(power=want)), have)
         found = audit(source, plan_with(action))
         assert [one.code for one in found] == ["audit-node-limits"] * expected
 
 
 def test_bridge_is_allowed_if_the_bridges_of_the_node_are_unknown() -> None:
-    source = look.source_of(b.desired(b.desired_guest()), b.observed(HAVE))
+    source = planning.source_of(b.desired(b.desired_guest()), b.observed(HAVE))
 
     assert audit(source, plan_with(planned(configure({"net0": "virtio=AA,bridge=vmbr9"})))) == ()

@@ -16,8 +16,8 @@ from qlop.model.orders import EVERYTHING, Approve, BreakGlass, Order, Scope, Sco
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Held, Hold
 from tests import builders as b
-from tests.planner import look
-from tests.planner.asking import (
+from tests.planner import planning
+from tests.planner.change_policies import (
     ASK,
     CORES,
     SHUT,
@@ -58,7 +58,7 @@ def test_hold_names_the_command_to_approve_the_reboot() -> None:
     plan = plan_for(WANT, PENDING)
     short = approval_id(requested_reboot(plan))
 
-    assert look.held(plan) == Held(
+    assert planning.held(plan) == Held(
         reason=Hold.APPROVAL,
         repeats_request=True,
         approval=short,
@@ -94,28 +94,28 @@ def test_approval_does_not_cover_a_reboot_with_other_changes(
     action = requested_reboot(plan_for(WANT, PENDING))
     plan = plan_for(wanted, have, approve(action))
 
-    assert "reboot" not in look.verbs(plan)
+    assert "reboot" not in planning.verbs(plan)
 
 
 def test_approval_survives_a_migration_of_the_guest() -> None:
     action = requested_reboot(plan_for(WANT, PENDING))
     plan = plan_for(WANT, replace(PENDING, node=b.PVE2), approve(action))
 
-    assert look.verbs(plan) == ("reboot",)
+    assert planning.verbs(plan) == ("reboot",)
 
 
 def test_approval_from_an_older_version_is_valid() -> None:
     (asked,) = plan_for(WANT, PENDING).awaiting_approval
     plan = plan_for(WANT, PENDING, approve(asked.id))
 
-    assert look.verbs(plan) == ("reboot",)
+    assert planning.verbs(plan) == ("reboot",)
 
 
 def test_reboot_approved_for_later_waits_until_then() -> None:
     action = requested_reboot(plan_for(WANT, PENDING))
     plan = plan_for(WANT, PENDING, approve(action, since_hours=1, hours=2))
 
-    assert look.held(plan) == Held(
+    assert planning.held(plan) == Held(
         reason=Hold.WINDOW,
         message="Waiting until 2026-11-24 09:00 UTC, as approved, to reboot the guest (impact: reboot): cores will take effect with a reboot.",
         remedy="No action needed. To withdraw the approval: `qlop revoke o1`.",
@@ -127,25 +127,25 @@ def test_reboot_approved_for_later_is_planned_at_that_time() -> None:
     action = requested_reboot(plan_for(WANT, PENDING))
     plan = plan_for(WANT, PENDING, approve(action, since_hours=0))
 
-    assert look.verbs(plan) == ("reboot",)
+    assert planning.verbs(plan) == ("reboot",)
 
 
 def test_approval_is_invalid_after_its_end() -> None:
     action = requested_reboot(plan_for(WANT, PENDING))
 
-    assert look.answer(plan_for(WANT, PENDING, approve(action, hours=0))) is Hold.APPROVAL
+    assert planning.answer(plan_for(WANT, PENDING, approve(action, hours=0))) is Hold.APPROVAL
 
 
 ON_PVE2 = ActionId("web/reboot/c0ffee")
 """The same reboot, attempted on the previous node of the guest."""
 
 
-def attempt(action: ActionId, ending: Outcome) -> tuple[JournalRecord, ...]:
+def attempt(action: ActionId, outcome: Outcome) -> tuple[JournalRecord, ...]:
     at = b.NOW - timedelta(minutes=30)
     return (
         replace(b.intended(Verb.REBOOT, action=ON_PVE2, at=at), approval=action),
         Dispatched(at=at, action=ON_PVE2, attempt=1, upid=None),
-        Finished(at=at, action=ON_PVE2, attempt=1, ending=ending),
+        Finished(at=at, action=ON_PVE2, attempt=1, outcome=outcome),
     )
 
 
@@ -156,24 +156,24 @@ def test_approval_is_valid_for_one_reboot() -> None:
         WANT, PENDING, approve(action, at_hours=0), history=attempt(action, Outcome.SUCCEEDED)
     )
 
-    assert look.answer(used) is Hold.APPROVAL
-    assert look.verbs(again) == ("reboot",)
+    assert planning.answer(used) is Hold.APPROVAL
+    assert planning.verbs(again) == ("reboot",)
 
 
 @pytest.mark.parametrize(
-    ("ending", "answer"),
+    ("outcome", "answer"),
     [
         pytest.param(Outcome.FAILED, Hold.APPROVAL, id="failed"),
         pytest.param(Outcome.SUPERSEDED, ("reboot",), id="never-sent"),
     ],
 )
 def test_failed_attempt_uses_the_approval_and_unsent_one_does_not(
-    ending: Outcome, answer: look.Answer
+    outcome: Outcome, answer: planning.Answer
 ) -> None:
     action = requested_reboot(plan_for(WANT, PENDING))
-    plan = plan_for(WANT, PENDING, approve(action), history=attempt(action, ending))
+    plan = plan_for(WANT, PENDING, approve(action), history=attempt(action, outcome))
 
-    assert look.answer(plan) == answer
+    assert planning.answer(plan) == answer
 
 
 def test_hold_names_the_failure_of_the_approved_attempt() -> None:
@@ -181,9 +181,9 @@ def test_hold_names_the_failure_of_the_approved_attempt() -> None:
     at = b.NOW - timedelta(minutes=30)
     failed = (
         b.intended(Verb.REBOOT, action=asked.id, at=at),
-        Finished(at=at, action=asked.id, attempt=1, ending=Outcome.FAILED, message="got timeout"),
+        Finished(at=at, action=asked.id, attempt=1, outcome=Outcome.FAILED, message="got timeout"),
     )
-    held = look.held(plan_for(WANT, PENDING, approve(asked.id), history=failed))
+    held = planning.held(plan_for(WANT, PENDING, approve(asked.id), history=failed))
 
     assert "The last attempt failed: got timeout." in held.message
 
@@ -222,14 +222,14 @@ WAITING = want(saying(none=WINDOW, reboot=ASK), SHUT, options=CORES)
         pytest.param(emergency(EVERYTHING, hours=0), Hold.WINDOW, id="emergency-has-ended"),
     ],
 )
-def test_emergency_needs_no_window_and_no_approval(order: Order, answer: look.Answer) -> None:
-    assert look.answer(plan_for(WAITING, having(cores="2"), order)) == answer
+def test_emergency_needs_no_window_and_no_approval(order: Order, answer: planning.Answer) -> None:
+    assert planning.answer(plan_for(WAITING, having(cores="2"), order)) == answer
 
 
 def test_emergency_does_not_change_fields_that_are_only_reported() -> None:
     wanted = want(saying({"onboot": WARN}))
 
-    assert look.verbs(plan_for(wanted, having(), emergency(EVERYTHING))) == ()
+    assert planning.verbs(plan_for(wanted, having(), emergency(EVERYTHING))) == ()
 
 
 def test_new_guest_is_configured_and_started_outside_of_windows() -> None:
@@ -240,8 +240,8 @@ def test_new_guest_is_configured_and_started_outside_of_windows() -> None:
     history = (
         b.intended(Verb.CLONE, action=clone, at=at, hardware_id=b.mark().hardware_id),
         Dispatched(at=at, action=clone, attempt=1, upid=None),
-        Finished(at=at, action=clone, attempt=1, ending=Outcome.SUCCEEDED),
+        Finished(at=at, action=clone, attempt=1, outcome=Outcome.SUCCEEDED),
     )
     plan = plan_for(wanted, having(power=Power.STOPPED), history=history)
 
-    assert look.verbs(plan) == ("configure", "start")
+    assert planning.verbs(plan) == ("configure", "start")

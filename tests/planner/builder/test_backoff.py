@@ -16,11 +16,11 @@ from qlop.model.text import sentence
 from qlop.planner import planner
 from qlop.planner.builder import backoff
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 WANT = b.desired(b.desired_guest())
 HAVE = b.observed(b.guest(power=Power.STOPPED))
-START_ID = look.plan_of(WANT, HAVE).actions[0].id
+START_ID = planning.plan_of(WANT, HAVE).actions[0].id
 POLICY = Policy()
 
 
@@ -61,11 +61,11 @@ def test_undone_action_is_repeated_twice_without_a_wait(count: int, wait_s: int)
     assert backoff.repeat_at(repetition, POLICY) == b.NOW + timedelta(seconds=wait_s)
 
 
-def journal(*endings: bool, action: str = START_ID, apart_s: int = 60) -> list[JournalRecord]:
+def journal(*outcomes: bool, action: str = START_ID, apart_s: int = 60) -> list[JournalRecord]:
     """Return the journal of several starts, the last one at ``NOW``."""
     records: list[JournalRecord] = []
-    for number, succeeded in enumerate(endings, start=1):
-        at = b.NOW - timedelta(seconds=apart_s) * (len(endings) - number)
+    for number, succeeded in enumerate(outcomes, start=1):
+        at = b.NOW - timedelta(seconds=apart_s) * (len(outcomes) - number)
         records += [
             b.intended(Verb.START, action=action, attempt=number, at=at),
             b.finished(action=action, attempt=number, at=at, succeeded=succeeded),
@@ -73,9 +73,9 @@ def journal(*endings: bool, action: str = START_ID, apart_s: int = 60) -> list[J
     return records
 
 
-def answer_at(now: datetime, records: Iterable[JournalRecord]) -> look.Answer:
+def answer_at(now: datetime, records: Iterable[JournalRecord]) -> planning.Answer:
     source = b.plan_input(WANT, HAVE, fold(records), now)
-    return look.answer(planner.plan(source))
+    return planning.answer(planner.plan(source))
 
 
 @pytest.mark.parametrize(
@@ -101,7 +101,7 @@ def answer_at(now: datetime, records: Iterable[JournalRecord]) -> look.Answer:
     ],
 )
 def test_start_is_held_until_the_wait_is_over(
-    records: list[JournalRecord], after_s: int, answer: look.Answer
+    records: list[JournalRecord], after_s: int, answer: planning.Answer
 ) -> None:
     assert answer_at(b.NOW + timedelta(seconds=after_s), records) == answer
 
@@ -132,9 +132,9 @@ def test_start_is_held_until_the_wait_is_over(
 def test_hold_names_the_cause_and_the_next_attempt(
     records: list[JournalRecord], held: Held
 ) -> None:
-    plan = look.plan_of(WANT, HAVE, records)
+    plan = planning.plan_of(WANT, HAVE, records)
 
-    assert look.verdict(plan) == held
+    assert planning.verdict(plan) == held
     assert plan.reconsider_at is not None
     assert f"{plan.reconsider_at:%H:%M:%S} UTC" in held.remedy
 
@@ -142,22 +142,22 @@ def test_hold_names_the_cause_and_the_next_attempt(
 def test_configuration_continues_while_the_start_waits() -> None:
     want = b.desired(b.desired_guest(options={"cores": "2"}))
 
-    plan = look.plan_of(want, HAVE, journal(False))
+    plan = planning.plan_of(want, HAVE, journal(False))
 
-    assert look.verbs(plan) == ("configure",)
-    assert look.held(plan).reason is Hold.BACKOFF
+    assert planning.verbs(plan) == ("configure",)
+    assert planning.held(plan).reason is Hold.BACKOFF
 
 
 def test_next_plan_is_due_when_the_first_wait_ends() -> None:
     db = b.guest(10001, power=Power.STOPPED, config=b.config(b.mark("db", 1, 10001)))
     want = b.desired(b.desired_guest(), b.desired_guest("db"))
-    db_start = look.plan_of(want, b.observed(db)).actions[0].id
+    db_start = planning.plan_of(want, b.observed(db)).actions[0].id
     failed: list[JournalRecord] = [
         b.intended(Verb.START, service="db", action=db_start),
         b.finished(service="db", action=db_start, succeeded=False),
     ]
 
-    plan = look.plan_of(
+    plan = planning.plan_of(
         want, b.observed(b.guest(power=Power.STOPPED), db), [*journal(False, False), *failed]
     )
 
@@ -170,7 +170,7 @@ def unsent(times: int) -> list[JournalRecord]:
     for attempt in range(11, times + 11):
         ended = b.finished(action=START_ID, attempt=attempt, at=b.NOW)
         ended = replace(
-            ended, ending=Outcome.SUPERSEDED, error="transient", message="pve1: no answer"
+            ended, outcome=Outcome.SUPERSEDED, error="transient", message="pve1: no answer"
         )
         records += [b.intended(Verb.START, action=START_ID, attempt=attempt, at=b.NOW), ended]
     return records
@@ -181,7 +181,7 @@ def test_unsent_action_is_retried_within_a_minute() -> None:
     plan = planner.plan(source)
 
     assert plan.reconsider_at == b.NOW + timedelta(minutes=1)
-    assert look.verdict(plan) == Held(
+    assert planning.verdict(plan) == Held(
         reason=Hold.BACKOFF,
         message="start could not be sent, 20 times in a row. Last error: pve1: no answer.",
         remedy="Next attempt: 2026-11-24 08:01:00 UTC.",
@@ -259,9 +259,9 @@ BY_HAND = "PVE allows this to root@pam only, not to API tokens. Do it by hand, o
 def test_refused_start_is_held_with_the_command_that_grants_the_privilege(
     error: str, message: str, remedy: str
 ) -> None:
-    plan = look.plan_of(WANT, HAVE, refused(message, error=error))
+    plan = planning.plan_of(WANT, HAVE, refused(message, error=error))
 
-    assert look.verdict(plan) == Held(
+    assert planning.verdict(plan) == Held(
         reason=Hold.DENIED,
         message=sentence(f"PVE refused start: {message}"),
         remedy=f"{remedy} Next attempt: 2026-11-24 08:05:00 UTC.",
@@ -271,9 +271,9 @@ def test_refused_start_is_held_with_the_command_that_grants_the_privilege(
 
 def test_command_grants_the_privilege_to_the_configured_user() -> None:
     records = refused("Permission check failed (/storage/nas, Datastore.AllocateSpace)")
-    source = replace(look.source_of(WANT, HAVE, records), caller="ops@pam")
+    source = replace(planning.source_of(WANT, HAVE, records), caller="ops@pam")
 
-    held = look.held(look.audited(source))
+    held = planning.held(planning.audited(source))
 
     assert "pveum acl modify /storage --users ops@pam --roles QlopStorage`." in held.remedy
 

@@ -15,8 +15,8 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.verdict import Act, Converged, Held, Hold
 from qlop.model.units import GIB
 from tests import builders as b
-from tests.planner import look
-from tests.planner.asking import (
+from tests.planner import planning
+from tests.planner.change_policies import (
     ASK,
     CORES,
     DO,
@@ -57,9 +57,9 @@ from tests.planner.asking import (
     ],
 )
 def test_write_without_impact_follows_the_policy(
-    wanted: DesiredGuest, answer: look.Answer
+    wanted: DesiredGuest, answer: planning.Answer
 ) -> None:
-    assert look.answer(plan_for(wanted, having())) == answer
+    assert planning.answer(plan_for(wanted, having())) == answer
 
 
 @pytest.mark.parametrize(
@@ -141,11 +141,11 @@ def test_write_that_needs_a_reboot_follows_the_policy(
     wanted: DesiredGuest, have: ObservedGuest, verbs: tuple[str, ...], hold: Hold | None
 ) -> None:
     plan = plan_for(wanted, have)
-    found = look.verdict(plan)
+    found = planning.verdict(plan)
     held = found.held if isinstance(found, Act) else found
     reason = held.reason if isinstance(held, Held) else None
 
-    assert (look.verbs(plan), reason) == (verbs, hold)
+    assert (planning.verbs(plan), reason) == (verbs, hold)
 
 
 def test_each_field_follows_its_own_policy() -> None:
@@ -155,12 +155,12 @@ def test_each_field_follows_its_own_policy() -> None:
         options={"memory": "4096", "onboot": "1", "tags": "qlop", "tablet": "0"},
     )
     plan = plan_for(wanted, having(memory="2048"))
-    (configure,) = look.actions(plan)
+    (configure,) = planning.actions(plan)
 
     assert isinstance(configure, ConfigureGuest)
     assert configure.set == {"onboot": "1"}
-    assert look.held(plan).reason is Hold.WINDOW
-    assert "The next one opens at 2026-11-25 01:00 UTC" in look.held(plan).message
+    assert planning.held(plan).reason is Hold.WINDOW
+    assert "The next one opens at 2026-11-25 01:00 UTC" in planning.held(plan).message
     assert plan.verdicts[wanted.name].warnings == (
         "tags is not set, should be qlop (changes: warn)",
     )
@@ -170,8 +170,8 @@ def test_stopped_guest_starts_although_a_change_waits() -> None:
     wanted = want(saying({"memory": WINDOW}), SHUT, options={"memory": "4096"})
     plan = plan_for(wanted, having(memory="2048", power=Power.STOPPED))
 
-    assert look.verbs(plan) == ("start",)
-    assert look.held(plan).reason is Hold.WINDOW
+    assert planning.verbs(plan) == ("start",)
+    assert planning.held(plan).reason is Hold.WINDOW
 
 
 def test_properties_of_one_option_can_have_different_policies() -> None:
@@ -187,7 +187,7 @@ def test_properties_of_one_option_can_have_different_policies() -> None:
     )
     have = b.guest(config=b.config(b.mark(), nics=[b.nic(), b.nic("net1")], disks=[b.disk()]))
     plan = plan_for(wanted, have)
-    (configure,) = look.actions(plan)
+    (configure,) = planning.actions(plan)
 
     assert isinstance(configure, ConfigureGuest)
     assert configure.set == {
@@ -214,7 +214,7 @@ def test_container_gets_its_new_owner_mark_together_with_the_delayed_nic() -> No
     config = b.config(b.container_mark(), nics=[b.container_nic(name="eth0")])
     have = b.guest(kind=GuestKind.CONTAINER, config=config)
     plan = plan_for(wanted, have)
-    (configure,) = look.actions(plan)
+    (configure,) = planning.actions(plan)
     (waiting,) = plan.awaiting_approval
 
     assert isinstance(configure, ConfigureGuest)
@@ -238,11 +238,11 @@ def test_container_gets_its_new_owner_mark_together_with_the_delayed_nic() -> No
     ],
 )
 def test_shutdown_of_a_guest_follows_the_policy(
-    change_policy: ChangePolicy, answer: look.Answer
+    change_policy: ChangePolicy, answer: planning.Answer
 ) -> None:
     wanted = b.desired_guest(power=Power.STOPPED, change_policy=change_policy)
 
-    assert look.answer(plan_for(wanted, b.guest())) == answer
+    assert planning.answer(plan_for(wanted, b.guest())) == answer
 
 
 def test_guest_that_somebody_started_again_is_shut_down_without_an_approval() -> None:
@@ -250,11 +250,11 @@ def test_guest_that_somebody_started_again_is_shut_down_without_an_approval() ->
     action, at = ActionId("web/shutdown/c0ffee"), b.NOW - timedelta(hours=1)
     history = (
         b.intended(Verb.SHUTDOWN, action=action, at=at),
-        Finished(at=at, action=action, attempt=1, ending=Outcome.SUCCEEDED),
+        Finished(at=at, action=action, attempt=1, outcome=Outcome.SUCCEEDED),
     )
     wanted = b.desired_guest(power=Power.STOPPED, change_policy=saying())
 
-    assert look.answer(plan_for(wanted, b.guest(), history=history)) == ("shutdown",)
+    assert planning.answer(plan_for(wanted, b.guest(), history=history)) == ("shutdown",)
 
 
 @pytest.mark.parametrize(
@@ -268,20 +268,20 @@ def test_guest_that_somebody_started_again_is_shut_down_without_an_approval() ->
     ],
 )
 def test_new_vlan_of_a_running_guest_needs_an_approval(
-    change_policy: ChangePolicy, answer: look.Answer
+    change_policy: ChangePolicy, answer: planning.Answer
 ) -> None:
     nic = DesiredNic(slot="net0", mac=None, properties={"bridge": "vmbr0", "tag": "21"})
     wanted = b.desired_guest(nics=(nic,), change_policy=change_policy)
     have = b.guest(config=b.config(b.mark(), nics=[b.nic(tag="20")]))
 
-    assert look.answer(plan_for(wanted, have)) == answer
+    assert planning.answer(plan_for(wanted, have)) == answer
 
 
 def test_guest_with_reported_differences_counts_as_converged() -> None:
     wanted = want(saying({"onboot": WARN}))
     plan = plan_for(wanted, having())
 
-    assert isinstance(look.verdict(plan), Converged)
+    assert isinstance(planning.verdict(plan), Converged)
     assert plan.verdicts[wanted.name].warnings
 
 

@@ -16,7 +16,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Change, PlannedAction
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 VM, CT = GuestKind.VM, GuestKind.CONTAINER
 
@@ -111,14 +111,14 @@ def test_option_is_written_only_if_it_differs(
     if kind is CT:
         options["unprivileged"] = "1"  # Only root@pam may write the features of others.
 
-    plan = look.plan_one(desired(kind, **{key: want}), existing(kind, options))
+    plan = planning.plan_one(desired(kind, **{key: want}), existing(kind, options))
 
     assert write(plan.on_guests) == ({} if written is None else {key: written}, ())
 
 
 @pytest.mark.parametrize("kind", [VM, CT])
 def test_empty_option_is_deleted(kind: GuestKind) -> None:
-    plan = look.plan_one(
+    plan = planning.plan_one(
         desired(kind, searchdomain=""), existing(kind, {"searchdomain": "example.org"})
     )
 
@@ -126,11 +126,11 @@ def test_empty_option_is_deleted(kind: GuestKind) -> None:
 
 
 def test_option_that_is_not_in_the_manifest_is_not_changed() -> None:
-    plan = look.plan_one(
+    plan = planning.plan_one(
         desired(VM), existing(VM, {"cores": "8", "vga": {"type": "qxl"}, "args": "-foo"})
     )
 
-    assert look.answer(plan) is None
+    assert planning.answer(plan) is None
 
 
 @pytest.mark.parametrize(
@@ -146,11 +146,11 @@ def test_option_that_is_fixed_at_creation_is_held(
 ) -> None:
     options: dict[str, OptionValue] = {} if have is None else {key: have}
 
-    plan = look.plan_one(desired(kind, **{key: want}), existing(kind, options))
+    plan = planning.plan_one(desired(kind, **{key: want}), existing(kind, options))
 
     assert plan.on_guests == ()
-    assert look.held(plan).reason is Hold.UNSUPPORTED_CHANGE
-    assert look.held(plan).message == (
+    assert planning.held(plan).reason is Hold.UNSUPPORTED_CHANGE
+    assert planning.held(plan).message == (
         f"{key} is {have or 'not set'}, should be {want}. PVE can't change it after creation."
     )
 
@@ -177,7 +177,7 @@ def test_option_that_is_fixed_at_creation_is_held(
 def test_change_has_the_impact_of_its_option(
     kind: GuestKind, key: str, want: str, power: Power, impact: Impact
 ) -> None:
-    plan = look.plan_one(desired(kind, **{key: want}), existing(kind, power=power))
+    plan = planning.plan_one(desired(kind, **{key: want}), existing(kind, power=power))
 
     (configure, *_) = plan.on_guests
     assert configure.impact is impact
@@ -187,7 +187,7 @@ def test_change_has_the_impact_of_its_option(
 def test_several_options_are_written_together_with_the_highest_impact() -> None:
     want = desired(VM, onboot="1", cores="4", tags="a")
 
-    (configure,) = look.plan_one(want, existing(VM, {"tags": "b"})).actions
+    (configure,) = planning.plan_one(want, existing(VM, {"tags": "b"})).actions
 
     assert configure.action == ConfigureGuest(
         subject=GuestName("web"),
@@ -200,7 +200,10 @@ def test_several_options_are_written_together_with_the_highest_impact() -> None:
     assert configure.impact is Impact.REBOOT
     assert configure.reason == "the manifest sets onboot, cores, tags"
     assert configure.expects == {"digest": "d1"}
-    assert (configure.precondition, configure.queues) == (look.premise(b.mark()), ("node:pve1",))
+    assert (configure.precondition, configure.queues) == (
+        planning.precondition(b.mark()),
+        ("node:pve1",),
+    )
 
 
 @pytest.mark.parametrize(
@@ -223,7 +226,7 @@ def test_description_is_written_with_the_owner_mark(
 ) -> None:
     options: dict[str, OptionValue] = {} if want is None else {"description": want}
 
-    plan = look.plan_one(desired(VM, **options), existing(VM, {"description": have}))
+    plan = planning.plan_one(desired(VM, **options), existing(VM, {"description": have}))
 
     assert write(plan.on_guests) == ({} if written is None else {"description": written}, ())
 
@@ -234,7 +237,7 @@ def test_owner_mark_is_moved_back_to_the_end_of_the_notes() -> None:
     config = replace(config, options={**config.options, "description": notes})
     have = b.guest(config=config)
 
-    (configure,) = look.plan_one(desired(VM, description="hello"), have).actions
+    (configure,) = planning.plan_one(desired(VM, description="hello"), have).actions
 
     assert configure.changes == (
         Change(field="owner mark", old="", new=b.mark().hardware_id, impact=Impact.NONE),
@@ -265,9 +268,9 @@ def test_owner_mark_is_moved_back_to_the_end_of_the_notes() -> None:
 def test_guest_is_moved_to_its_pool(
     pool: str | None, have: str | None, actions: tuple[object, ...]
 ) -> None:
-    plan = look.plan_one(b.desired_guest(pool=pool), existing(VM, pool=have))
+    plan = planning.plan_one(b.desired_guest(pool=pool), existing(VM, pool=have))
 
-    assert look.actions(plan) == actions
+    assert planning.actions(plan) == actions
 
 
 @pytest.mark.parametrize(
@@ -280,9 +283,9 @@ def test_guest_is_moved_to_its_pool(
 def test_tags_that_pve_normalizes_are_no_difference(written: str, stored: str) -> None:
     want = desired(VM, tags=canonical(VM, "tags", written))
 
-    plan = look.plan_one(want, existing(VM, {"tags": canonical(VM, "tags", stored)}))
+    plan = planning.plan_one(want, existing(VM, {"tags": canonical(VM, "tags", stored)}))
 
-    assert look.answer(plan) is None
+    assert planning.answer(plan) is None
 
 
 CLOUD_DRIVE = b.disk("ide2", volume="nas:vm-10000-cloudinit", size_gib=None, media="cdrom")
@@ -321,6 +324,6 @@ def test_cloud_init_drive_of_a_running_vm_is_regenerated(
 ) -> None:
     config = b.config(b.mark(), disks=[CLOUD_DRIVE] if with_drive else [])
 
-    plan = look.plan_one(desired(VM, **want), b.guest(power=power, config=config))
+    plan = planning.plan_one(desired(VM, **want), b.guest(power=power, config=config))
 
-    assert look.verbs(plan) == verbs
+    assert planning.verbs(plan) == verbs

@@ -21,7 +21,7 @@ from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Converged, Hold
 from qlop.model.units import GIB
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 from tests.planner.config.test_config_diff import write
 from tests.planner.ownership.test_ownership import journal_of_clone
 
@@ -56,7 +56,7 @@ def planned(
         config = b.config(b.mark(), disks=disks, unused=unused)
     else:
         config = b.config(b.container_mark(), disks=disks, nics=[b.container_nic()], unused=unused)
-    return look.plan_one(
+    return planning.plan_one(
         b.desired_guest(kind=kind, disks=(want,), power=power),
         b.guest(kind=kind, power=power, config=config),
     )
@@ -83,7 +83,7 @@ def planned(
 def test_disk_that_matches_its_manifest_is_not_changed(
     want: DesiredDisk, disks: list[Disk]
 ) -> None:
-    assert look.verdict(planned(want, *disks)) == Converged()
+    assert planning.verdict(planned(want, *disks)) == Converged()
 
 
 @pytest.mark.parametrize(
@@ -258,8 +258,8 @@ def test_disk_change_that_could_lose_data_is_held(
     plan = planned(want, *disks, unused=unused)
 
     assert plan.on_guests == ()
-    assert (look.held(plan).reason, look.held(plan).message) == (hold, message)
-    assert look.held(plan).remedy
+    assert (planning.held(plan).reason, planning.held(plan).message) == (hold, message)
+    assert planning.held(plan).remedy
 
 
 @pytest.mark.parametrize(
@@ -288,10 +288,10 @@ def test_each_disk_grows_with_its_own_action() -> None:
     )
     config = b.config(b.mark(), disks=[b.disk(), b.disk("scsi1")])
 
-    plan = look.plan_one(want, b.guest(config=config))
+    plan = planning.plan_one(want, b.guest(config=config))
 
-    assert look.verbs(plan) == ("resize", "resize", "configure", "reboot")
-    digests = [one.digest for one in look.actions(plan) if isinstance(one, ResizeDisk)]
+    assert planning.verbs(plan) == ("resize", "resize", "configure", "reboot")
+    digests = [one.digest for one in planning.actions(plan) if isinstance(one, ResizeDisk)]
     assert digests == ["d1", ""]
 
 
@@ -299,8 +299,8 @@ def test_options_of_a_growing_disk_contain_its_new_size() -> None:
     """PVE keeps them pending, and takes over the size with the reboot."""
     plan = planned(want_disk(size_gib=8, ssd="1"), b.disk())
 
-    (write,) = [one for one in look.actions(plan) if isinstance(one, ConfigureGuest)]
-    assert look.verbs(plan)[:2] == ("resize", "configure")
+    (write,) = [one for one in planning.actions(plan) if isinstance(one, ConfigureGuest)]
+    assert planning.verbs(plan)[:2] == ("resize", "configure")
     assert write.set["scsi0"].endswith(",size=8G,ssd=1")
     assert write.digest == ""
 
@@ -309,10 +309,10 @@ def test_disk_with_a_pending_change_grows_after_the_reboot() -> None:
     config = b.config(b.mark(), disks=[b.disk()], pending=("scsi0",))
     want = b.desired_guest(disks=(want_disk(size_gib=8),))
 
-    plan = look.plan_one(want, b.guest(config=config))
+    plan = planning.plan_one(want, b.guest(config=config))
 
-    assert "resize" not in look.verbs(plan)
-    assert "The disk grows after the next reboot." in look.held(plan).remedy
+    assert "resize" not in planning.verbs(plan)
+    assert "The disk grows after the next reboot." in planning.held(plan).remedy
 
 
 def test_new_clone_gets_its_hardware_id_before_its_disk_grows() -> None:
@@ -322,8 +322,8 @@ def test_new_clone_gets_its_hardware_id_before_its_disk_grows() -> None:
         b.desired_guest(disks=(want_disk(size_gib=8, ssd="1"),)), config, b.mark().hardware_id
     )
 
-    (write,) = [one for one in look.actions(plan) if isinstance(one, ConfigureGuest)]
-    assert look.verbs(plan)[:2] == ("configure", "resize")
+    (write,) = [one for one in planning.actions(plan) if isinstance(one, ConfigureGuest)]
+    assert planning.verbs(plan)[:2] == ("configure", "resize")
     assert "size=3G" in write.set["scsi0"]
     assert write.digest == "d1"
 
@@ -389,7 +389,7 @@ def test_nics_are_added_changed_and_removed(
         nics=tuple(wants), networks_declared=True, change_policy=b.ALLOW_ALL_CHANGES
     )
 
-    plan = look.plan_one(want, b.guest(config=b.config(b.mark(), nics=haves)))
+    plan = planning.plan_one(want, b.guest(config=b.config(b.mark(), nics=haves)))
 
     assert write(plan.on_guests) == written
     assert (plan.on_guests[0].impact if plan.on_guests else None) is impact
@@ -398,7 +398,7 @@ def test_nics_are_added_changed_and_removed(
 def test_nics_are_not_changed_if_the_manifest_has_no_networks() -> None:
     config = b.config(b.mark(), nics=[b.nic(), b.nic("net1")])
 
-    assert look.plan_one(b.desired_guest(), b.guest(config=config)).actions == ()
+    assert planning.plan_one(b.desired_guest(), b.guest(config=config)).actions == ()
 
 
 def container(
@@ -449,7 +449,7 @@ def test_container_with_a_new_hardware_id_gets_its_owner_mark_in_the_same_call(
 ) -> None:
     config = container_config(b.container_mark(), b.container_nic())
 
-    (configure,) = look.plan_one(want, b.guest(kind=CT, config=config)).actions
+    (configure,) = planning.plan_one(want, b.guest(kind=CT, config=config)).actions
 
     assert isinstance(configure.action, ConfigureGuest)
     assert configure.action.set["description"] == signed_description("notes", mark)
@@ -460,7 +460,7 @@ def test_new_first_nic_of_a_container_gets_a_derived_mac() -> None:
     config = container_config(mac_mark(MAC), first)
     want = container(want_nic(name="eth1", bridge="vmbr0"), want_nic("net1", name="eth0"))
 
-    (configure,) = look.plan_one(want, b.guest(kind=CT, config=config)).actions
+    (configure,) = planning.plan_one(want, b.guest(kind=CT, config=config)).actions
 
     mac = derived_mac(b.CLUSTER, b.WEB, 1, b.WEB_VMID, "net0")
     assert isinstance(configure.action, ConfigureGuest)
@@ -473,7 +473,7 @@ def test_new_first_nic_of_a_container_gets_a_derived_mac() -> None:
 def plan_for_clone(want: DesiredGuest, config: GuestConfig, hardware_id: str) -> Plan:
     """Return the plan for a new clone that still has the hardware id from PVE."""
     guest = b.guest(kind=want.kind, power=Power.STOPPED, config=config)
-    return look.plan_of(
+    return planning.plan_of(
         b.desired(want), b.observed(guest), journal_of_clone(hardware_id=hardware_id)
     )
 
@@ -490,7 +490,7 @@ def test_new_vm_gets_the_uuid_in_its_owner_mark() -> None:
     uuid = b.mark().hardware_id.removeprefix("uuid:")
     assert write(plan.on_guests) == ({"smbios1": f"serial=x,uuid={uuid}"}, ())
     assert plan.on_guests[0].expects == {"digest": "d1", "seal": b.mark().hardware_id}
-    assert look.verbs(plan) == ("configure", "start")
+    assert planning.verbs(plan) == ("configure", "start")
 
 
 def test_new_container_gets_the_mac_in_its_owner_mark() -> None:
@@ -547,9 +547,9 @@ def test_disk_that_can_not_be_created_does_not_prevent_other_changes(
     ]
     want = b.desired_guest(disks=(want_disk("scsi1", 8, LOCAL),), options={"onboot": "1"})
 
-    plan = look.plan_of(b.desired(want), b.observed(b.guest(), stores=stores))
+    plan = planning.plan_of(b.desired(want), b.observed(b.guest(), stores=stores))
 
     assert write(plan.on_guests) == ({"onboot": "1"}, ())
     assert [change.field for change in plan.on_guests[0].changes] == ["onboot"]
-    assert look.held(plan).reason is Hold.NO_STORAGE
-    assert look.held(plan).message == f"scsi1 can't be created: node pve1 {message}."
+    assert planning.held(plan).reason is Hold.NO_STORAGE
+    assert planning.held(plan).message == f"scsi1 can't be created: node pve1 {message}."

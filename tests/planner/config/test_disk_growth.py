@@ -14,7 +14,7 @@ from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Hold
 from qlop.model.units import GIB
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 VM, CT = GuestKind.VM, GuestKind.CONTAINER
 NO_EFFECT = ""
@@ -32,11 +32,11 @@ def planned(kind: GuestKind, history: History) -> Plan:
         config = b.config(b.container_mark(), disks=disks, nics=nics)
     want = b.desired_guest(kind=kind, disks=(DesiredDisk(slot=slot, size_bytes=8 * GIB),))
     guest = b.guest(kind=kind, power=Power.RUNNING, config=config)
-    return look.plan_of(b.desired(want), b.observed(guest), history)
+    return planning.plan_of(b.desired(want), b.observed(guest), history)
 
 
 def growth(kind: GuestKind = VM) -> ResizeDisk:
-    (action,) = look.actions(planned(kind, History()))
+    (action,) = planning.actions(planned(kind, History()))
     assert isinstance(action, ResizeDisk)
     return action
 
@@ -66,7 +66,7 @@ def test_disk_that_can_not_grow_is_written_so_that_pve_reads_its_size(message: s
 def test_growth_that_failed_for_another_reason_is_repeated() -> None:
     plan = planned(VM, failed(growth(), "insufficient free space"))
 
-    assert look.verbs(plan) == ("resize",)
+    assert planning.verbs(plan) == ("resize",)
 
 
 def test_growth_is_repeated_after_pve_has_read_the_size() -> None:
@@ -76,15 +76,15 @@ def test_growth_is_repeated_after_pve_has_read_the_size() -> None:
 
     plan = planned(VM, replace(history, repetitions={read.id: done}))
 
-    assert look.verbs(plan) == ("resize",)
+    assert planning.verbs(plan) == ("resize",)
 
 
 def test_container_is_held_if_its_volume_already_has_the_new_size() -> None:
     """Writing the disk of a container would need a reboot."""
     plan = planned(CT, failed(growth(CT), f"500 {ALREADY}"))
 
-    held = look.held(plan)
-    assert look.actions(plan) == ()
+    held = planning.held(plan)
+    assert planning.actions(plan) == ()
     assert held.reason is Hold.UNSUPPORTED_CHANGE
     assert held.message == (
         "rootfs is 3GiB in the configuration, should be 8GiB. PVE refuses to resize the volume: 500 disk is already at specified size."
@@ -100,4 +100,4 @@ def test_growth_of_a_container_disk_is_repeated_after_an_hour() -> None:
     (grow,) = history.failures
     long_ago = replace(history.failures[grow], at=b.NOW - timedelta(hours=1))
 
-    assert look.verbs(planned(CT, History(failures={grow: long_ago}))) == ("resize",)
+    assert planning.verbs(planned(CT, History(failures={grow: long_ago}))) == ("resize",)

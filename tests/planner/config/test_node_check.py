@@ -15,7 +15,7 @@ from qlop.model.plan.verdict import Hold
 from qlop.model.units import GIB
 from qlop.planner import live_check
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 ISO = f"{b.LOCAL}:iso/debian.iso"
 BRIDGES = {
@@ -38,7 +38,7 @@ def seen(*guests: ObservedGuest, site: Site | None = SITE) -> Observed:
 
 
 def planned(want: DesiredGuest, *guests: ObservedGuest, site: Site | None = SITE) -> Plan:
-    return look.plan_of(b.desired(want), seen(*guests, site=site))
+    return planning.plan_of(b.desired(want), seen(*guests, site=site))
 
 
 HAVE = b.guest(config=b.config(b.mark(), nics=[b.nic()], options={"memory": "2048", "cores": "2"}))
@@ -101,11 +101,11 @@ def test_change_that_the_node_cannot_fulfil_is_not_written(
     plan = planned(want, HAVE)
 
     if reason is None:
-        assert look.verbs(plan) == ("configure",)
+        assert planning.verbs(plan) == ("configure",)
     else:
         assert plan.actions == ()
-        assert look.held(plan).reason is reason
-        assert message in look.held(plan).message
+        assert planning.held(plan).reason is reason
+        assert message in planning.held(plan).message
 
 
 @pytest.mark.parametrize(
@@ -121,11 +121,11 @@ def test_new_disk_on_a_missing_storage_does_not_prevent_other_changes(
     disk = DesiredDisk(slot="scsi1", size_bytes=GIB, storage=StorageId("ssd-pool"))
     want = b.desired_guest(disks=(disk,), options=options, power=Power.STOPPED)
 
-    plan = look.plan_one(want, b.guest(power=Power.STOPPED, config=b.config(b.mark())))
+    plan = planning.plan_one(want, b.guest(power=Power.STOPPED, config=b.config(b.mark())))
 
-    assert look.verbs(plan) == verbs
-    assert look.held(plan).reason is Hold.NO_STORAGE
-    assert all("scsi1" not in getattr(action, "set", {}) for action in look.actions(plan))
+    assert planning.verbs(plan) == verbs
+    assert planning.held(plan).reason is Hold.NO_STORAGE
+    assert all("scsi1" not in getattr(action, "set", {}) for action in planning.actions(plan))
 
 
 @pytest.mark.parametrize(
@@ -157,8 +157,8 @@ def test_guest_is_not_created_if_every_node_lacks_something(
     plan = planned(want)
 
     assert plan.actions == ()
-    assert look.held(plan).reason is reason
-    assert message in look.held(plan).message
+    assert planning.held(plan).reason is reason
+    assert message in planning.held(plan).message
 
 
 @pytest.mark.parametrize("site", [None, Site()], ids=["not-read-yet", "could-not-be-read"])
@@ -166,7 +166,7 @@ def test_guest_is_created_if_bridges_and_pools_are_unknown(site: Site | None) ->
     want = b.desired_guest(nics=(nic(bridge="vmbr9"),), pool="clinik")
     plan = planned(want, site=site)
 
-    assert look.verbs(plan)[0] == "clone"
+    assert planning.verbs(plan)[0] == "clone"
     assert plan.questions.site
 
 
@@ -174,7 +174,7 @@ def test_guest_is_held_if_its_pool_is_missing() -> None:
     plan = planned(b.desired_guest(pool="clinik"), b.guest())
 
     assert plan.actions == ()
-    assert look.held(plan).message == "Pool clinik does not exist."
+    assert planning.held(plan).message == "Pool clinik does not exist."
 
 
 def test_live_check_also_checks_unchanged_guests() -> None:

@@ -14,7 +14,7 @@ from qlop.model.observed.state import GuestConfig
 from qlop.model.plan.verdict import Hold
 from qlop.planner.config import root_only
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 HOOK = "local:snippets/hook.pl"
 BIND = DesiredDisk(
@@ -114,12 +114,12 @@ def test_missing_options_that_only_root_may_write_are_found(
 def test_other_options_are_written_and_the_hold_names_the_command_for_root() -> None:
     want = b.desired_guest(options={"hookscript": HOOK, "tags": "web"})
 
-    plan = look.plan_one(want, b.guest(config=b.config(b.mark())))
+    plan = planning.plan_one(want, b.guest(config=b.config(b.mark())))
 
-    (write,) = look.actions(plan)
+    (write,) = planning.actions(plan)
     assert isinstance(write, ConfigureGuest)
     assert write.set == {"tags": "web"}
-    held = look.held(plan)
+    held = planning.held(plan)
     assert held.reason is Hold.DENIED
     assert held.message == (
         "hookscript is not set, should be local:snippets/hook.pl. PVE allows this change to root@pam only, not to API tokens."
@@ -140,12 +140,12 @@ def test_other_options_are_written_and_the_hold_names_the_command_for_root() -> 
     ],
 )
 def test_new_guest_is_created_without_the_option_and_not_started(want: DesiredGuest) -> None:
-    plan = look.plan_of(b.desired(want), b.observed(b.template()))
+    plan = planning.plan_of(b.desired(want), b.observed(b.template()))
 
-    (creation,) = look.actions(plan)
+    (creation,) = planning.actions(plan)
     assert isinstance(creation, CloneGuest | CreateGuest)
     assert "hookscript" not in getattr(creation, "params", {})
-    assert "Not started: hookscript is not set yet" in look.held(plan).message
+    assert "Not started: hookscript is not set yet" in planning.held(plan).message
 
 
 def test_new_guest_is_started_after_somebody_has_set_the_option() -> None:
@@ -154,11 +154,11 @@ def test_new_guest_is_started_after_somebody_has_set_the_option() -> None:
     without = b.guest(power=Power.STOPPED, config=config())
     with_hook = replace(without, config=Known(config(hookscript=HOOK)))
 
-    before = look.plan_of(b.desired(want), b.observed(without), journal)
-    after = look.plan_of(b.desired(want), b.observed(with_hook), journal)
+    before = planning.plan_of(b.desired(want), b.observed(without), journal)
+    after = planning.plan_of(b.desired(want), b.observed(with_hook), journal)
 
-    assert look.verbs(before) == ()
-    assert look.verbs(after) == ("start",)
+    assert planning.verbs(before) == ()
+    assert planning.verbs(after) == ("start",)
 
 
 def test_ignored_option_does_not_prevent_the_first_start() -> None:

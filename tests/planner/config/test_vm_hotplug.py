@@ -13,7 +13,7 @@ from qlop.model.plan.verdict import held_in
 from qlop.model.units import GIB, MIB
 from qlop.render.plan import plan_document, plan_lines
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 PLAIN = {"memory": "2048", "cores": "2"}
 READY = {"memory": "2048", "cores": "4", "vcpus": "2", "numa": "1", "hotplug": "cpu,memory"}
@@ -30,7 +30,7 @@ def planned(
         b.desired_guest(options=want), disks=disks, memory_bytes=int((have | want)["memory"]) * MIB
     )
     neighbour = replace(b.guest(777, config=b.config(None)), name="other", memory_bytes=other)
-    return look.plan_of(b.desired(wanted), b.observed(b.guest(config=config), neighbour))
+    return planning.plan_of(b.desired(wanted), b.observed(b.guest(config=config), neighbour))
 
 
 def written(plan: Plan) -> dict[str, Impact]:

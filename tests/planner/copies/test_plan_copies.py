@@ -22,7 +22,7 @@ from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Hold
 from qlop.planner.audit.audit import checked
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 NETWORK = TestNetwork(
     bridge="vmbr9", storage=StorageId("nas"), vmids=(9900, 9910), runner=VmId(800)
@@ -71,7 +71,7 @@ def order() -> MakeCopy:
 
 
 def restored(plan: Plan) -> RestoreGuest:
-    (action,) = [one for one in look.actions(plan) if one.subject == NAME]
+    (action,) = [one for one in planning.actions(plan) if one.subject == NAME]
     assert isinstance(action, RestoreGuest)
     return action
 
@@ -83,7 +83,7 @@ def copy(power: Power = Power.STOPPED, bridge: str = "vmbr9") -> ObservedGuest:
 
 
 def test_copy_has_its_own_identity_on_the_closed_bridge() -> None:
-    action = restored(look.plan_of(wanted(), seen(RUNNER), orders=[order()]))
+    action = restored(planning.plan_of(wanted(), seen(RUNNER), orders=[order()]))
 
     assert (action.vmid, action.node, action.storage) == (9900, b.PVE1, "nas")
     assert action.params["net0"].endswith(",bridge=vmbr9")
@@ -111,22 +111,24 @@ def test_copy_has_its_own_identity_on_the_closed_bridge() -> None:
     ],
 )
 def test_no_copy_is_made_without_a_closed_network(have: Observed, reason: Hold) -> None:
-    plan = look.plan_of(wanted(), have, orders=[order()])
+    plan = planning.plan_of(wanted(), have, orders=[order()])
 
-    assert look.held(plan, NAME).reason is reason
-    assert look.actions(plan) == ()
+    assert planning.held(plan, NAME).reason is reason
+    assert planning.actions(plan) == ()
 
 
 def test_copy_on_an_open_bridge_is_changed_and_not_started() -> None:
-    plan = look.plan_of(wanted(), seen(RUNNER, copy(bridge="vmbr0")), orders=[order()])
+    plan = planning.plan_of(wanted(), seen(RUNNER, copy(bridge="vmbr0")), orders=[order()])
 
-    assert look.verbs(plan, NAME) == ("configure",)
+    assert planning.verbs(plan, NAME) == ("configure",)
 
 
 def test_running_copy_on_an_open_bridge_is_stopped() -> None:
     have = seen(RUNNER, copy(Power.RUNNING, "vmbr0"))
 
-    assert look.verbs(look.plan_of(wanted(), have, orders=[order()]), NAME) == ("stop-copy",)
+    assert planning.verbs(planning.plan_of(wanted(), have, orders=[order()]), NAME) == (
+        "stop-copy",
+    )
 
 
 @pytest.mark.parametrize(
@@ -134,19 +136,19 @@ def test_running_copy_on_an_open_bridge_is_stopped() -> None:
 )
 def test_copy_is_deleted_after_its_time(power: Power, verb: str) -> None:
     """Neither the journal nor an order is needed for this."""
-    source = look.source_of(wanted(), seen(RUNNER, copy(power)))
+    source = planning.source_of(wanted(), seen(RUNNER, copy(power)))
 
-    plan = look.audited(replace(source, now=UNTIL))
+    plan = planning.audited(replace(source, now=UNTIL))
 
-    assert look.verbs(plan, NAME) == (verb,)
+    assert planning.verbs(plan, NAME) == (verb,)
 
 
 def test_copy_waits_for_another_one_with_its_address() -> None:
     other = replace(copy(Power.RUNNING), vmid=VmId(9901), name="copy-web-2")
 
-    plan = look.plan_of(wanted(), seen(RUNNER, copy(), other), orders=[order()])
+    plan = planning.plan_of(wanted(), seen(RUNNER, copy(), other), orders=[order()])
 
-    assert look.answer(plan, NAME) is Hold.ADDRESS_IN_USE
+    assert planning.answer(plan, NAME) is Hold.ADDRESS_IN_USE
 
 
 @pytest.mark.parametrize("is_wanted", [True, False])
@@ -157,31 +159,31 @@ def test_guest_of_a_person_on_the_vmid_of_a_failed_copy_is_left_alone(*, is_want
     journal: list[JournalRecord] = [
         began,
         Dispatched(at=b.NOW, action=began.action, attempt=1, upid=Upid("UPID:pve1:1")),
-        Finished(at=b.NOW, action=began.action, attempt=1, ending=Outcome.FAILED),
+        Finished(at=b.NOW, action=began.action, attempt=1, outcome=Outcome.FAILED),
     ]
     created = b.guest(9900, power=Power.STOPPED, config=b.config(nics=[b.nic()]))
 
-    plan = look.plan_of(
+    plan = planning.plan_of(
         wanted(), seen(RUNNER, created), journal, orders=[order()] if is_wanted else []
     )
 
-    assert 9900 not in {action.vmid for action in look.actions(plan)}
+    assert 9900 not in {action.vmid for action in planning.actions(plan)}
 
 
 def test_clone_of_a_copy_is_left_alone() -> None:
     """It has the owner mark of the copy, and another VMID."""
     clone = replace(copy(), vmid=VmId(9905))
-    source = look.source_of(wanted(), seen(RUNNER, clone))
+    source = planning.source_of(wanted(), seen(RUNNER, clone))
 
-    plan = look.audited(replace(source, now=UNTIL))
+    plan = planning.audited(replace(source, now=UNTIL))
 
-    assert look.actions(plan) == ()
+    assert planning.actions(plan) == ()
     assert 9905 in {guest.vmid for guest in plan.unmanaged}
 
 
 def test_audit_refuses_to_delete_or_open_what_is_no_closed_copy() -> None:
-    source = look.source_of(wanted(), seen(RUNNER, copy()), orders=[order()])
-    plan = look.audited(source)
+    source = planning.source_of(wanted(), seen(RUNNER, copy()), orders=[order()])
+    plan = planning.audited(source)
     (start,) = [one for one in plan.on_guests if isinstance(one.action, StartGuest)]
     other = DeleteCopy(subject=GuestName("web"), vmid=WEB.vmid, kind=WEB.kind, node=WEB.node)
     deletion = replace(start, action=other, service=b.WEB)

@@ -17,7 +17,7 @@ from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Hold
 from qlop.model.units import GIB
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 from tests.planner.copies.test_plan_copies import (
     NAME,
     RUNNER,
@@ -54,10 +54,12 @@ def measuring(run: CopyRun, state: Health, recovery: Recovery = Recovery.REBOOT)
     mark = replace(b.mark(TEST, vmid=9900), until=UNTIL)
     guest = b.guest(9900, config=b.config(mark, nics=[b.nic(bridge="vmbr9")]))
     test = replace(order(), purpose=Purpose.RESTORE_TEST, recoveries=(recovery,))
-    source = look.source_of(
+    source = planning.source_of(
         wanted(), replace(seen(RUNNER, guest), health={RUN.vmid: state}), orders=[test]
     )
-    return look.audited(replace(source, history=replace(source.history, copies={(TEST, 1): run})))
+    return planning.audited(
+        replace(source, history=replace(source.history, copies={(TEST, 1): run}))
+    )
 
 
 def results(plan: Plan) -> list[tuple[str, timedelta | None]]:
@@ -69,11 +71,11 @@ def results(plan: Plan) -> list[tuple[str, timedelta | None]]:
 
 
 def trying(commit: TriedCommit, run: CopyRun = RUN) -> Plan:
-    source = look.source_of(
+    source = planning.source_of(
         wanted(), seen(RUNNER, copy()), orders=[replace(order(), commit=commit)]
     )
     copies = {(ServiceName("test-copy/web"), 1): run}
-    return look.audited(replace(source, history=replace(source.history, copies=copies)))
+    return planning.audited(replace(source, history=replace(source.history, copies=copies)))
 
 
 @pytest.mark.parametrize(
@@ -126,7 +128,7 @@ def test_commit_can_not_open_a_copy_or_change_its_identity() -> None:
         "scsi5": "nas:10000/vm-10000-disk-0.raw",
     }
 
-    (write,) = look.actions(trying(replace(COMMIT, options=options)))
+    (write,) = planning.actions(trying(replace(COMMIT, options=options)))
 
     assert isinstance(write, ConfigureGuest)
     assert (write.vmid, write.set) == (9900, {"cores": "7"})
@@ -135,11 +137,11 @@ def test_commit_can_not_open_a_copy_or_change_its_identity() -> None:
 def test_commit_with_too_much_memory_is_held() -> None:
     plan = trying(replace(COMMIT, memory_bytes=4096 * GIB))
 
-    assert look.answer(plan, NAME) is Hold.NO_CAPACITY
+    assert planning.answer(plan, NAME) is Hold.NO_CAPACITY
 
 
 def test_changes_of_people_in_a_copy_are_kept() -> None:
-    assert look.verbs(trying(COMMIT, replace(RUN, started_at=b.NOW)), NAME) == ("start",)
+    assert planning.verbs(trying(COMMIT, replace(RUN, started_at=b.NOW)), NAME) == ("start",)
 
 
 def test_runner_reaches_a_copy_without_a_gateway() -> None:

@@ -10,7 +10,7 @@ from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 WEB = b.desired_guest()
 FIXED = replace(WEB, vmid=b.WEB_VMID)
@@ -25,7 +25,7 @@ def stored(vmid: int, *, is_backup: bool = True) -> VmidUses:
 
 
 def planned(want: DesiredGuest, uses: VmidUses | None) -> Plan:
-    return look.plan_of(b.desired(want), b.observed(vmid_uses=uses))
+    return planning.plan_of(b.desired(want), b.observed(vmid_uses=uses))
 
 
 @pytest.mark.parametrize(
@@ -37,12 +37,12 @@ def planned(want: DesiredGuest, uses: VmidUses | None) -> Plan:
     ],
 )
 def test_vmid_of_a_deleted_guest_is_not_given_out(uses: VmidUses) -> None:
-    assert look.actions(planned(WEB, b.NO_VMID_USES))[0].vmid == 10000
-    assert look.actions(planned(WEB, uses))[0].vmid == 10001
+    assert planning.actions(planned(WEB, b.NO_VMID_USES))[0].vmid == 10000
+    assert planning.actions(planned(WEB, uses))[0].vmid == 10001
 
 
 def test_fixed_vmid_with_backups_of_a_deleted_guest_is_held() -> None:
-    held = look.held(planned(FIXED, stored(10000)))
+    held = planning.held(planned(FIXED, stored(10000)))
 
     assert held.reason is Hold.NO_FREE_VMID
     assert "VMID 10000 still has a backup of a deleted guest, nas:10000/x" in held.message
@@ -51,24 +51,26 @@ def test_fixed_vmid_with_backups_of_a_deleted_guest_is_held() -> None:
 def test_fixed_vmid_in_a_backup_job_is_used() -> None:
     plan = planned(FIXED, VmidUses(in_jobs=frozenset({b.WEB_VMID})))
 
-    assert look.actions(plan)[0].vmid == b.WEB_VMID
+    assert planning.actions(plan)[0].vmid == b.WEB_VMID
 
 
 def test_guest_is_held_until_the_storages_are_listed() -> None:
     plan = planned(WEB, None)
 
-    assert look.answer(plan) is Hold.NO_FREE_VMID
+    assert planning.answer(plan) is Hold.NO_FREE_VMID
     assert plan.questions.vmid_uses
 
 
 def test_unreadable_storage_is_named_with_the_command_to_disable_it() -> None:
-    held = look.held(planned(WEB, VmidUses(unread=("storage nas is not available on any node",))))
+    held = planning.held(
+        planned(WEB, VmidUses(unread=("storage nas is not available on any node",)))
+    )
 
     assert "storage nas is not available on any node" in held.message
     assert "pvesm set STORAGE --disable 1" in held.remedy
 
 
 def test_storages_are_not_listed_without_a_creation() -> None:
-    plan = look.plan_of(b.desired(WEB), b.observed(b.guest(config=b.config(b.mark()))))
+    plan = planning.plan_of(b.desired(WEB), b.observed(b.guest(config=b.config(b.mark()))))
 
     assert not plan.questions.vmid_uses

@@ -32,7 +32,7 @@ from qlop.model.plan.plan import Plan, PlannedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import GIB
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 VM, CT = GuestKind.VM, GuestKind.CONTAINER
 SYSTEM = DesiredDisk(slot="scsi0", size_bytes=20 * GIB, storage=b.LOCAL, properties={"ssd": "1"})
@@ -73,7 +73,7 @@ def container(*nics: DesiredNic, disks: tuple[DesiredDisk, ...] = (ROOTFS,)) -> 
 def plan_for(
     want: DesiredGuest, *existing: ObservedGuest, journal: list[JournalRecord] | None = None
 ) -> Plan:
-    return look.plan_of(b.desired(want), b.observed(*existing), journal or [])
+    return planning.plan_of(b.desired(want), b.observed(*existing), journal or [])
 
 
 def first_action(plan: Plan) -> PlannedAction:
@@ -159,7 +159,7 @@ def test_vm_is_created(
         params=params,
         storages=frozenset(storages),
     )
-    assert look.verbs(plan) == verbs
+    assert planning.verbs(plan) == verbs
     assert (first_action(plan).hardware_id, first_action(plan).precondition) == (
         f"uuid:{UUID}",
         None,
@@ -246,8 +246,8 @@ def test_clone_is_configured_resized_and_started() -> None:
 
     plan = plan_for(vm(CloneSource(template=b.TEMPLATE), grown))
 
-    assert look.verbs(plan) == ("clone", "configure", "resize", "start")
-    configure, resize = look.actions(plan)[1:3]
+    assert planning.verbs(plan) == ("clone", "configure", "resize", "start")
+    configure, resize = planning.actions(plan)[1:3]
     assert isinstance(configure, ConfigureGuest)
     assert configure.set == {"cores": "2", "agent": "1", "net0": "virtio,bridge=vmbr0"}
     assert isinstance(resize, ResizeDisk)
@@ -314,9 +314,9 @@ def test_new_guests_do_not_get_a_vmid_of_another_manifest() -> None:
     wants = [b.desired_guest(name, source=EmptySource()) for name in ("a", "b", "c")]
     wants[2] = replace(wants[2], vmid=VmId(10000))
 
-    plan = look.plan_of(b.desired(*wants), b.observed())
+    plan = planning.plan_of(b.desired(*wants), b.observed())
 
-    vmids = {action.subject: action.vmid for action in look.actions(plan)}
+    vmids = {action.subject: action.vmid for action in planning.actions(plan)}
     assert vmids == {"a": 10001, "b": 10002, "c": 10000}
 
 
@@ -379,9 +379,9 @@ def test_guest_without_a_free_vmid_is_held(
     journal: list[JournalRecord],
     held: Held,
 ) -> None:
-    plan = look.plan_of(b.desired(*wants), b.observed(*existing), journal)
+    plan = planning.plan_of(b.desired(*wants), b.observed(*existing), journal)
 
-    assert look.verdict(plan) == held
+    assert planning.verdict(plan) == held
 
 
 def store(plugin: str, *, free_gib: int, content: str = "images") -> list[ObservedStorage]:
@@ -423,21 +423,21 @@ def test_guest_needs_a_storage_with_free_space(
     nas = [storage for storage in b.storages() if storage.storage == b.NAS]
     want = b.desired(vm(source, SYSTEM), nodes=(b.PVE1,))
 
-    plan = look.plan_of(want, b.observed(stores=[*stores, *nas]))
+    plan = planning.plan_of(want, b.observed(stores=[*stores, *nas]))
 
     if hold is None:
-        assert look.verbs(plan)[0] == "create"
+        assert planning.verbs(plan)[0] == "create"
     else:
-        assert (look.held(plan).reason, message in look.held(plan).message) == (hold, True)
+        assert (planning.held(plan).reason, message in planning.held(plan).message) == (hold, True)
 
 
 def test_linked_clone_needs_no_space() -> None:
     source = CloneSource(template=b.TEMPLATE, full=False, storage=b.LOCAL)
     full = [replace(storage, used_bytes=storage.total_bytes) for storage in b.storages()]
 
-    plan = look.plan_of(b.desired(b.desired_guest(source=source)), b.observed(stores=full))
+    plan = planning.plan_of(b.desired(b.desired_guest(source=source)), b.observed(stores=full))
 
-    clone = look.actions(plan)[0]
+    clone = planning.actions(plan)[0]
     assert isinstance(clone, CloneGuest)
     assert (clone.full, clone.storage) == (False, None)
 
@@ -448,9 +448,9 @@ def test_creation_reserves_space_on_its_storage() -> None:
     nas = [storage for storage in b.storages() if storage.storage == b.NAS]
     stores = [*store("lvmthin", free_gib=12), *nas]
 
-    plan = look.plan_of(b.desired(*wants, nodes=(b.PVE1,)), b.observed(stores=stores))
+    plan = planning.plan_of(b.desired(*wants, nodes=(b.PVE1,)), b.observed(stores=stores))
 
-    assert [look.answer(plan, name) for name in ("a", "b", "c")] == [
+    assert [planning.answer(plan, name) for name in ("a", "b", "c")] == [
         ("clone", "start"),
         ("clone", "start"),
         Hold.NO_CAPACITY,

@@ -42,18 +42,18 @@ def test_long_drain_survives_the_deletion_of_old_records() -> None:
 
 
 @pytest.mark.parametrize(
-    ("is_on", "minutes", "ending"),
+    ("is_on", "minutes", "outcome"),
     [(True, 0, Outcome.SUCCEEDED), (False, 2, None), (False, 3, Outcome.FAILED)],
 )
 def test_lost_answer_of_a_switch_is_looked_up(
-    *, is_on: bool, minutes: int, ending: Outcome | None
+    *, is_on: bool, minutes: int, outcome: Outcome | None
 ) -> None:
     now = b.NOW + timedelta(minutes=minutes)
     observed = b.observed(nodes=[b.node(b.PVE1, maintenance=is_on)], taken_at=now)
 
     settled = settle_object(Inflight(intended=SWITCH, ambiguous=True), observed, now)
 
-    assert (settled.ending if settled else None) is ending
+    assert (settled.outcome if settled else None) is outcome
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ from qlop.model.ids import Upid
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 VM, CT = GuestKind.VM, GuestKind.CONTAINER
 EMPTY = b.config(hardware_id="")
@@ -30,7 +30,7 @@ def interrupted(
     kind: GuestKind = VM,
     sent: bool = True,
     doubtful: bool = False,
-    ending: Outcome = Outcome.FAILED,
+    outcome: Outcome = Outcome.FAILED,
 ) -> list[JournalRecord]:
     """Return the journal after a failed creation. ``sent``: PVE had started the task."""
     intended = replace(b.intended(verb), kind=kind)
@@ -40,8 +40,8 @@ def interrupted(
     if sent:
         records.append(Dispatched(**head, upid=upid))  # type: ignore[arg-type]  # one head for all
     if doubtful:
-        records.append(Finished(**head, ending=Outcome.UNKNOWN))  # type: ignore[arg-type]  # same
-    end = Finished(**head, ending=ending, message="unexpected status")  # type: ignore[arg-type]  # same
+        records.append(Finished(**head, outcome=Outcome.UNKNOWN))  # type: ignore[arg-type]  # same
+    end = Finished(**head, outcome=outcome, message="unexpected status")  # type: ignore[arg-type]  # same
     return [*records, end]
 
 
@@ -54,11 +54,11 @@ def planned(
     records: list[JournalRecord],
     want: DesiredGuest = WANT,
     tasks: tuple[ObservedTask, ...] = (),
-) -> look.Answer:
+) -> planning.Answer:
     """Return the verdict after any wait for a retry has ended."""
     have = b.observed(guest, tasks=tasks)
-    source = replace(look.source_of(b.desired(want), have, records), now=LATER)
-    return look.answer(look.audited(source))
+    source = replace(planning.source_of(b.desired(want), have, records), now=LATER)
+    return planning.answer(planning.audited(source))
 
 
 @pytest.mark.parametrize(
@@ -69,13 +69,13 @@ def planned(
             LEFTOVER, interrupted(sent=False, doubtful=True), WANT, id="answer-of-pve-was-lost"
         ),
         pytest.param(
-            replace(LEFTOVER, config=look.known(CLONED)),
+            replace(LEFTOVER, config=planning.known(CLONED)),
             interrupted(),
             WANT,
             id="vm-with-its-first-disk",
         ),
         pytest.param(
-            replace(LEFTOVER, lock="", config=look.known(CLONED)),
+            replace(LEFTOVER, lock="", config=planning.known(CLONED)),
             interrupted(),
             WANT,
             id="vm-unlocked-by-hand",
@@ -112,7 +112,7 @@ def test_incomplete_guest_is_held_and_no_second_one_is_created(
         pytest.param(CT_LEFTOVER, interrupted(), id="container-instead-of-vm"),
         pytest.param(replace(LEFTOVER, power=Power.RUNNING), interrupted(), id="guest-is-running"),
         pytest.param(
-            replace(LEFTOVER, config=look.known(b.config(b.mark("db"), hardware_id="x"))),
+            replace(LEFTOVER, config=planning.known(b.config(b.mark("db"), hardware_id="x"))),
             interrupted(),
             id="owner-mark-of-another-service",
         ),
@@ -143,9 +143,9 @@ def test_guest_that_is_being_restored_does_not_count_as_incomplete() -> None:
 
 
 def test_hold_names_the_commands_that_delete_the_incomplete_guest() -> None:
-    plan = look.plan_of(b.desired(WANT), b.observed(LEFTOVER), interrupted())
+    plan = planning.plan_of(b.desired(WANT), b.observed(LEFTOVER), interrupted())
 
-    held = look.held(plan)
+    held = planning.held(plan)
     assert held.message == (
         "Guest 10000 on pve1 is left over from an interrupted clone of web, locked (clone). It is incomplete, so no new guest is created beside it."
     )
@@ -158,7 +158,9 @@ def test_hold_names_the_commands_that_delete_the_incomplete_guest() -> None:
 
 
 def test_incomplete_guest_is_listed_after_its_manifest_was_removed() -> None:
-    plan = look.plan_of(b.desired(), b.observed(LEFTOVER), interrupted(sent=False, doubtful=True))
+    plan = planning.plan_of(
+        b.desired(), b.observed(LEFTOVER), interrupted(sent=False, doubtful=True)
+    )
 
     assert [one.why for one in plan.unmanaged] == [
         "it may be left over from an interrupted clone of web"
@@ -179,13 +181,13 @@ def test_vm_with_owner_mark_and_hardware_id_counts_as_complete() -> None:
 
 @pytest.mark.parametrize("verb", [Verb.CREATE, Verb.CLONE])
 def test_successful_creation_is_not_interrupted(verb: Verb) -> None:
-    records = [*interrupted(verb), *interrupted(verb, ending=Outcome.SUCCEEDED)]
+    records = [*interrupted(verb), *interrupted(verb, outcome=Outcome.SUCCEEDED)]
 
     assert fold(records).interrupted_creations == {}
 
 
 def test_earlier_guest_stays_in_the_journal_after_an_interrupted_creation() -> None:
-    records = [*interrupted(ending=Outcome.SUCCEEDED), *interrupted()]
+    records = [*interrupted(outcome=Outcome.SUCCEEDED), *interrupted()]
 
     assert fold(records).reservations[b.WEB, 1].made
     assert planned(LEFTOVER, records) is Hold.HALF_MADE

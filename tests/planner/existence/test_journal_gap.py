@@ -19,7 +19,7 @@ from qlop.model.plan.verdict import Hold
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 TOKEN = "qlop@pve!daemon"
 WEB, DB = b.desired_guest(), b.desired_guest("db")
@@ -47,15 +47,15 @@ def task(upid: str = "1", verb: str = "qmclone", at: datetime = b.NOW) -> Observ
     )
 
 
-def clone(*, upid: str | None, ending: Outcome | None = None) -> list[JournalRecord]:
+def clone(*, upid: str | None, outcome: Outcome | None = None) -> list[JournalRecord]:
     """Return the journal of a clone of template 9000."""
     intended: Intended = replace(b.intended(Verb.CLONE), source=VmId(9000))
     action, attempt = intended.action, intended.attempt
     records: list[JournalRecord] = [intended]
     if upid is not None:
         records.append(Dispatched(at=b.NOW, action=action, attempt=attempt, upid=Upid(upid)))
-    if ending is not None:
-        records.append(Finished(at=b.NOW, action=action, attempt=attempt, ending=ending))
+    if outcome is not None:
+        records.append(Finished(at=b.NOW, action=action, attempt=attempt, outcome=outcome))
     return records
 
 
@@ -95,7 +95,7 @@ EMPTY = b.observed()
 WITH_WEB = b.observed(WEB_GUEST)
 KNOWS_WEB = [
     entry
-    for entry in [planned(WITH_WEB, clone(upid="0", ending=Outcome.SUCCEEDED)).seen]
+    for entry in [planned(WITH_WEB, clone(upid="0", outcome=Outcome.SUCCEEDED)).seen]
     if entry is not None
 ]
 
@@ -103,8 +103,8 @@ KNOWS_WEB = [
 def test_guests_of_a_new_cluster_are_created_without_a_confirmation() -> None:
     plan = planned(EMPTY, starts=True)
 
-    assert look.answer(plan, "web") != Hold.JOURNAL_INCOMPLETE
-    assert look.verbs(plan, "db")[0] == "clone"
+    assert planning.answer(plan, "web") != Hold.JOURNAL_INCOMPLETE
+    assert planning.verbs(plan, "db")[0] == "clone"
 
 
 @pytest.mark.parametrize(
@@ -118,21 +118,23 @@ def test_guests_of_a_new_cluster_are_created_without_a_confirmation() -> None:
 def test_new_journal_on_a_used_cluster_creates_nothing(have: Observed) -> None:
     plan = planned(have)
 
-    assert look.answer(plan, "db") is Hold.JOURNAL_INCOMPLETE
+    assert planning.answer(plan, "db") is Hold.JOURNAL_INCOMPLETE
     assert plan.seen is not None
     assert fold([plan.seen]).gap
 
 
 def test_guest_is_held_until_the_list_of_missing_guests_is_confirmed() -> None:
     journal = seen(WITH_WEB)
-    assert look.answer(planned(WITH_WEB, journal), "db") is Hold.JOURNAL_INCOMPLETE
-    assert look.answer(planned(WITH_WEB, journal, [confirm()]), "db") is Hold.JOURNAL_INCOMPLETE
+    assert planning.answer(planned(WITH_WEB, journal), "db") is Hold.JOURNAL_INCOMPLETE
+    assert (
+        planning.answer(planned(WITH_WEB, journal, [confirm()]), "db") is Hold.JOURNAL_INCOMPLETE
+    )
 
     confirmed = planned(WITH_WEB, journal, [confirm(DB_REPLICA)])
 
-    assert look.verbs(confirmed, "db")[0] == "clone"
+    assert planning.verbs(confirmed, "db")[0] == "clone"
     assert confirmed.seen is not None
-    assert look.verbs(planned(WITH_WEB, [*journal, confirmed.seen]), "db")[0] == "clone"
+    assert planning.verbs(planned(WITH_WEB, [*journal, confirmed.seen]), "db")[0] == "clone"
 
 
 def test_confirmation_is_invalid_after_the_journal_is_lost_again() -> None:
@@ -142,10 +144,10 @@ def test_confirmation_is_invalid_after_the_journal_is_lost_again() -> None:
 
     next_plan = planned(WITH_WEB, [found.seen], [order])
 
-    assert look.answer(found, "db") is Hold.JOURNAL_INCOMPLETE
-    assert look.answer(next_plan, "db") is Hold.JOURNAL_INCOMPLETE
+    assert planning.answer(found, "db") is Hold.JOURNAL_INCOMPLETE
+    assert planning.answer(next_plan, "db") is Hold.JOURNAL_INCOMPLETE
     again = replace(order, id=OrderId("c2"))
-    assert look.verbs(planned(WITH_WEB, [found.seen], [order, again]), "db")[0] == "clone"
+    assert planning.verbs(planned(WITH_WEB, [found.seen], [order, again]), "db")[0] == "clone"
 
 
 def test_guest_with_a_backup_stays_missing_after_the_list_was_confirmed() -> None:
@@ -154,13 +156,13 @@ def test_guest_with_a_backup_stays_missing_after_the_list_was_confirmed() -> Non
 
     plan = planned(have, journal, [confirm(DB_REPLICA)])
 
-    assert look.answer(plan, "db") is Hold.MISSING
+    assert planning.answer(plan, "db") is Hold.MISSING
 
 
 def test_existing_guest_is_started_although_the_journal_is_incomplete() -> None:
     off = b.observed(replace(WEB_GUEST, power=Power.STOPPED))
 
-    assert "start" in look.verbs(planned(off), "web")
+    assert "start" in planning.verbs(planned(off), "web")
 
 
 def test_tasks_and_backups_are_read_only_before_a_creation() -> None:
@@ -171,7 +173,7 @@ def test_tasks_and_backups_are_read_only_before_a_creation() -> None:
     nothing = replace(EMPTY, past_tasks=None, archived=None)
 
     assert planned(nothing).questions.past_of == TOKEN
-    assert look.verbs(planned(nothing)) == ()
+    assert planning.verbs(planned(nothing)) == ()
     assert planned(everything, seen(both)).questions.past_of == ""
 
 
@@ -186,9 +188,9 @@ def test_tasks_and_backups_are_read_until_the_list_is_confirmed() -> None:
 @pytest.mark.parametrize(
     "journal",
     [
-        pytest.param(clone(upid="1", ending=Outcome.SUCCEEDED), id="recorded-task"),
+        pytest.param(clone(upid="1", outcome=Outcome.SUCCEEDED), id="recorded-task"),
         pytest.param(clone(upid=None), id="qlop-was-killed-during-the-request"),
-        pytest.param(clone(upid=None, ending=Outcome.UNKNOWN), id="answer-lost"),
+        pytest.param(clone(upid=None, outcome=Outcome.UNKNOWN), id="answer-lost"),
     ],
 )
 def test_journal_that_explains_the_task_is_complete(journal: list[JournalRecord]) -> None:
@@ -202,14 +204,14 @@ def test_journal_that_explains_the_task_is_complete(journal: list[JournalRecord]
 def test_journal_from_an_old_backup_is_noticed_when_qlop_starts() -> None:
     later = replace(WITH_WEB, past_tasks=(task("7"),))
 
-    assert look.answer(planned(later, KNOWS_WEB, starts=True), "db") is Hold.JOURNAL_INCOMPLETE
-    assert look.verbs(planned(later, KNOWS_WEB), "db")[0] == "clone"
+    assert planning.answer(planned(later, KNOWS_WEB, starts=True), "db") is Hold.JOURNAL_INCOMPLETE
+    assert planning.verbs(planned(later, KNOWS_WEB), "db")[0] == "clone"
 
 
 def test_old_task_is_no_evidence_of_an_incomplete_journal() -> None:
     old = replace(WITH_WEB, past_tasks=(task("7", at=b.NOW - timedelta(days=91)),))
 
-    assert look.verbs(planned(old, KNOWS_WEB, starts=True), "db")[0] == "clone"
+    assert planning.verbs(planned(old, KNOWS_WEB, starts=True), "db")[0] == "clone"
 
 
 def test_guest_of_a_renamed_service_is_no_evidence_of_an_incomplete_journal() -> None:

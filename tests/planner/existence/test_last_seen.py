@@ -13,7 +13,7 @@ from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 REPLICA = (b.WEB, 1)
 MANAGED = b.guest(config=b.config(b.mark(), nics=[b.nic()]))
@@ -24,7 +24,7 @@ UNMANAGED = b.guest(name="shop", config=b.config(hardware_id="uuid:shop"))
 def seen(
     guests: Iterable[ObservedGuest], journal: Iterable[JournalRecord] = ()
 ) -> GuestsSeen | None:
-    return look.plan_of(b.desired(b.desired_guest()), b.observed(*guests), journal).seen
+    return planning.plan_of(b.desired(b.desired_guest()), b.observed(*guests), journal).seen
 
 
 def journal_of(*guests: ObservedGuest) -> list[JournalRecord]:

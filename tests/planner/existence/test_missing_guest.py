@@ -19,7 +19,7 @@ from qlop.model.orders import Order, Recreate
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 WEB = b.desired_guest()
 STATELESS = replace(WEB, when_missing=WhenMissing.RECREATE)
@@ -33,7 +33,7 @@ def seen(
     want: DesiredGuest, have: Observed, journal: Iterable[JournalRecord]
 ) -> list[JournalRecord]:
     """Return the journal after one more cycle."""
-    found = look.plan_of(b.desired(want), have, journal).seen
+    found = planning.plan_of(b.desired(want), have, journal).seen
     return [*journal, *([found] if found is not None else [])]
 
 
@@ -51,7 +51,7 @@ def planned(
     journal: Iterable[JournalRecord] = HAS_RUN,
     orders: Iterable[Order] = (),
 ) -> Plan:
-    return look.plan_of(b.desired(want), have, journal, orders)
+    return planning.plan_of(b.desired(want), have, journal, orders)
 
 
 def recreate(since: datetime = b.NOW) -> Recreate:
@@ -81,26 +81,28 @@ def task(verb: str = "qmdestroy", *, ended: bool = True) -> ObservedTask:
 
 @pytest.mark.parametrize("journal", [HAS_RUN, LOST], ids=["vanished-now", "vanished-earlier"])
 def test_missing_guest_is_held_not_recreated(journal: list[JournalRecord]) -> None:
-    assert look.answer(planned(WEB, journal=journal)) is Hold.MISSING
+    assert planning.answer(planned(WEB, journal=journal)) is Hold.MISSING
 
 
 def test_missing_guest_is_recreated_if_its_manifest_says_so() -> None:
-    assert "clone" in look.verbs(planned(STATELESS))
+    assert "clone" in planning.verbs(planned(STATELESS))
 
 
 def test_guest_that_never_ran_is_created_again() -> None:
-    assert "clone" in look.verbs(planned(WEB, journal=NEVER_RAN))
+    assert "clone" in planning.verbs(planned(WEB, journal=NEVER_RAN))
 
 
 def test_order_to_recreate_is_valid_for_one_deletion() -> None:
-    assert "clone" in look.verbs(planned(WEB, journal=LOST, orders=[recreate()]))
-    assert look.answer(planned(WEB, journal=LOST, orders=[recreate(YESTERDAY)])) is Hold.MISSING
+    assert "clone" in planning.verbs(planned(WEB, journal=LOST, orders=[recreate()]))
+    assert (
+        planning.answer(planned(WEB, journal=LOST, orders=[recreate(YESTERDAY)])) is Hold.MISSING
+    )
 
 
 def test_guest_of_an_existing_source_is_never_created() -> None:
     existing = replace(WEB, source=ExistingSource(), vmid=b.WEB_VMID)
 
-    held = look.held(planned(existing, journal=LOST, orders=[recreate()]))
+    held = planning.held(planned(existing, journal=LOST, orders=[recreate()]))
 
     assert held.reason is Hold.MISSING
     assert "qlop recreate" not in held.remedy
@@ -109,11 +111,11 @@ def test_guest_of_an_existing_source_is_never_created() -> None:
 def test_hold_and_journal_name_who_deleted_the_guest() -> None:
     plan = planned(WEB, b.observed(tasks=(task(),)))
 
-    assert "budi@pve deleted it at 2026-11-23 08:00 UTC" in look.held(plan).message
+    assert "budi@pve deleted it at 2026-11-23 08:00 UTC" in planning.held(plan).message
     assert plan.seen is not None
     assert plan.seen.deletions == (Deletion(vmid=b.WEB_VMID, by="budi@pve", at=YESTERDAY),)
     again = planned(WEB, journal=[*HAS_RUN, plan.seen])
-    assert "budi@pve deleted it" in look.held(again).message
+    assert "budi@pve deleted it" in planning.held(again).message
     assert again.questions.deleted == frozenset()
 
 
@@ -123,7 +125,7 @@ def test_hold_ignores_a_deletion_from_before_a_restore() -> None:
 
     plan = planned(WEB, replace(EMPTY, tasks=tasks, guest_tasks={b.WEB_VMID: Known(tasks)}))
 
-    assert "no task list shows who deleted it" in look.held(plan).message
+    assert "no task list shows who deleted it" in planning.held(plan).message
 
 
 def test_task_lists_of_the_nodes_are_read_once() -> None:
@@ -133,7 +135,7 @@ def test_task_lists_of_the_nodes_are_read_once() -> None:
     answered = replace(EMPTY, guest_tasks={b.WEB_VMID: Known(())})
     second = planned(WEB, answered)
 
-    assert "no task list shows who deleted it" in look.held(second).message
+    assert "no task list shows who deleted it" in planning.held(second).message
     assert second.seen is not None
     third = planned(WEB, answered, [*HAS_RUN, second.seen])
     assert third.questions.deleted == frozenset()
@@ -142,7 +144,7 @@ def test_task_lists_of_the_nodes_are_read_once() -> None:
 def test_hold_gives_the_command_that_restores_the_newest_backup() -> None:
     found: tuple[ObservedBackup, ...] = (b.backup(taken_at=YESTERDAY), b.backup())
 
-    held = look.held(planned(WEB, b.observed(backups={b.WEB_VMID: Known(found)})))
+    held = planning.held(planned(WEB, b.observed(backups={b.WEB_VMID: Known(found)})))
 
     assert "Newest backup: 2026-11-24 08:00 UTC on storage nas" in held.message
     assert "To restore it: `qlop restore web`." in held.remedy
@@ -162,14 +164,14 @@ def test_hold_gives_the_command_that_restores_the_newest_backup() -> None:
 def test_hold_explains_why_it_names_no_backup(
     backups: Known[tuple[ObservedBackup, ...]] | Unknown, text: str
 ) -> None:
-    assert text in look.held(planned(WEB, b.observed(backups={b.WEB_VMID: backups}))).message
+    assert text in planning.held(planned(WEB, b.observed(backups={b.WEB_VMID: backups}))).message
 
 
 def test_missing_guest_is_held_while_it_is_restored() -> None:
     incomplete = b.guest(name="", config=b.config(hardware_id="uuid:"))
     restoring = task("qmrestore", ended=False)
 
-    held = look.held(planned(WEB, b.observed(incomplete, tasks=(restoring,)), LOST))
+    held = planning.held(planned(WEB, b.observed(incomplete, tasks=(restoring,)), LOST))
 
     assert (held.reason, "budi@pve is restoring it" in held.message) == (Hold.MISSING, True)
 
@@ -178,7 +180,7 @@ def test_hold_gives_no_restore_command_if_the_vmid_is_reused() -> None:
     other = b.guest(name="shop", config=b.config(hardware_id="uuid:shop"))
     have = b.observed(other, backups={b.WEB_VMID: Known((b.backup(),))})
 
-    held = look.held(planned(WEB, have, LOST))
+    held = planning.held(planned(WEB, have, LOST))
 
     assert "VMID 10000 is now used by another guest (shop on pve1)" in held.remedy
     assert "Delete or renumber that guest." in held.remedy
@@ -198,16 +200,16 @@ def test_deleted_successor_is_missing_although_its_predecessor_exists() -> None:
 
     plan = planned(WEB, b.observed(predecessor), journal)
 
-    held = look.held(plan)
+    held = planning.held(plan)
     assert held.reason is Hold.MISSING
     assert "It had replaced guest 10000 on pve1, which still exists" in held.message
     assert plan.seen is not None
     journal.append(plan.seen)
     assert fold(journal).vanished[b.WEB, 1].guest.vmid == VmId(10001)
-    assert look.answer(planned(WEB, b.observed(predecessor), journal)) is Hold.MISSING
+    assert planning.answer(planned(WEB, b.observed(predecessor), journal)) is Hold.MISSING
 
     ordered = planned(WEB, b.observed(predecessor), journal, [recreate()])
 
-    assert look.verbs(ordered) == ("configure",)
+    assert planning.verbs(ordered) == ("configure",)
     assert ordered.seen is not None
     assert fold([*journal, ordered.seen]).vanished == {}

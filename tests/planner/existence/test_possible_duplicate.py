@@ -17,7 +17,7 @@ from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.orders import NO_END, NotOurs
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 MAC = "BC:24:11:00:00:77"
 NIC = {"model": "virtio", "bridge": "vmbr0", "tag": "20"}
@@ -148,10 +148,10 @@ def with_nic(**properties: str) -> ObservedGuest:
 def test_guest_is_not_created_while_another_could_be_it(
     guest: ObservedGuest, records: Iterable[JournalRecord], why: str
 ) -> None:
-    plan = look.plan_of(b.desired(WANT), b.observed(guest), records)
+    plan = planning.plan_of(b.desired(WANT), b.observed(guest), records)
 
     assert plan.actions == ()
-    held = look.held(plan)
+    held = planning.held(plan)
     assert held.reason is Hold.POSSIBLE_DUPLICATE
     assert held.message == (
         f"Not created: VM {guest.vmid} ({guest.name} on pve1) may be web ({why})."
@@ -184,23 +184,23 @@ def test_guest_is_not_created_while_another_could_be_it(
     ],
 )
 def test_guest_is_created_beside_a_clearly_different_one(guest: ObservedGuest) -> None:
-    plan = look.plan_of(b.desired(WANT), b.observed(guest))
+    plan = planning.plan_of(b.desired(WANT), b.observed(guest))
 
-    assert look.verbs(plan)[0] == Verb.CLONE.value
+    assert planning.verbs(plan)[0] == Verb.CLONE.value
 
 
 def test_guest_with_its_vmid_in_another_manifest_is_no_duplicate() -> None:
     other = b.desired_guest("shop", vmid=105, options={"name": "web"})
 
-    plan = look.plan_of(b.desired(WANT, other), b.observed(unmarked(name="web")))
+    plan = planning.plan_of(b.desired(WANT, other), b.observed(unmarked(name="web")))
 
-    assert look.verbs(plan, "web")[0] == Verb.CLONE.value
+    assert planning.verbs(plan, "web")[0] == Verb.CLONE.value
 
 
 def test_reused_vmid_is_held_as_identity_mismatch() -> None:
     recycled = b.guest(config=b.config(MARK, hardware_id="uuid:x"))
 
-    held = look.held(look.plan_of(b.desired(WANT), b.observed(recycled)))
+    held = planning.held(planning.plan_of(b.desired(WANT), b.observed(recycled)))
 
     assert held.reason is Hold.IDENTITY_MISMATCH
     assert "`qlop claim web 10000`" in held.remedy
@@ -211,14 +211,16 @@ def test_excluded_guest_is_no_duplicate_even_after_it_was_edited() -> None:
     edited = unmarked(name="web", notes="edited since", cores="8")
 
     for guest in (unchanged, edited):
-        plan = look.plan_of(b.desired(WANT), b.observed(guest), orders=[not_ours(105, "uuid:x")])
-        assert look.verbs(plan)[0] == Verb.CLONE.value
+        plan = planning.plan_of(
+            b.desired(WANT), b.observed(guest), orders=[not_ours(105, "uuid:x")]
+        )
+        assert planning.verbs(plan)[0] == Verb.CLONE.value
 
 
 def test_status_names_who_excluded_a_guest() -> None:
     guest = unmarked(name="web")
 
-    plan = look.plan_of(b.desired(), b.observed(guest), orders=[not_ours(105, "uuid:x")])
+    plan = planning.plan_of(b.desired(), b.observed(guest), orders=[not_ours(105, "uuid:x")])
 
     assert [one.why for one in plan.unmanaged] == ["siti excluded it (`qlop not-ours`)"]
 
@@ -226,15 +228,15 @@ def test_status_names_who_excluded_a_guest() -> None:
 def test_exclusion_does_not_apply_to_another_guest_with_the_same_vmid() -> None:
     guest = unmarked(name="web", hardware_id="uuid:another")
 
-    plan = look.plan_of(b.desired(WANT), b.observed(guest), orders=[not_ours(105, "uuid:x")])
+    plan = planning.plan_of(b.desired(WANT), b.observed(guest), orders=[not_ours(105, "uuid:x")])
 
-    assert look.held(plan).reason is Hold.POSSIBLE_DUPLICATE
+    assert planning.held(plan).reason is Hold.POSSIBLE_DUPLICATE
 
 
 def test_hold_names_all_possible_duplicates() -> None:
     both = [unmarked(name="web"), unmarked(name="web", vmid=106)]
 
-    held = look.held(look.plan_of(b.desired(WANT), b.observed(*both)))
+    held = planning.held(planning.plan_of(b.desired(WANT), b.observed(*both)))
 
     assert held.remedy == (
         "If this is web: `qlop claim web 105` or `qlop claim web 106`. If none of them is: `qlop not-ours 105 106`."
@@ -242,7 +244,7 @@ def test_hold_names_all_possible_duplicates() -> None:
 
 
 def test_possible_duplicates_are_read_in_every_cycle() -> None:
-    plan = look.plan_of(b.desired(WANT), b.observed(unmarked(name="web")))
+    plan = planning.plan_of(b.desired(WANT), b.observed(unmarked(name="web")))
 
     assert plan.reread == {105}
 
@@ -258,29 +260,29 @@ def test_guest_is_not_created_while_a_possible_duplicate_is_restored() -> None:
         started_at=b.NOW,
     )
 
-    plan = look.plan_of(b.desired(WANT), b.observed(guest, tasks=(task,)))
+    plan = planning.plan_of(b.desired(WANT), b.observed(guest, tasks=(task,)))
 
-    assert look.held(plan).reason is Hold.TASK_RUNNING
+    assert planning.held(plan).reason is Hold.TASK_RUNNING
 
 
 @pytest.mark.parametrize("power", [Power.STOPPED, Power.UNKNOWN])
 def test_stopped_or_locked_guest_can_be_a_duplicate(power: Power) -> None:
     guest = replace(unmarked(name="web"), power=power, lock="backup")
 
-    plan = look.plan_of(b.desired(WANT), b.observed(guest))
+    plan = planning.plan_of(b.desired(WANT), b.observed(guest))
 
-    assert look.held(plan).reason is Hold.POSSIBLE_DUPLICATE
+    assert planning.held(plan).reason is Hold.POSSIBLE_DUPLICATE
 
 
 def test_all_guests_are_held_if_the_cluster_was_renamed() -> None:
     new: DesiredGuest = b.desired_guest("new")
     guest = b.guest(config=b.config(OTHER_CLUSTER))
 
-    plan = look.plan_of(b.desired(WANT, new), b.observed(guest))
+    plan = planning.plan_of(b.desired(WANT, new), b.observed(guest))
 
     assert plan.actions == ()
-    assert {look.held(plan, name).reason for name in ("web", "new")} == {Hold.CLUSTER_RENAMED}
-    assert "`qlop rename-cluster old testland`" in look.held(plan).remedy
+    assert {planning.held(plan, name).reason for name in ("web", "new")} == {Hold.CLUSTER_RENAMED}
+    assert "`qlop rename-cluster old testland`" in planning.held(plan).remedy
 
 
 def test_guest_of_another_cluster_holds_only_the_guest_with_its_name() -> None:
@@ -288,11 +290,11 @@ def test_guest_of_another_cluster_holds_only_the_guest_with_its_name() -> None:
     other = b.guest(config=b.config(OTHER_CLUSTER))
     wants = [WANT, b.desired_guest("db"), b.desired_guest("new")]
 
-    plan = look.plan_of(b.desired(*wants), b.observed(own, other))
+    plan = planning.plan_of(b.desired(*wants), b.observed(own, other))
 
-    assert look.held(plan).reason is Hold.POSSIBLE_DUPLICATE
-    assert "`qlop rename-cluster old testland`" in look.held(plan).remedy
-    assert look.verbs(plan, "new")[0] == Verb.CLONE.value
+    assert planning.held(plan).reason is Hold.POSSIBLE_DUPLICATE
+    assert "`qlop rename-cluster old testland`" in planning.held(plan).remedy
+    assert planning.verbs(plan, "new")[0] == Verb.CLONE.value
 
 
 @pytest.mark.parametrize(
@@ -311,13 +313,13 @@ def test_guest_of_another_cluster_holds_only_the_guest_with_its_name() -> None:
 def test_guests_that_may_have_changed_are_read_again_before_a_creation(
     guest: ObservedGuest, read: set[int]
 ) -> None:
-    plan = look.plan_of(b.desired(WANT), b.observed(guest))
+    plan = planning.plan_of(b.desired(WANT), b.observed(guest))
 
-    assert look.verbs(plan)[0] == Verb.CLONE.value
+    assert planning.verbs(plan)[0] == Verb.CLONE.value
     assert plan.questions.configurations == read
 
 
 def test_guests_are_not_read_again_without_a_creation() -> None:
-    plan = look.plan_of(b.desired(b.desired_guest()), b.observed(b.guest(), unmarked()))
+    plan = planning.plan_of(b.desired(b.desired_guest()), b.observed(b.guest(), unmarked()))
 
     assert plan.questions.configurations == set()

@@ -19,7 +19,7 @@ from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 UNREAD = b.guest(node=b.PVE2, config=Unknown("not read yet"))
 PVE2_OFFLINE = [b.node(b.PVE1), b.node(b.PVE2, online=False), b.node(b.PVE3)]
@@ -37,7 +37,7 @@ def journal(*events: tuple[Verb, str]) -> list[JournalRecord]:
             b.intended(verb, expects={"owner": owner} if owner else {}),
             action=ActionId(f"web/{verb.value}/{number}"),
         )
-        end = Finished(at=b.NOW, action=record.action, attempt=1, ending=Outcome.SUCCEEDED)
+        end = Finished(at=b.NOW, action=record.action, attempt=1, outcome=Outcome.SUCCEEDED)
         sent = Dispatched(at=b.NOW, action=record.action, attempt=1, upid=None)
         records += [record, sent, end]
     return records
@@ -51,10 +51,10 @@ def observed(*guests: ObservedGuest, is_offline: bool = True) -> Observed:
 def test_removed_guest_on_an_offline_node_is_identified_by_the_journal(
     event: tuple[Verb, str],
 ) -> None:
-    plan = look.plan_of(b.desired(), observed(UNREAD), journal(event))
+    plan = planning.plan_of(b.desired(), observed(UNREAD), journal(event))
 
     assert plan.verdicts[GuestName("web")].vmid == b.WEB_VMID
-    assert look.verdict(plan) == Held(
+    assert planning.verdict(plan) == Held(
         reason=Hold.NODE_OFFLINE,
         message="The configuration of guest 10000 could not be read (node pve2 is offline). According to the journal it belongs to a service that was removed from the manifests.",
         remedy="Bring node pve2 back.",
@@ -63,19 +63,19 @@ def test_removed_guest_on_an_offline_node_is_identified_by_the_journal(
 
 
 def test_guest_on_an_offline_node_is_shown_with_its_vmid() -> None:
-    plan = look.plan_of(b.desired(b.desired_guest()), observed(UNREAD), journal(CREATED))
+    plan = planning.plan_of(b.desired(b.desired_guest()), observed(UNREAD), journal(CREATED))
 
-    held = look.held(plan)
+    held = planning.held(plan)
     assert held.reason is Hold.NODE_OFFLINE
     assert "According to the journal it is this guest" in held.message
     assert plan.verdicts[GuestName("web")].vmid == b.WEB_VMID
 
 
 def test_hold_gives_the_reason_if_the_node_is_online() -> None:
-    plan = look.plan_of(b.desired(), observed(UNREAD, is_offline=False), journal(CREATED))
+    plan = planning.plan_of(b.desired(), observed(UNREAD, is_offline=False), journal(CREATED))
 
-    assert look.held(plan).reason is Hold.CONFIG_UNREAD
-    assert "could not be read (not read yet)" in look.held(plan).message
+    assert planning.held(plan).reason is Hold.CONFIG_UNREAD
+    assert "could not be read (not read yet)" in planning.held(plan).message
 
 
 @pytest.mark.parametrize(
@@ -89,7 +89,7 @@ def test_hold_gives_the_reason_if_the_node_is_online() -> None:
 def test_guest_that_the_journal_does_not_know_has_an_unknown_owner(
     records: list[JournalRecord],
 ) -> None:
-    plan = look.plan_of(b.desired(), observed(UNREAD), records)
+    plan = planning.plan_of(b.desired(), observed(UNREAD), records)
 
     assert plan.verdicts == {}
     assert [(one.vmid, one.why) for one in plan.unknown] == [
@@ -100,23 +100,23 @@ def test_guest_that_the_journal_does_not_know_has_an_unknown_owner(
 def test_unreadable_template_is_not_listed() -> None:
     template = replace(UNREAD, template=True)
 
-    assert look.plan_of(b.desired(), observed(template)).unknown == ()
+    assert planning.plan_of(b.desired(), observed(template)).unknown == ()
 
 
 def test_old_vmid_of_a_recreated_guest_has_an_unknown_owner() -> None:
     records = journal(CREATED)
     new = b.guest(10001, config=b.config(b.mark(vmid=10001)))
 
-    plan = look.plan_of(b.desired(b.desired_guest()), observed(UNREAD, new), records)
+    plan = planning.plan_of(b.desired(b.desired_guest()), observed(UNREAD, new), records)
 
-    assert look.answer(plan) is None
+    assert planning.answer(plan) is None
     assert [one.vmid for one in plan.unknown] == [10000]
 
 
 def test_removed_guest_gets_another_name_if_a_manifest_uses_its_name() -> None:
     want = b.desired_guest("db", name="web")
 
-    plan = look.plan_of(b.desired(want), observed(UNREAD), journal(CREATED))
+    plan = planning.plan_of(b.desired(want), observed(UNREAD), journal(CREATED))
 
     assert set(plan.verdicts) == {"web", "web@10000"}
 

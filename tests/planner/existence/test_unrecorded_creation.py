@@ -15,7 +15,7 @@ from qlop.model.plan.verdict import Hold
 from qlop.model.units import GIB
 from qlop.planner import planner
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 TOKEN = "qlop@pve!daemon"
 UPID = Upid("UPID:pve1:00000001:00000001:65A00000:qmclone:9000:qlop@pve!daemon:")
@@ -50,8 +50,8 @@ def test_guest_is_held_while_an_unrecorded_task_may_be_creating_it(
     template = "template " if running.verb == "qmclone" else ""
 
     assert plan.actions == ()
-    assert look.held(plan).reason is Hold.TASK_RUNNING
-    assert look.held(plan).message == (
+    assert planning.held(plan).reason is Hold.TASK_RUNNING
+    assert planning.held(plan).message == (
         f"{TOKEN} started {running.verb} of {template}{running.vmid} at"
         " 08:00:00 UTC. The journal does not have this task, and it may be creating web."
     )

@@ -16,7 +16,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.verdict import Hold
 from qlop.model.units import GIB
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 CT = GuestKind.CONTAINER
 DB = ServiceName("db")
@@ -78,7 +78,7 @@ def migrate_action(
             id="stopped",
         ),
         pytest.param(want_on(), guest_on_pve1(power=Power.PAUSED),
-                     (migrate_action(MigrationMode.ONLINE), look.RESUME), id="paused"),
+                     (migrate_action(MigrationMode.ONLINE), planning.RESUME), id="paused"),
         pytest.param(
             replace(want_on(change_policy=b.ALLOW_ALL_CHANGES), kind=CT),
             container(),
@@ -90,7 +90,7 @@ def migrate_action(
 def test_guest_on_a_forbidden_node_is_migrated(
     want: DesiredGuest, have: ObservedGuest, actions: tuple[object, ...]
 ) -> None:
-    assert look.actions(look.plan_one(want, have)) == actions
+    assert planning.actions(planning.plan_one(want, have)) == actions
 
 
 def iso(volume: str = "local:iso/debian.iso") -> Disk:
@@ -122,11 +122,11 @@ def iso(volume: str = "local:iso/debian.iso") -> Disk:
 def test_guest_that_can_not_be_migrated_is_held(
     want: DesiredGuest, have: ObservedGuest, hold: Hold, message: str
 ) -> None:
-    plan = look.plan_one(want, have)
+    plan = planning.plan_one(want, have)
 
     assert plan.on_guests == ()
-    assert look.held(plan).reason is hold
-    assert message in look.held(plan).message
+    assert planning.held(plan).reason is hold
+    assert message in planning.held(plan).message
 
 
 @pytest.mark.parametrize(
@@ -142,24 +142,24 @@ def test_guest_that_can_not_be_migrated_is_held(
     ],
 )
 def test_disk_does_not_prevent_a_migration(disk: Disk) -> None:
-    assert look.verbs(look.plan_one(want_on(), guest_on_pve1(disk))) == ("migrate",)
+    assert planning.verbs(planning.plan_one(want_on(), guest_on_pve1(disk))) == ("migrate",)
 
 
 def test_migration_of_a_container_counts_as_downtime() -> None:
     want = replace(want_on(change_policy=b.ALLOW_ALL_CHANGES), kind=CT)
 
-    plan = look.plan_of(b.desired(want, max_unavailable=0), b.observed(container()))
+    plan = planning.plan_of(b.desired(want, max_unavailable=0), b.observed(container()))
 
-    assert look.held(plan).reason is Hold.BUDGET
-    (planned,) = look.plan_one(want, container()).actions
+    assert planning.held(plan).reason is Hold.BUDGET
+    (planned,) = planning.plan_one(want, container()).actions
     assert planned.impact is Impact.DOWNTIME
 
 
 def test_live_migration_uses_the_queues_of_both_nodes() -> None:
-    (planned,) = look.plan_one(want_on(), guest_on_pve1()).on_guests
+    (planned,) = planning.plan_one(want_on(), guest_on_pve1()).on_guests
 
     assert planned.queues == ("node:pve1", "node:pve2", "migration:pve1", "migration:pve2")
-    assert planned.precondition == look.premise(b.mark(), Power.RUNNING)
+    assert planned.precondition == planning.precondition(b.mark(), Power.RUNNING)
     assert planned.reason == "the guest is on pve1, which is not an allowed node (pve2, pve3)"
 
 
@@ -184,9 +184,9 @@ def test_one_of_two_services_that_must_be_apart_is_migrated(web: Placement, db: 
         b.desired_guest(placement=web), b.desired_guest("db", placement=db, memory_bytes=GIB)
     )
 
-    plan = look.plan_of(want, b.observed(b.guest(), db_here()))
+    plan = planning.plan_of(want, b.observed(b.guest(), db_here()))
 
-    assert look.actions(plan) == (migrate_action(MigrationMode.ONLINE, target=b.PVE2),)
+    assert planning.actions(plan) == (migrate_action(MigrationMode.ONLINE, target=b.PVE2),)
     assert plan.on_guests[0].reason == "the guest is on pve1 together with db (apartFrom)"
 
 
@@ -198,15 +198,15 @@ def test_guest_is_migrated_to_a_node_without_the_other_service() -> None:
     )
     second = b.guest(10002, name="db-2", node=b.PVE2, config=b.config(b.mark("db", 2, 10002)))
 
-    plan = look.plan_of(want, b.observed(b.guest(), db_here(), second))
+    plan = planning.plan_of(want, b.observed(b.guest(), db_here(), second))
 
-    assert look.actions(plan) == (migrate_action(MigrationMode.ONLINE, target=b.PVE3),)
+    assert planning.actions(plan) == (migrate_action(MigrationMode.ONLINE, target=b.PVE3),)
 
 
 def test_services_on_different_nodes_are_not_migrated() -> None:
     want = b.desired(b.desired_guest(placement=APART_FROM_DB), b.desired_guest("db"))
 
-    plan = look.plan_of(want, b.observed(b.guest(), db_here(b.PVE2)))
+    plan = planning.plan_of(want, b.observed(b.guest(), db_here(b.PVE2)))
 
     assert plan.on_guests == ()
 
@@ -225,10 +225,10 @@ def test_memory_of_a_migrating_guest_stays_reserved_on_its_old_node() -> None:
     )
     have = b.observed(b.guest(), nodes=nodes(pve1=10, pve2=10))
 
-    plan = look.plan_of(want, have)
+    plan = planning.plan_of(want, have)
 
-    assert look.answer(plan, "web") == ("migrate",)
-    assert look.answer(plan, "db") is Hold.NO_CAPACITY
+    assert planning.answer(plan, "web") == ("migrate",)
+    assert planning.answer(plan, "db") is Hold.NO_CAPACITY
 
 
 def test_migration_reserves_memory_on_the_target_node() -> None:
@@ -238,10 +238,10 @@ def test_migration_reserves_memory_on_the_target_node() -> None:
     )
     have = b.observed(b.guest(), db_here(), nodes=nodes(pve1=20, pve2=10))
 
-    plan = look.plan_of(want, have)
+    plan = planning.plan_of(want, have)
 
-    assert look.answer(plan, "db") == ("migrate",)
-    assert look.answer(plan, "web") is Hold.NO_CAPACITY
+    assert planning.answer(plan, "db") == ("migrate",)
+    assert planning.answer(plan, "web") is Hold.NO_CAPACITY
 
 
 def test_migration_reserves_space_on_the_target_storage() -> None:
@@ -249,18 +249,18 @@ def test_migration_reserves_space_on_the_target_storage() -> None:
     big = replace(LOCAL_DISK, size_bytes=500 * GIB)
     other = b.guest(10001, name="db", config=b.config(b.mark("db", 1, 10001), disks=[big]))
 
-    plan = look.plan_of(want, b.observed(guest_on_pve1(big), other))
+    plan = planning.plan_of(want, b.observed(guest_on_pve1(big), other))
 
-    assert look.answer(plan, "db") == ("migrate",)
-    assert look.answer(plan, "web") is Hold.NO_CAPACITY
+    assert planning.answer(plan, "db") == ("migrate",)
+    assert planning.answer(plan, "web") is Hold.NO_CAPACITY
 
 
 def test_stopped_guest_is_migrated_to_a_node_without_free_memory() -> None:
     want = b.desired_guest(placement=ONLY_PVE2, power=Power.STOPPED, memory_bytes=64 * GIB)
 
-    plan = look.plan_one(want, guest_on_pve1(power=Power.STOPPED))
+    plan = planning.plan_one(want, guest_on_pve1(power=Power.STOPPED))
 
-    assert look.verbs(plan) == ("migrate",)
+    assert planning.verbs(plan) == ("migrate",)
 
 
 def iso_store(*, shared: bool) -> tuple[ObservedStorage, ...]:
@@ -283,13 +283,13 @@ def test_iso_prevents_a_migration_only_on_local_storage(
 ) -> None:
     have = b.observed(guest_on_pve1(iso()), stores=[*b.storages(), *iso_store(shared=shared)])
 
-    assert look.verbs(look.plan_of(b.desired(want_on()), have)) == verbs
+    assert planning.verbs(planning.plan_of(b.desired(want_on()), have)) == verbs
 
 
 def test_no_guest_is_migrated_while_another_is_unreadable() -> None:
     unread = b.guest(555, config=Unknown("no answer"))
 
-    plan = look.plan_of(b.desired(want_on()), b.observed(guest_on_pve1(), unread))
+    plan = planning.plan_of(b.desired(want_on()), b.observed(guest_on_pve1(), unread))
 
     assert plan.on_guests == ()
-    assert look.held(plan).reason is Hold.CONFIG_UNREAD
+    assert planning.held(plan).reason is Hold.CONFIG_UNREAD

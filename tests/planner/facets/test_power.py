@@ -12,15 +12,15 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Precondition
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 ON = b.desired_guest()
 OFF = b.desired_guest(change_policy=b.ALLOW_ALL_CHANGES, power=Power.STOPPED)
 OFF_BY_FORCE = b.desired_guest(
     change_policy=b.ALLOW_ALL_CHANGES, power=Power.STOPPED, may_stop=True
 )
-START = look.START
-RESUME = look.RESUME
+START = planning.START
+RESUME = planning.RESUME
 REBOOT = RebootGuest(
     subject=GuestName("web"),
     vmid=b.WEB_VMID,
@@ -94,7 +94,7 @@ def guest_with(power: Power, **more: str) -> ObservedGuest:
 def test_guest_gets_the_power_state_of_its_manifest(
     want: DesiredGuest, have: ObservedGuest, actions: tuple[object, ...]
 ) -> None:
-    assert look.actions(look.plan_one(want, have)) == actions
+    assert planning.actions(planning.plan_one(want, have)) == actions
 
 
 @pytest.mark.parametrize(
@@ -125,14 +125,14 @@ def test_guest_gets_the_power_state_of_its_manifest(
 def test_guest_is_not_started_or_stopped(
     want: DesiredGuest, have: ObservedGuest, hold: Hold
 ) -> None:
-    plan = look.plan_one(want, have)
+    plan = planning.plan_one(want, have)
 
     assert plan.on_guests == ()
-    assert look.held(plan).reason is hold
+    assert planning.held(plan).reason is hold
 
 
 def test_start_requires_the_observed_guest() -> None:
-    (start,) = look.plan_one(ON, guest_with(Power.STOPPED)).on_guests
+    (start,) = planning.plan_one(ON, guest_with(Power.STOPPED)).on_guests
 
     assert start.precondition == Precondition(
         mark=b.mark(), hardware_id=b.mark().hardware_id, power=Power.STOPPED
@@ -168,9 +168,9 @@ REBOOT_NEEDS_APPROVAL = b.desired_guest(options=CORES)
     ],
 )
 def test_guest_with_pending_options_is_rebooted(
-    want: DesiredGuest, have: ObservedGuest, answer: look.Answer
+    want: DesiredGuest, have: ObservedGuest, answer: planning.Answer
 ) -> None:
-    assert look.answer(look.plan_one(want, have)) == answer
+    assert planning.answer(planning.plan_one(want, have)) == answer
 
 
 def changed_by_hand(now: Nic, later: Nic | None) -> ObservedGuest:
@@ -211,7 +211,7 @@ def test_reboot_that_applies_a_manual_network_change_needs_an_approval(
     later: Nic | None, wanted: tuple[DesiredNic, ...], *, disconnects: bool
 ) -> None:
     want = b.desired_guest(options=CORES, nics=wanted, change_policy=REBOOTS)
-    plan = look.plan_one(want, changed_by_hand(b.nic(), later))
+    plan = planning.plan_one(want, changed_by_hand(b.nic(), later))
 
     (reboot,) = plan.awaiting_approval if disconnects else plan.actions
     assert isinstance(reboot.action, RebootGuest)
@@ -225,17 +225,17 @@ def test_all_options_that_a_reboot_applies_must_allow_it() -> None:
     policy = ChangePolicy(fields={"cores": ChangeMode.DO})
     want = b.desired_guest(options=CORES, change_policy=policy)
 
-    assert look.answer(look.plan_one(want, pending("cores"))) == ("reboot",)
-    assert look.answer(look.plan_one(want, pending("cores", "vga"))) is Hold.APPROVAL
+    assert planning.answer(planning.plan_one(want, pending("cores"))) == ("reboot",)
+    assert planning.answer(planning.plan_one(want, pending("cores", "vga"))) is Hold.APPROVAL
 
 
 def test_reboot_follows_the_write_that_requires_it() -> None:
     have = b.guest(config=b.config(b.mark(), options={"cores": "1"}))
 
-    plan = look.plan_one(REBOOT_ALLOWED, have)
+    plan = planning.plan_one(REBOOT_ALLOWED, have)
 
-    assert look.verbs(plan) == ("configure", "reboot")
-    assert look.actions(plan)[1] == REBOOT
+    assert planning.verbs(plan) == ("configure", "reboot")
+    assert planning.actions(plan)[1] == REBOOT
     assert plan.on_guests[1].after == (plan.on_guests[0].id,)
     assert plan.on_guests[1].reason == "cores will take effect with a reboot"
 
@@ -250,6 +250,6 @@ def test_reboot_follows_the_write_that_requires_it() -> None:
     ],
 )
 def test_hibernated_guest_is_not_changed(want: DesiredGuest, hold: Hold | None) -> None:
-    plan = look.plan_one(want, guest_with(Power.SUSPENDED, lock="suspended"))
+    plan = planning.plan_one(want, guest_with(Power.SUSPENDED, lock="suspended"))
 
-    assert look.answer(plan) == hold
+    assert planning.answer(plan) == hold

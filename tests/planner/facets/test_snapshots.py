@@ -14,7 +14,7 @@ from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 CT = GuestKind.CONTAINER
 
@@ -90,11 +90,11 @@ def drop(name: str) -> DeleteSnapshot:
 def test_snapshots_are_taken_and_pruned(
     want: DesiredGuest, have: ObservedGuest, actions: tuple[object, ...]
 ) -> None:
-    assert look.actions(look.plan_one(want, have)) == actions
+    assert planning.actions(planning.plan_one(want, have)) == actions
 
 
 def test_only_the_deletion_of_a_snapshot_loses_data() -> None:
-    plan = look.plan_one(want_snapshots("a", prune=True), guest_with_snapshots("b"))
+    plan = planning.plan_one(want_snapshots("a", prune=True), guest_with_snapshots("b"))
 
     assert [planned.impact for planned in plan.actions] == [Impact.HOT, Impact.DATA_LOSS]
 
@@ -105,23 +105,25 @@ def test_only_the_deletion_of_a_snapshot_loses_data() -> None:
 def test_no_snapshot_is_taken_or_deleted_while_the_list_is_unknown(
     listed: Unknown | Absent,
 ) -> None:
-    plan = look.plan_one(want_snapshots("a", prune=True), b.guest(snapshots=listed))
+    plan = planning.plan_one(want_snapshots("a", prune=True), b.guest(snapshots=listed))
 
     assert plan.actions == ()
-    assert look.held(plan).reason is Hold.OBSERVATION_INCOMPLETE
+    assert planning.held(plan).reason is Hold.OBSERVATION_INCOMPLETE
 
 
 def test_guest_without_declared_snapshots_needs_no_list() -> None:
-    plan = look.plan_one(want_snapshots(), b.guest(snapshots=Unknown("not asked")))
+    plan = planning.plan_one(want_snapshots(), b.guest(snapshots=Unknown("not asked")))
 
-    assert look.answer(plan) is None
+    assert planning.answer(plan) is None
 
 
 @pytest.mark.parametrize("stage", ["prepare", "delete"])
 def test_incomplete_snapshot_is_held_for_deletion_by_hand(stage: str) -> None:
     broken = replace(_snapshot("a", ours=True), stage=stage)
 
-    held = look.held(look.plan_one(want_snapshots("a"), b.guest(snapshots=Known((broken,)))))
+    held = planning.held(
+        planning.plan_one(want_snapshots("a"), b.guest(snapshots=Known((broken,))))
+    )
 
     assert held.reason is Hold.UNSUPPORTED_CHANGE
     assert held.message == (
@@ -134,6 +136,6 @@ def test_incomplete_snapshot_is_deleted_by_force() -> None:
     """PVE refuses the normal deletion, and leaves the guest locked."""
     broken = replace(_snapshot("a", ours=True), stage="prepare")
 
-    plan = look.plan_one(want_snapshots(prune=True), b.guest(snapshots=Known((broken,))))
+    plan = planning.plan_one(want_snapshots(prune=True), b.guest(snapshots=Known((broken,))))
 
-    assert look.actions(plan) == (replace(drop("a"), force=True),)
+    assert planning.actions(plan) == (replace(drop("a"), force=True),)

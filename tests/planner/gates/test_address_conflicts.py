@@ -12,7 +12,7 @@ from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 MAC = "BC:24:11:00:00:09"
 
@@ -58,10 +58,10 @@ NEW = guest("portal", 10001, Power.STOPPED, MAC)
 def test_guest_with_an_address_in_use_is_not_started(
     old: ObservedGuest, new: DesiredGuest
 ) -> None:
-    plan = look.plan_of(b.desired(new), b.observed(old, NEW))
+    plan = planning.plan_of(b.desired(new), b.observed(old, NEW))
 
-    assert "start" not in look.verbs(plan, "portal")
-    assert look.held(plan, "portal").reason is Hold.ADDRESS_IN_USE
+    assert "start" not in planning.verbs(plan, "portal")
+    assert planning.held(plan, "portal").reason is Hold.ADDRESS_IN_USE
 
 
 @pytest.mark.parametrize(
@@ -75,17 +75,17 @@ def test_guest_with_an_address_in_use_is_not_started(
 )
 def test_guest_with_a_free_address_is_started(old: ObservedGuest, new: DesiredGuest) -> None:
     ours = b.config(b.mark("portal", vmid=10001), nics=[b.nic(mac=MAC, tag="20")])
-    stopped = replace(NEW, config=look.known(ours))
+    stopped = replace(NEW, config=planning.known(ours))
 
-    plan = look.plan_of(b.desired(new), b.observed(old, stopped))
+    plan = planning.plan_of(b.desired(new), b.observed(old, stopped))
 
-    assert look.verbs(plan, "portal")[-1] == "start"
+    assert planning.verbs(plan, "portal")[-1] == "start"
 
 
 def test_hold_names_the_guest_that_uses_the_address() -> None:
-    plan = look.plan_of(b.desired(want()), b.observed(OLD, NEW))
+    plan = planning.plan_of(b.desired(want()), b.observed(OLD, NEW))
 
-    held = look.held(plan, "portal")
+    held = planning.held(plan, "portal")
     assert held.message == (
         "Not started: 10.0.20.11 is also the address of web (10000 on pve1), which is running."
     )
@@ -95,15 +95,15 @@ def test_hold_names_the_guest_that_uses_the_address() -> None:
 def test_one_of_two_guests_with_the_same_address_is_started() -> None:
     old = replace(OLD, power=Power.STOPPED)
 
-    plan = look.plan_of(b.desired(want(), want("web")), b.observed(old, NEW))
+    plan = planning.plan_of(b.desired(want(), want("web")), b.observed(old, NEW))
 
-    assert look.verbs(plan, "portal")[-1] == "start"
-    assert look.held(plan, "web").reason is Hold.ADDRESS_IN_USE
+    assert planning.verbs(plan, "portal")[-1] == "start"
+    assert planning.held(plan, "web").reason is Hold.ADDRESS_IN_USE
 
 
 SHOP = replace(
     guest("shop", 500, Power.RUNNING, "BC:24:11:00:05:00"),
-    config=look.known(
+    config=planning.known(
         b.config(
             options={"ipconfig0": {"ip": "10.0.20.11/24"}},
             nics=[b.nic(mac="BC:24:11:00:05:00", tag="20")],
@@ -116,31 +116,31 @@ UNREAD = replace(SHOP, config=Unknown("pve1 is off"), power=Power.UNKNOWN)
 
 def journal_of(*guests: ObservedGuest) -> list[JournalRecord]:
     """Return the journal after these guests were read once."""
-    found = look.plan_of(b.desired(), b.observed(*guests)).seen
+    found = planning.plan_of(b.desired(), b.observed(*guests)).seen
     assert found is not None
     return [found]
 
 
 def test_address_of_an_unmanaged_guest_counts_as_used() -> None:
-    plan = look.plan_of(b.desired(want()), b.observed(SHOP, NEW))
+    plan = planning.plan_of(b.desired(want()), b.observed(SHOP, NEW))
 
-    assert look.held(plan, "portal").message == (
+    assert planning.held(plan, "portal").message == (
         "Not started: 10.0.20.11 is also the address of shop (500 on pve1, not managed by qlop),"
         " which is running."
     )
 
 
 def test_last_known_address_of_an_unreadable_guest_counts_as_used() -> None:
-    plan = look.plan_of(b.desired(want()), b.observed(UNREAD, NEW), journal_of(SHOP, NEW))
+    plan = planning.plan_of(b.desired(want()), b.observed(UNREAD, NEW), journal_of(SHOP, NEW))
 
-    assert "start" not in look.verbs(plan, "portal")
-    assert look.held(plan, "portal").reason is Hold.ADDRESS_IN_USE
+    assert "start" not in planning.verbs(plan, "portal")
+    assert planning.held(plan, "portal").reason is Hold.ADDRESS_IN_USE
 
 
 def test_guest_that_ran_before_is_started_although_another_was_never_read() -> None:
-    plan = look.plan_of(b.desired(want()), b.observed(UNREAD, NEW), journal_of(NEW))
+    plan = planning.plan_of(b.desired(want()), b.observed(UNREAD, NEW), journal_of(NEW))
 
-    assert look.verbs(plan, "portal")[-1] == "start"
+    assert planning.verbs(plan, "portal")[-1] == "start"
 
 
 def test_first_start_waits_until_all_addresses_are_known() -> None:
@@ -152,21 +152,21 @@ def test_first_start_waits_until_all_addresses_are_known() -> None:
     )
     journal: list[JournalRecord] = [intended, b.finished(Verb.CLONE, service="portal")]
 
-    plan = look.plan_of(b.desired(want()), b.observed(UNREAD, NEW), journal)
+    plan = planning.plan_of(b.desired(want()), b.observed(UNREAD, NEW), journal)
 
-    assert "start" not in look.verbs(plan, "portal")
-    assert look.held(plan, "portal").reason is Hold.CONFIG_UNREAD
+    assert "start" not in planning.verbs(plan, "portal")
+    assert planning.held(plan, "portal").reason is Hold.CONFIG_UNREAD
 
 
 def test_running_guest_does_not_get_an_address_in_use() -> None:
     running = replace(guest("portal", 10001, Power.RUNNING, MAC, "10.0.20.12/24"))
 
-    plan = look.plan_of(
+    plan = planning.plan_of(
         b.desired(replace(want(), change_policy=b.ALLOW_ALL_CHANGES)), b.observed(OLD, running)
     )
 
-    assert look.verbs(plan, "portal") == ()
-    assert look.held(plan, "portal").message == (
+    assert planning.verbs(plan, "portal") == ()
+    assert planning.held(plan, "portal").message == (
         "Network settings not changed: 10.0.20.11 is also the address of web (10000 on pve1),"
         " which is running."
     )

@@ -18,7 +18,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Act, Hold
 from tests import builders as b
-from tests.planner import look, three_replicas
+from tests.planner import planning, three_replicas
 
 LOOSE = Policy(fuse=Fuse(guests=100))
 
@@ -50,7 +50,7 @@ def start_in_flight(index: int) -> JournalRecord:
 
 def reboots(plan: Plan) -> list[str]:
     """Return the names of the guests that the plan reboots."""
-    return [action.subject for action in look.actions(plan) if isinstance(action, RebootGuest)]
+    return [action.subject for action in planning.actions(plan) if isinstance(action, RebootGuest)]
 
 
 @pytest.mark.parametrize(
@@ -81,7 +81,7 @@ def test_service_budget_limits_reboots(
 ) -> None:
     wants = b.desired(*(want(index) for index in (1, 2, 3)), policy=LOOSE, max_unavailable=budget)
 
-    plan = look.plan_of(wants, b.observed(*guests), journal)
+    plan = planning.plan_of(wants, b.observed(*guests), journal)
 
     assert reboots(plan) == rebooted
 
@@ -90,10 +90,10 @@ def test_hold_names_the_guests_that_are_down() -> None:
     wants = b.desired(want(1), want(2), want(3), policy=LOOSE)
     down = needs_reboot(3, Power.UNKNOWN, ())
 
-    plan = look.plan_of(wants, b.observed(needs_reboot(1), needs_reboot(2), down))
+    plan = planning.plan_of(wants, b.observed(needs_reboot(1), needs_reboot(2), down))
 
-    assert look.held(plan, "web-1").reason is Hold.BUDGET
-    assert look.held(plan, "web-1").message == (
+    assert planning.held(plan, "web-1").reason is Hold.BUDGET
+    assert planning.held(plan, "web-1").message == (
         "Waiting, because web-3 is down or being changed, and maxUnavailable of web is 1."
     )
 
@@ -102,43 +102,43 @@ def test_changes_without_downtime_need_no_budget() -> None:
     changed = {"cores": "4", "onboot": "1"}
     wants = b.desired(want(1, options=changed), policy=LOOSE, max_unavailable=0)
 
-    plan = look.plan_of(wants, b.observed(needs_reboot(1)))
+    plan = planning.plan_of(wants, b.observed(needs_reboot(1)))
 
-    found = look.verdict(plan, "web-1")
-    assert look.verbs(plan) == ("configure",)
+    found = planning.verdict(plan, "web-1")
+    assert planning.verbs(plan) == ("configure",)
     assert isinstance(found, Act)
     assert found.actions == (plan.actions[0].id,)
-    assert look.held(plan, "web-1").reason is Hold.BUDGET
+    assert planning.held(plan, "web-1").reason is Hold.BUDGET
 
 
 def test_stopped_guest_is_started_without_a_budget() -> None:
     wants = b.desired(want(1), policy=LOOSE, max_unavailable=0)
 
-    plan = look.plan_of(wants, b.observed(needs_reboot(1, Power.STOPPED, ())))
+    plan = planning.plan_of(wants, b.observed(needs_reboot(1, Power.STOPPED, ())))
 
-    assert look.verbs(plan) == ("start",)
+    assert planning.verbs(plan) == ("start",)
 
 
 def test_guest_with_power_stopped_is_shut_down_without_a_budget() -> None:
     wants = b.desired(want(1, power=Power.STOPPED), policy=LOOSE, max_unavailable=0)
 
-    plan = look.plan_of(wants, b.observed(converged(1)))
+    plan = planning.plan_of(wants, b.observed(converged(1)))
 
-    assert look.verbs(plan) == ("shutdown",)
+    assert planning.verbs(plan) == ("shutdown",)
 
 
 def test_replacement_of_a_network_interface_needs_a_budget() -> None:
     nic = DesiredNic(slot="net0", mac=None, properties={"model": "e1000"})
     have = b.guest(config=b.config(b.mark(), nics=[b.nic()]))
 
-    plan = look.plan_of(
+    plan = planning.plan_of(
         b.desired(
             b.desired_guest(nics=(nic,), change_policy=b.ALLOW_ALL_CHANGES), max_unavailable=0
         ),
         b.observed(have),
     )
 
-    assert look.held(plan).reason is Hold.BUDGET
+    assert planning.held(plan).reason is Hold.BUDGET
 
 
 def test_services_do_not_share_a_budget() -> None:
@@ -151,14 +151,14 @@ def test_services_do_not_share_a_budget() -> None:
         b.desired_guest("db", options={"cores": "2"}, change_policy=b.ALLOW_ALL_CHANGES),
     )
 
-    plan = look.plan_of(wants, b.observed(needs_reboot(1), needs_reboot(2), db))
+    plan = planning.plan_of(wants, b.observed(needs_reboot(1), needs_reboot(2), db))
 
     assert reboots(plan) == ["db", "web-1"]
 
 
 def plan_for_removed(number: int, prune: Prune, fuse: Fuse, *more: ObservedGuest) -> Plan:
     guests = [replace(needs_reboot(index), name=f"web-{index}") for index in range(1, number + 1)]
-    return look.plan_of(
+    return planning.plan_of(
         b.desired(policy=Policy(prune=Pruning(mode=prune), fuse=fuse)), b.observed(*guests, *more)
     )
 
@@ -179,7 +179,7 @@ def test_fuse_limits_shutdowns_of_removed_guests(number: int, fuse: Fuse, *, hol
 
     assert len(plan.actions) == (number if holds else 0)
     if not holds:
-        assert {look.held(plan, name).reason for name in plan.verdicts} == {Hold.FUSE}
+        assert {planning.held(plan, name).reason for name in plan.verdicts} == {Hold.FUSE}
 
 
 def test_tripped_fuse_holds_the_whole_plan() -> None:
@@ -188,11 +188,11 @@ def test_tripped_fuse_holds_the_whole_plan() -> None:
         b.desired_guest("new"), policy=Policy(prune=Pruning(mode=Prune.STOP)), max_unavailable=4
     )
 
-    plan = look.plan_of(wants, b.observed(*guests))
+    plan = planning.plan_of(wants, b.observed(*guests))
 
     assert plan.actions == ()
-    assert look.held(plan, "new").reason is Hold.FUSE
-    assert look.held(plan, "new").message == (
+    assert planning.held(plan, "new").reason is Hold.FUSE
+    assert planning.held(plan, "new").message == (
         "This plan would shut down 4 of 4 guests. The fuse allows 3. The whole plan is held."
     )
 
@@ -200,10 +200,10 @@ def test_tripped_fuse_holds_the_whole_plan() -> None:
 def test_fuse_limits_reboots() -> None:
     wants = b.desired(*(want(index) for index in (1, 2, 3, 4)), max_unavailable=4)
 
-    plan = look.plan_of(wants, b.observed(*(needs_reboot(index) for index in (1, 2, 3, 4))))
+    plan = planning.plan_of(wants, b.observed(*(needs_reboot(index) for index in (1, 2, 3, 4))))
 
     assert plan.actions == ()
-    assert "reboot 4 of 4 guests" in look.held(plan, "web-1").message
+    assert "reboot 4 of 4 guests" in planning.held(plan, "web-1").message
 
 
 def test_locked_guests_count_for_the_fuse() -> None:
@@ -213,8 +213,8 @@ def test_locked_guests_count_for_the_fuse() -> None:
     )
 
     assert plan.actions == ()
-    assert look.held(plan, "web-1").reason is Hold.FUSE
-    assert "Up to 3 more are locked, offline or unreadable" in look.held(plan, "web-1").message
+    assert planning.held(plan, "web-1").reason is Hold.FUSE
+    assert "Up to 3 more are locked, offline or unreadable" in planning.held(plan, "web-1").message
 
 
 @pytest.mark.parametrize(
@@ -229,12 +229,12 @@ def test_guest_with_unknown_power_counts_for_the_fuse(other: DesiredGuest, *, fi
     wants = [want(index) for index in (1, 2, 3)]
     guests = [needs_reboot(index) for index in (1, 2, 3)]
 
-    plan = look.plan_of(
+    plan = planning.plan_of(
         b.desired(*wants, other, max_unavailable=4),
         b.observed(*guests, needs_reboot(5, Power.UNKNOWN, ())),
     )
 
-    assert ("reboot" in look.verbs(plan)) is fits
+    assert ("reboot" in planning.verbs(plan)) is fits
 
 
 def test_no_removed_guest_is_changed_while_another_is_unreadable() -> None:
@@ -243,7 +243,7 @@ def test_no_removed_guest_is_changed_while_another_is_unreadable() -> None:
     plan = plan_for_removed(1, Prune.DESTROY, Fuse(), unread)
 
     assert plan.actions == ()
-    assert look.held(plan, "web-1").reason is Hold.CONFIG_UNREAD
+    assert planning.held(plan, "web-1").reason is Hold.CONFIG_UNREAD
 
 
 UNHEALTHY, UNKNOWN = Condition.UNHEALTHY, Condition.UNKNOWN
@@ -274,7 +274,7 @@ def test_unhealthy_guests_use_the_budget(
         health=three_replicas.healths(**health),
     )
 
-    plan = look.plan_of(wants, have)
+    plan = planning.plan_of(wants, have)
 
     assert reboots(plan) == rebooted
 
@@ -286,7 +286,7 @@ def test_change_of_a_guest_of_unknown_health_waits_for_the_checks() -> None:
         health=three_replicas.healths(web1=UNKNOWN),
     )
 
-    assert look.held(look.plan_of(wants, have), "web-1").message == (
+    assert planning.held(planning.plan_of(wants, have), "web-1").message == (
         "Waiting, because it is not known yet whether web-1 is healthy."
     )
 
@@ -309,7 +309,7 @@ def test_policy_limits_reboots_of_a_node_and_the_cluster(
     )
     have = b.observed(needs_reboot(1), needs_reboot(2), replace(needs_reboot(3), node=b.PVE2))
 
-    plan = look.plan_of(wants, have)
+    plan = planning.plan_of(wants, have)
 
     assert reboots(plan) == rebooted
 
@@ -320,9 +320,9 @@ def test_stopped_guest_of_another_service_uses_the_budget_of_the_cluster() -> No
     )
     down = b.guest(10200, power=Power.STOPPED, config=b.config(b.mark("db", 1, 10200)))
 
-    plan = look.plan_of(wants, b.observed(needs_reboot(1), needs_reboot(2), down))
+    plan = planning.plan_of(wants, b.observed(needs_reboot(1), needs_reboot(2), down))
 
-    assert look.held(plan, "web-1").message == (
+    assert planning.held(plan, "web-1").message == (
         "Waiting, because db in the cluster is down or being changed, and policy.budget.cluster is 1."
     )
 
@@ -334,7 +334,7 @@ def test_guest_without_checks_that_was_just_started_uses_the_budget() -> None:
     early, late = b.NOW - timedelta(seconds=59), b.NOW - timedelta(seconds=60)
 
     def rebooted(at: datetime) -> list[str]:
-        plan = look.plan_of(
+        plan = planning.plan_of(
             wants,
             b.observed(converged(1), needs_reboot(2), needs_reboot(3)),
             three_replicas.ended(Verb.REBOOT, at=at),
@@ -350,7 +350,7 @@ def test_guest_that_was_just_started_is_rebooted_within_its_own_share() -> None:
         *(want(n) for n in (1, 2, 3)), update=Update(batch_size=9), checks=()
     )
 
-    plan = look.plan_of(
+    plan = planning.plan_of(
         wants,
         b.observed(needs_reboot(1), needs_reboot(2), converged(3)),
         three_replicas.ended(Verb.START),

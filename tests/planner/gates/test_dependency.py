@@ -15,7 +15,7 @@ from qlop.model.ids import ActionId, ServiceName, VmId
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look, three_replicas
+from tests.planner import planning, three_replicas
 
 DEPENDENCY = Hold.DEPENDENCY
 RUNNING, STOPPED = Power.RUNNING, Power.STOPPED
@@ -74,9 +74,9 @@ def observed(*guests: ObservedGuest, **conditions: Condition) -> Observed:
     return replace(b.observed(*guests), health=health)
 
 
-def answers(want: Desired, have: Observed) -> tuple[look.Answer, ...]:
-    plan = look.plan_of(want, have)
-    return tuple(look.answer(plan, name) for name in sorted(want.guests))
+def answers(want: Desired, have: Observed) -> tuple[planning.Answer, ...]:
+    plan = planning.plan_of(want, have)
+    return tuple(planning.answer(plan, name) for name in sorted(want.guests))
 
 
 @pytest.mark.parametrize(
@@ -121,7 +121,7 @@ def answers(want: Desired, have: Observed) -> tuple[look.Answer, ...]:
     ],
 )
 def test_guest_waits_for_the_service_that_it_depends_on(
-    have: Observed, expected: tuple[look.Answer, ...]
+    have: Observed, expected: tuple[planning.Answer, ...]
 ) -> None:
     assert answers(app_and_db(), have) == expected
 
@@ -133,10 +133,10 @@ def test_start_waits_only_until_enough_replicas_are_healthy() -> None:
 
 
 def test_hold_names_a_dependency_with_power_stopped() -> None:
-    plan = look.plan_of(app_and_db(db=STOPPED), observed(app(STOPPED), db(STOPPED)))
+    plan = planning.plan_of(app_and_db(db=STOPPED), observed(app(STOPPED), db(STOPPED)))
 
     assert (
-        look.held(plan, "app").message
+        planning.held(plan, "app").message
         == "The guest depends on db, whose manifest says power: stopped."
     )
 
@@ -148,7 +148,9 @@ def test_hold_names_a_dependency_with_power_stopped() -> None:
         pytest.param(observed(app(STOPPED), db()), (None, ("shutdown",)), id="db-stops-after-app"),
     ],
 )
-def test_dependent_service_stops_first(have: Observed, expected: tuple[look.Answer, ...]) -> None:
+def test_dependent_service_stops_first(
+    have: Observed, expected: tuple[planning.Answer, ...]
+) -> None:
     assert answers(app_and_db(db=STOPPED, app=STOPPED), have) == expected
 
 
@@ -157,11 +159,11 @@ def test_stop_does_not_wait_for_a_guest_that_should_run() -> None:
 
 
 def test_guest_is_created_and_only_its_start_waits() -> None:
-    plan = look.plan_of(app_and_db(), observed(db(STOPPED)))
+    plan = planning.plan_of(app_and_db(), observed(db(STOPPED)))
 
-    assert look.verbs(plan, "app")[0] == "clone"
-    assert "start" not in look.verbs(plan, "app")
-    assert look.held(plan, "app").reason is DEPENDENCY
+    assert planning.verbs(plan, "app")[0] == "clone"
+    assert "start" not in planning.verbs(plan, "app")
+    assert planning.held(plan, "app").reason is DEPENDENCY
 
 
 def test_guest_without_checks_counts_as_ready_after_the_declared_time() -> None:
@@ -170,16 +172,16 @@ def test_guest_without_checks_counts_as_ready_after_the_declared_time() -> None:
     wanted = replace(found, services={**found.services, DB: without_checks})
     started: list[JournalRecord] = [
         b.intended(Verb.START, service="db", vmid=10201, action=START, at=b.NOW),
-        Finished(at=b.NOW, action=START, attempt=1, ending=Outcome.SUCCEEDED),
+        Finished(at=b.NOW, action=START, attempt=1, outcome=Outcome.SUCCEEDED),
     ]
 
-    plan = look.plan_of(wanted, b.observed(app(STOPPED), db()), started)
+    plan = planning.plan_of(wanted, b.observed(app(STOPPED), db()), started)
 
-    assert look.held(plan, "app").message == (
+    assert planning.held(plan, "app").message == (
         "The guest waits for db, because db is not healthy: the guest was started at 08:00:00 UTC and has no health checks; it counts as ready at 08:01:00 UTC."
     )
     assert plan.reconsider_at == b.NOW + timedelta(seconds=60)
     ready = replace(without_checks, update=Update(ready_after=timedelta(0)))
     at_once = replace(found, services={**found.services, DB: ready})
-    plan = look.plan_of(at_once, b.observed(app(STOPPED), db()), started)
-    assert "start" in look.verbs(plan, "app")
+    plan = planning.plan_of(at_once, b.observed(app(STOPPED), db()), started)
+    assert "start" in planning.verbs(plan, "app")

@@ -19,7 +19,7 @@ from qlop.model.orders import EVERYTHING, Acknowledge, BreakGlass, Order, Scope,
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 CORES = {"cores": "4"}
 SOON = b.NOW + timedelta(hours=1)
@@ -78,7 +78,7 @@ def planned(
     wants = b.desired(
         *(want for want, _ in kept), policy=Policy(fuse=fuse), max_unavailable=max_unavailable
     )
-    return look.plan_of(wants, b.observed(*(have for _, have in kept)), history, orders)
+    return planning.plan_of(wants, b.observed(*(have for _, have in kept)), history, orders)
 
 
 REBOOTS = [rebooting(index) for index in range(1, COUNT + 1)]
@@ -133,9 +133,11 @@ def test_plan_that_disrupts_too_many_guests_is_held(
     assert bool(plan.actions) is passes
     assert bool(plan.fuses) is not passes
     if not passes:
-        assert {look.held(plan, f"web-{n}").reason for n in range(1, COUNT + 1)} == {Hold.FUSE}
+        assert {planning.held(plan, f"web-{n}").reason for n in range(1, COUNT + 1)} == {Hold.FUSE}
         (fuse_tripped,) = plan.fuses
-        assert f"`qlop acknowledge {fuse_tripped.fingerprint}`" in look.held(plan, "web-1").remedy
+        assert (
+            f"`qlop acknowledge {fuse_tripped.fingerprint}`" in planning.held(plan, "web-1").remedy
+        )
 
 
 def acknowledged(plan: Plan, *, hours: float = 1) -> Acknowledge:
@@ -159,7 +161,7 @@ def test_acknowledged_plan_is_carried_out() -> None:
     order = acknowledged(planned(REBOOTS, ONE_GUEST))
     plan = planned(REBOOTS, ONE_GUEST, order)
 
-    assert look.verbs(plan) == ("reboot",) * COUNT
+    assert planning.verbs(plan) == ("reboot",) * COUNT
     assert plan.reconsider_at == SOON
 
 
@@ -178,7 +180,7 @@ def test_acknowledgement_covers_all_guests_although_a_budget_delays_some() -> No
     history = (
         b.intended(Verb.REBOOT, action=done, at=a_minute_ago),
         Dispatched(at=a_minute_ago, action=done, attempt=1, upid=None),
-        Finished(at=a_minute_ago, action=done, attempt=1, ending=Outcome.SUCCEEDED),
+        Finished(at=a_minute_ago, action=done, attempt=1, outcome=Outcome.SUCCEEDED),
     )
     rebooted = (REBOOTS[0][0], stopping(1)[1])
     second = planned(
@@ -228,7 +230,7 @@ def plan_without_services(count: int, fuse: Fuse, *orders: Order) -> Plan:
     """Return a plan that starts a guest after ``count`` services were removed from the manifests."""
     lost = [removed_guest(f"old{number}", 10100 + number) for number in range(count)]
     wants = b.desired(b.desired_guest(), policy=Policy(fuse=fuse))
-    return look.plan_of(wants, b.observed(b.guest(power=Power.STOPPED), *lost), (), orders)
+    return planning.plan_of(wants, b.observed(b.guest(power=Power.STOPPED), *lost), (), orders)
 
 
 @pytest.mark.parametrize(
@@ -250,22 +252,22 @@ def test_plan_is_held_after_too_many_services_were_removed(
 ) -> None:
     plan = plan_without_services(count, fuse)
 
-    assert (look.verbs(plan) == ("start",)) is passes
+    assert (planning.verbs(plan) == ("start",)) is passes
     if not passes:
         assert plan.fuses[0].services == {ServiceName(f"old{n}") for n in range(count)}
-        assert "were removed from the manifests" in look.held(plan).message
+        assert "were removed from the manifests" in planning.held(plan).message
 
 
 def test_acknowledgement_does_not_cover_further_removed_services() -> None:
     order = acknowledged(plan_without_services(4, Fuse()))
     tight = Fuse(lost_services=0, lost_share=0)
 
-    assert look.verbs(plan_without_services(4, tight, order)) == ("start",)
+    assert planning.verbs(plan_without_services(4, tight, order)) == ("start",)
     assert plan_without_services(5, tight, order).fuses[0].services == {ServiceName("old4")}
 
 
 def test_empty_plan_trips_no_fuse() -> None:
     lost = [removed_guest(f"old{number}", 10100 + number) for number in range(6)]
-    plan = look.plan_of(b.desired(b.desired_guest()), b.observed(b.guest(), *lost))
+    plan = planning.plan_of(b.desired(b.desired_guest()), b.observed(b.guest(), *lost))
 
     assert (plan.fuses, plan.actions) == ((), ())

@@ -13,7 +13,7 @@ from qlop.model.ids import GuestName
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 
 def result_of(days: int, result: TestResult = TestResult.PASSED) -> RestoreTested:
@@ -42,7 +42,7 @@ def replaced(mode: ProofMode, *records: RestoreTested) -> Plan:
     desired = b.desired(want)
     rules = replace(desired.cluster.policy, restore_proof=RestoreProof(mode=mode))
     cluster = replace(desired.cluster, policy=rules)
-    return look.plan_of(replace(desired, cluster=cluster), have, records)
+    return planning.plan_of(replace(desired, cluster=cluster), have, records)
 
 
 @pytest.mark.parametrize(
@@ -60,11 +60,11 @@ def replaced(mode: ProofMode, *records: RestoreTested) -> Plan:
 def test_change_that_could_lose_data_waits_for_a_restore_test(
     records: list[RestoreTested], answer: Hold | None
 ) -> None:
-    found = look.answer(replaced(ProofMode.REQUIRE, *records))
+    found = planning.answer(replaced(ProofMode.REQUIRE, *records))
 
     assert (found if isinstance(found, Hold) else None) is answer
 
 
 @pytest.mark.parametrize("mode", [ProofMode.OFF, ProofMode.WARN])
 def test_change_does_not_wait_by_default(mode: ProofMode) -> None:
-    assert "replace" in look.verbs(replaced(mode))
+    assert "replace" in planning.verbs(replaced(mode))

@@ -12,7 +12,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look, three_replicas
+from tests.planner import planning, three_replicas
 from tests.planner.three_replicas import desired, guest, observed, plan
 
 NEW_CORES = "4"
@@ -21,9 +21,9 @@ ROLLOUT, STALLED = Hold.ROLLOUT, Hold.ROLLOUT_STALLED
 CHANGE = ("configure", "reboot")
 
 
-def answers(*args: object, **kwargs: object) -> list[look.Answer]:
+def answers(*args: object, **kwargs: object) -> list[planning.Answer]:
     found = plan(*args, **kwargs)  # type: ignore[arg-type]  # those of plan
-    return [look.answer(found, f"web-{n}") for n in (1, 2, 3)]
+    return [planning.answer(found, f"web-{n}") for n in (1, 2, 3)]
 
 
 @pytest.mark.parametrize(
@@ -89,7 +89,7 @@ def answers(*args: object, **kwargs: object) -> list[look.Answer]:
     ],
 )
 def test_guests_are_changed_one_after_the_other(
-    guests: list[ObservedGuest], health: dict[str, Condition], expected: list[look.Answer]
+    guests: list[ObservedGuest], health: dict[str, Condition], expected: list[planning.Answer]
 ) -> None:
     assert answers(desired(), observed(*guests, **health)) == expected
 
@@ -103,7 +103,7 @@ def test_running_guest_without_checks_is_healthy() -> None:
 def test_hold_names_the_guest_that_is_not_ready() -> None:
     have = observed(guest(1, NEW_CORES), guest(2), guest(3), web1=Condition.UNHEALTHY)
 
-    held = look.held(plan(desired(), have), "web-3")
+    held = planning.held(plan(desired(), have), "web-3")
 
     assert (
         held.message
@@ -141,7 +141,7 @@ def test_guests_of_a_batch_are_changed_at_once() -> None:
         pytest.param(60, [None, CHANGE, CHANGE], id="pause-is-over"),
     ],
 )
-def test_rollout_pauses_after_the_canary(minutes: int, expected: list[look.Answer]) -> None:
+def test_rollout_pauses_after_the_canary(minutes: int, expected: list[planning.Answer]) -> None:
     journal = three_replicas.ended(Verb.REBOOT)
     have = observed(guest(1, NEW_CORES), guest(2), guest(3))
     now = b.NOW + timedelta(minutes=minutes)
@@ -188,5 +188,5 @@ def test_rollout_that_waits_for_an_approval_has_not_stalled() -> None:
 def test_missing_replica_is_created_while_the_rollout_waits() -> None:
     found = plan(desired(), observed(guest(1, NEW_CORES), guest(2), web1=Condition.UNHEALTHY))
 
-    assert look.verbs(found, "web-3")[0] == "clone"
-    assert look.answer(found, "web-2") is ROLLOUT
+    assert planning.verbs(found, "web-3")[0] == "clone"
+    assert planning.answer(found, "web-2") is ROLLOUT

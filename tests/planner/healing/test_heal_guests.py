@@ -21,7 +21,7 @@ from qlop.model.plan.verdict import Converged, Hold
 from qlop.planner.ownership.ownership import config_of
 from tests import builders as b
 from tests.journal.records import intended
-from tests.planner import look
+from tests.planner import planning
 from tests.planner.healing.site import (
     BAD,
     CHECK,
@@ -53,7 +53,7 @@ def taken(
     began = replace(
         intended(0, verb, subject="web", expects={EXPECTS_HEALING: step}), at=at, service=b.WEB
     )
-    ended = Finished(at=at, action=began.action, attempt=began.attempt, ending=outcome)
+    ended = Finished(at=at, action=began.action, attempt=began.attempt, outcome=outcome)
     return [began, ended]
 
 
@@ -135,11 +135,11 @@ UNIT_TAKEN, RESTART_TAKEN = UNIT.text(), RESTART.text()
     ],
 )
 def test_steps_are_tried_in_their_order(
-    records: list[JournalRecord], expected: look.Answer
+    records: list[JournalRecord], expected: planning.Answer
 ) -> None:
     plan = Site(records=records, silent_s=130).plan()
 
-    assert look.answer(plan, WEB) == expected
+    assert planning.answer(plan, WEB) == expected
 
 
 def test_action_has_the_reason_and_is_only_sent_to_a_running_guest() -> None:
@@ -208,8 +208,8 @@ def test_guest_is_not_healed_if_the_cause_may_be_elsewhere(change: Change, reaso
 
     plan = site.plan()
 
-    assert look.answer(plan, WEB) is Hold.HEALING
-    assert reason in look.held(plan, WEB).message
+    assert planning.answer(plan, WEB) is Hold.HEALING
+    assert reason in planning.held(plan, WEB).message
 
 
 def test_guest_alone_in_its_network_needs_no_new_plan_until_something_changes() -> None:
@@ -226,8 +226,8 @@ def test_dependency_is_healed_first() -> None:
 
     plan = site.plan()
 
-    assert look.answer(plan, GuestName("db")) == ("restart-unit",)
-    assert "it depends on db" in look.held(plan, WEB).message
+    assert planning.answer(plan, GuestName("db")) == ("restart-unit",)
+    assert "it depends on db" in planning.held(plan, WEB).message
 
 
 def test_one_guest_is_healed_at_a_time() -> None:
@@ -236,8 +236,8 @@ def test_one_guest_is_healed_at_a_time() -> None:
 
     plan = site.plan()
 
-    assert look.answer(plan, GuestName("lis")) == ("restart-unit",)
-    assert "lis is being healed first" in look.held(plan, WEB).message
+    assert planning.answer(plan, GuestName("lis")) == ("restart-unit",)
+    assert "lis is being healed first" in planning.held(plan, WEB).message
 
 
 @pytest.mark.parametrize(("silent_s", "expected"), [(None, False), (110, False), (120, True)])
@@ -246,8 +246,8 @@ def test_vm_is_reset_only_if_it_was_silent_for_two_minutes(
 ) -> None:
     plan = Site(rules={"web": (rule(RESET),)}, silent_s=silent_s).plan()
 
-    assert (look.answer(plan, WEB) == ("reset",)) is expected
-    assert expected or look.answer(plan, WEB) is Hold.UNHEALTHY
+    assert (planning.answer(plan, WEB) == ("reset",)) is expected
+    assert expected or planning.answer(plan, WEB) is Hold.UNHEALTHY
 
 
 def test_guest_with_pending_changes_is_not_restarted() -> None:
@@ -257,7 +257,7 @@ def test_guest_with_pending_changes_is_not_restarted() -> None:
 
     plan = site.plan()
 
-    assert "pending changes of vga" in look.held(plan, WEB).message
+    assert "pending changes of vga" in planning.held(plan, WEB).message
 
 
 def test_observing_rule_records_the_step_and_does_nothing() -> None:
@@ -314,7 +314,7 @@ def test_guest_that_replaced_another_one_is_healed() -> None:
     old = b.guest(10009, power=Power.STOPPED, config=b.config(left))
     found.others = (old,)
 
-    assert look.answer(found.plan(), GuestName("web")) == ("restart-unit",)
+    assert planning.answer(found.plan(), GuestName("web")) == ("restart-unit",)
 
 
 @pytest.mark.parametrize(("ssh", "steps"), [(GOOD, 1), (BAD, 0), (UNKNOWN, 0)])

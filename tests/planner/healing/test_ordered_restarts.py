@@ -13,7 +13,7 @@ from qlop.model.orders import Restart
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
 from tests.journal.records import intended
-from tests.planner import look
+from tests.planner import planning
 from tests.planner.healing.site import GOOD, UNKNOWN, Site, health
 
 WEB = GuestName("web")
@@ -64,7 +64,7 @@ def test_order_is_carried_out_once(*, outcome: Outcome, is_done: bool) -> None:
     began = intended(0, Verb.RESTART, subject="web", expects={EXPECTS_ORDER: "r1"})
     records: list[JournalRecord] = [
         replace(began, service=b.WEB),
-        Finished(at=began.at, action=began.action, attempt=1, ending=outcome),
+        Finished(at=began.at, action=began.action, attempt=1, outcome=outcome),
     ]
     found = site()
     found.records = records
@@ -76,21 +76,21 @@ def test_order_does_not_wait_for_the_health_of_the_guest() -> None:
     found = site()
     found.health["web"] = health(UNKNOWN)
 
-    assert look.answer(found.plan(), WEB) == ("restart",)
+    assert planning.answer(found.plan(), WEB) == ("restart",)
 
 
 def test_stopped_guest_is_started_instead() -> None:
     found = site()
     found.changed["web"] = replace(found.guest("web"), power=Power.STOPPED)
 
-    assert look.answer(found.plan(), WEB) == ("start",)
+    assert planning.answer(found.plan(), WEB) == ("start",)
 
 
 def test_locked_guest_is_not_restarted() -> None:
     found = site()
     found.changed["web"] = replace(found.guest("web"), lock="backup")
 
-    assert look.answer(found.plan(), WEB) is Hold.LOCKED
+    assert planning.answer(found.plan(), WEB) is Hold.LOCKED
 
 
 def test_container_is_not_reset() -> None:
@@ -98,6 +98,6 @@ def test_container_is_not_reset() -> None:
     config = b.config(b.container_mark(), nics=(b.container_nic(),))
     have = b.observed(b.guest(kind=GuestKind.CONTAINER, config=config))
 
-    plan = look.plan_of(b.desired(want), have, orders=[replace(ORDER, reset=True)])
+    plan = planning.plan_of(b.desired(want), have, orders=[replace(ORDER, reset=True)])
 
-    assert look.held(plan, WEB).message == "A container can't be reset, only restarted."
+    assert planning.held(plan, WEB).message == "A container can't be reset, only restarted."

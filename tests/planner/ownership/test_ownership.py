@@ -22,7 +22,7 @@ from qlop.model.plan.verdict import Hold
 from qlop.planner.ownership import ownership
 from qlop.planner.ownership.ownership import Ownership
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 REPLICA = (b.WEB, 1)
 MANAGED = b.guest()
@@ -50,7 +50,7 @@ def succeeded(intended: Intended) -> list[JournalRecord]:
     return [
         intended,
         Dispatched(at=b.NOW, action=intended.action, attempt=1, upid=upid),
-        Finished(at=b.NOW, action=intended.action, attempt=1, ending=Outcome.SUCCEEDED),
+        Finished(at=b.NOW, action=intended.action, attempt=1, outcome=Outcome.SUCCEEDED),
     ]
 
 
@@ -138,22 +138,22 @@ def test_new_container_without_nics_is_managed() -> None:
 def test_guest_is_not_created_while_an_existing_one_may_be_managed(
     guest: ObservedGuest, hold: Hold
 ) -> None:
-    plan = look.plan_of(b.desired(b.desired_guest()), b.observed(guest))
+    plan = planning.plan_of(b.desired(b.desired_guest()), b.observed(guest))
 
     assert plan.actions == ()
-    assert look.held(plan).reason is hold
+    assert planning.held(plan).reason is hold
 
 
 def test_two_guests_with_the_same_owner_mark_are_both_held() -> None:
-    plan = look.plan_of(b.desired(b.desired_guest()), b.observed(MANAGED, DUPLICATE))
+    plan = planning.plan_of(b.desired(b.desired_guest()), b.observed(MANAGED, DUPLICATE))
 
     assert plan.actions == ()
-    assert look.held(plan).reason is Hold.DUPLICATE_MARK
-    assert look.held(plan).message == "Guests 102, 10000 have the same identity, web."
+    assert planning.held(plan).reason is Hold.DUPLICATE_MARK
+    assert planning.held(plan).message == "Guests 102, 10000 have the same identity, web."
 
 
 def test_unmanaged_guests_are_listed_and_not_changed() -> None:
-    plan = look.plan_of(b.desired(), b.observed(UNMARKED, COPY))
+    plan = planning.plan_of(b.desired(), b.observed(UNMARKED, COPY))
 
     assert plan.actions == ()
     assert plan.verdicts == {}

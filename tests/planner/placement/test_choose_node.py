@@ -14,7 +14,7 @@ from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Hold
 from qlop.model.units import GIB
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 DB = ServiceName("db")
 
@@ -34,12 +34,14 @@ def guest_on(service: str, index: int, vmid: int, node: NodeName, **more: object
 def created_on(plan: Plan) -> dict[str, str]:
     """Return the node on which each guest is created."""
     return {
-        action.subject: action.node for action in look.actions(plan) if hasattr(action, "params")
+        action.subject: action.node
+        for action in planning.actions(plan)
+        if hasattr(action, "params")
     }
 
 
 def node_for(want: DesiredGuest, have: Observed, *others: DesiredGuest) -> dict[str, str]:
-    return created_on(look.plan_of(b.desired(want, *others), have))
+    return created_on(planning.plan_of(b.desired(want, *others), have))
 
 
 @pytest.mark.parametrize(
@@ -132,7 +134,7 @@ def test_apart_from_of_the_other_service_counts() -> None:
 def test_replicas_of_one_plan_are_spread() -> None:
     wants = [new_guest(index=index) for index in (1, 2, 3, 4)]
 
-    placed_on = created_on(look.plan_of(b.desired(*wants), b.observed()))
+    placed_on = created_on(planning.plan_of(b.desired(*wants), b.observed()))
 
     assert placed_on == {"web": "pve1", "web-2": "pve2", "web-3": "pve3", "web-4": "pve1"}
 
@@ -141,7 +143,7 @@ def test_largest_guest_is_placed_first() -> None:
     nodes = [b.node(b.PVE1, memory_bytes=20 * GIB), b.node(b.PVE2, memory_bytes=9 * GIB)]
     small, large = new_guest("a", memory_bytes=4 * GIB), new_guest("b", memory_bytes=16 * GIB)
 
-    plan = look.plan_of(b.desired(small, large), b.observed(nodes=nodes))
+    plan = planning.plan_of(b.desired(small, large), b.observed(nodes=nodes))
 
     assert created_on(plan) == {"a": "pve2", "b": "pve1"}
 
@@ -192,10 +194,10 @@ LARGE = new_guest(memory_bytes=8 * GIB)
 def test_hold_names_the_reason_of_each_node(
     want: DesiredGuest, have: Observed, hold: Hold, message: str
 ) -> None:
-    plan = look.plan_of(b.desired(want), have)
+    plan = planning.plan_of(b.desired(want), have)
 
     assert plan.on_guests == ()
-    assert (look.held(plan).reason, look.held(plan).message) == (hold, message)
+    assert (planning.held(plan).reason, planning.held(plan).message) == (hold, message)
 
 
 def test_guest_is_held_if_no_node_is_apart_from_the_other_service() -> None:
@@ -204,7 +206,7 @@ def test_guest_is_held_if_no_node_is_apart_from_the_other_service() -> None:
         b.desired_guest("db"),
     )
 
-    found = look.held(look.plan_of(want, b.observed(guest_on("db", 1, 10001, b.PVE1))))
+    found = planning.held(planning.plan_of(want, b.observed(guest_on("db", 1, 10001, b.PVE1))))
 
     assert found.reason is Hold.NO_NODE
     assert found.message == "No node can run web: pve1 runs db (apartFrom)."
@@ -227,7 +229,7 @@ def test_policy_limits_the_memory_of_guests(
 ) -> None:
     want = b.desired(new_guest(memory_bytes=int(memory_gib * GIB)), policy=policy)
 
-    plan = look.plan_of(want, b.observed(nodes=ONE_NODE))
+    plan = planning.plan_of(want, b.observed(nodes=ONE_NODE))
 
     assert (created_on(plan) != {}) is fits
 
@@ -261,7 +263,7 @@ def test_policy_limits_the_memory_of_guests(
 def test_memory_of_other_guests_is_reserved(existing: ObservedGuest, *, fits: bool) -> None:
     want = b.desired(new_guest(memory_bytes=8 * GIB), b.desired_guest("db", memory_bytes=2 * GIB))
 
-    plan = look.plan_of(want, b.observed(existing, nodes=ONE_NODE))
+    plan = planning.plan_of(want, b.observed(existing, nodes=ONE_NODE))
 
     assert ("web" in created_on(plan)) is fits
 
@@ -281,8 +283,8 @@ def test_stopped_guest_is_created_on_a_node_without_free_memory() -> None:
 
 
 def test_plan_says_whether_it_needs_free_memory() -> None:
-    assert look.plan_of(b.desired(new_guest()), b.observed()).needs_room
-    assert not look.plan_of(b.desired(b.desired_guest()), b.observed(b.guest())).needs_room
+    assert planning.plan_of(b.desired(new_guest()), b.observed()).needs_room
+    assert not planning.plan_of(b.desired(b.desired_guest()), b.observed(b.guest())).needs_room
 
 
 def node_named(name: str) -> ObservedNode:

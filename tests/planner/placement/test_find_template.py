@@ -13,7 +13,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.verdict import Hold
 from qlop.model.units import GIB
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 NAME = "debian-12-cloud"
 LOCAL_ON_2 = b.template(9002, node=b.PVE2, storage=b.LOCAL)
@@ -48,9 +48,9 @@ def test_template_is_found(
         placement=Placement(allowed=frozenset({node})),
     )
 
-    plan = look.plan_of(b.desired(want), b.observed(*templates, with_template=False))
+    plan = planning.plan_of(b.desired(want), b.observed(*templates, with_template=False))
 
-    clone = look.actions(plan)[0]
+    clone = planning.actions(plan)[0]
     assert isinstance(clone, CloneGuest)
     assert (clone.source, clone.target) == (source, node)
 
@@ -70,7 +70,7 @@ def test_template_is_found(
                      CloneSource(template=NAME, storage=b.LOCAL),
                      "can't use template 9002 of pve2: storage local-lvm is not shared",
                      id="target-storage-is-local"),
-        pytest.param([replace(LOCAL_ON_2, config=look.known(BIND))], CloneSource(template=NAME),
+        pytest.param([replace(LOCAL_ON_2, config=planning.known(BIND))], CloneSource(template=NAME),
                      "can't use template 9002: it has directories or devices of pve2", id="with-bind-mounts"),
         pytest.param([replace(SHARED_ON_1, lock="backup")], CloneSource(template=NAME),
                      "can't use template 9000: it is locked (backup)", id="locked"),
@@ -85,23 +85,23 @@ def test_guest_without_a_usable_template_is_held(
 ) -> None:
     want = b.desired_guest(source=source)
 
-    plan = look.plan_of(
+    plan = planning.plan_of(
         b.desired(want, nodes=(b.PVE1,)), b.observed(*templates, with_template=False)
     )
 
     assert plan.actions == ()
-    assert look.held(plan).reason in {Hold.NO_TEMPLATE, Hold.NO_STORAGE}
-    assert message in look.held(plan).message
+    assert planning.held(plan).reason in {Hold.NO_TEMPLATE, Hold.NO_STORAGE}
+    assert message in planning.held(plan).message
 
 
 def test_unreadable_template_is_not_used() -> None:
     """It could also be a managed guest, so no guest is created."""
     unread = replace(SHARED_ON_1, config=Unknown("no answer"))
 
-    plan = look.plan_of(b.desired(b.desired_guest()), b.observed(unread, with_template=False))
+    plan = planning.plan_of(b.desired(b.desired_guest()), b.observed(unread, with_template=False))
 
     assert plan.actions == ()
-    assert look.held(plan).reason is Hold.CONFIG_UNREAD
+    assert planning.held(plan).reason is Hold.CONFIG_UNREAD
 
 
 NEW_DISK = DesiredDisk(slot="scsi1", size_bytes=2 * GIB, storage=b.NAS)
@@ -136,11 +136,11 @@ ADDRESS = {"ipconfig0": {"ip": "10.0.0.2/24"}}
 def test_guest_is_not_created_if_its_clone_could_not_match_the_manifest(
     want: DesiredGuest, message: str
 ) -> None:
-    plan = look.plan_of(b.desired(want), b.observed())
+    plan = planning.plan_of(b.desired(want), b.observed())
 
     assert plan.actions == ()
-    assert look.held(plan).reason is Hold.UNSUPPORTED_CHANGE
-    assert message in look.held(plan).message
+    assert planning.held(plan).reason is Hold.UNSUPPORTED_CHANGE
+    assert message in planning.held(plan).message
 
 
 def test_clone_of_a_larger_template_is_not_shrunk() -> None:
@@ -148,6 +148,6 @@ def test_clone_of_a_larger_template_is_not_shrunk() -> None:
         disks=(DesiredDisk(slot="scsi0", size_bytes=2 * GIB),),
     )
 
-    plan = look.plan_of(b.desired(want), b.observed())
+    plan = planning.plan_of(b.desired(want), b.observed())
 
-    assert look.verbs(plan) == ("clone", "start")
+    assert planning.verbs(plan) == ("clone", "start")

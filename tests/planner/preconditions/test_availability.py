@@ -7,7 +7,7 @@ from qlop.model.desired.state import Desired
 from qlop.model.observed.state import Observed
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 from tests.planner.test_existing_guest import task
 
 CHANGED = b.desired(b.desired_guest(options={"cores": "4"}, vmid=b.WEB_VMID))
@@ -48,8 +48,8 @@ def test_unavailable_guest_is_held(
     hold: Hold,
     message: str,
 ) -> None:
-    plan = look.plan_of(want, have)
+    plan = planning.plan_of(want, have)
 
     assert plan.actions == ()
-    assert look.held(plan).reason is hold
-    assert look.held(plan).message.endswith(message)
+    assert planning.held(plan).reason is hold
+    assert planning.held(plan).message.endswith(message)

@@ -15,7 +15,7 @@ from qlop.model.plan.verdict import Hold
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 MAC = "BC:24:11:00:00:01"
 MANAGER = b.guest(config=b.config(b.mark(), nics=[b.nic(mac=MAC)], options={"cores": "2"}))
@@ -33,7 +33,7 @@ OTHER_VLAN = b.desired_guest(
 
 def plan_for(want: object, machine: OwnMachine, guest: ObservedGuest = MANAGER) -> Plan:
     assert isinstance(want, type(STOPPED))
-    source = replace(look.source_of(b.desired(want), b.observed(guest)), machine=machine)
+    source = replace(planning.source_of(b.desired(want), b.observed(guest)), machine=machine)
     plan = planner.plan(source)
     assert audit(source, plan) == ()
     return plan
@@ -61,19 +61,19 @@ def plan_for(want: object, machine: OwnMachine, guest: ObservedGuest = MANAGER) 
 def test_own_guest_is_not_interrupted(want: object, machine: OwnMachine) -> None:
     plan = plan_for(want, machine)
 
-    assert not {"shutdown", "reboot"} & set(look.verbs(plan))
-    assert look.held(plan).reason is Hold.RUNS_QLOP
+    assert not {"shutdown", "reboot"} & set(planning.verbs(plan))
+    assert planning.held(plan).reason is Hold.RUNS_QLOP
     assert plan.awaiting_approval == ()
 
 
 def test_other_guest_is_shut_down() -> None:
-    assert look.verbs(plan_for(STOPPED, ELSEWHERE)) == ("shutdown",)
+    assert planning.verbs(plan_for(STOPPED, ELSEWHERE)) == ("shutdown",)
 
 
 def test_vmid_setting_takes_precedence_over_mac_address() -> None:
     machine = replace(BY_MAC, vmid=VmId(999))
 
-    assert look.verbs(plan_for(STOPPED, machine)) == ("shutdown",)
+    assert planning.verbs(plan_for(STOPPED, machine)) == ("shutdown",)
 
 
 def test_reboot_of_own_guest_can_not_be_approved() -> None:
@@ -82,7 +82,7 @@ def test_reboot_of_own_guest_can_not_be_approved() -> None:
     plan = plan_for(asking, BY_MAC)
 
     assert plan.awaiting_approval == ()
-    assert look.held(plan).remedy == "Reboot it yourself, on pve1: qm reboot 10000"
+    assert planning.held(plan).remedy == "Reboot it yourself, on pve1: qm reboot 10000"
 
 
 def test_running_own_guest_is_migrated() -> None:
@@ -90,11 +90,11 @@ def test_running_own_guest_is_migrated() -> None:
         placement=Placement(allowed=frozenset({b.PVE2})), change_policy=b.ALLOW_ALL_CHANGES
     )
 
-    assert look.verbs(plan_for(away, BY_MAC)) == ("migrate",)
+    assert planning.verbs(plan_for(away, BY_MAC)) == ("migrate",)
 
 
 def test_own_guest_is_recognised_while_its_configuration_is_unreadable() -> None:
-    seen = look.plan_of(b.desired(), b.observed(MANAGER)).seen
+    seen = planning.plan_of(b.desired(), b.observed(MANAGER)).seen
     assert seen is not None
     known = {guest.vmid: guest for guest in seen.guests}
 

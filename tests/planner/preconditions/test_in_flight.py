@@ -15,7 +15,7 @@ from qlop.model.ids import GuestName, Upid
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import GIB
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 UPID = Upid("UPID:pve1:1:1:1:qmstart:10000:root@pam:")
 
@@ -25,7 +25,7 @@ def dispatched(record: Intended) -> list[JournalRecord]:
 
 
 def unanswered(record: Intended) -> list[JournalRecord]:
-    end = Finished(at=b.NOW, action=record.action, attempt=1, ending=Outcome.UNKNOWN)
+    end = Finished(at=b.NOW, action=record.action, attempt=1, outcome=Outcome.UNKNOWN)
     return [*dispatched(record), end]
 
 
@@ -56,20 +56,20 @@ def unanswered(record: Intended) -> list[JournalRecord]:
 def test_guest_with_action_in_flight_is_held(records: list[JournalRecord], held: Held) -> None:
     have = b.observed(b.guest(power=Power.STOPPED))
 
-    plan = look.plan_of(b.desired(b.desired_guest()), have, records)
+    plan = planning.plan_of(b.desired(b.desired_guest()), have, records)
 
     assert plan.actions == ()
-    assert look.verdict(plan) == held
+    assert planning.verdict(plan) == held
     assert plan.verdicts[GuestName("web")].vmid == b.WEB_VMID
 
 
 def test_guest_is_not_created_twice() -> None:
-    plan = look.plan_of(
+    plan = planning.plan_of(
         b.desired(b.desired_guest()), b.observed(), dispatched(b.intended(Verb.CLONE, source=9000))
     )
 
     assert plan.actions == ()
-    assert look.held(plan).reason is Hold.IN_FLIGHT
+    assert planning.held(plan).reason is Hold.IN_FLIGHT
 
 
 def test_guest_with_a_new_name_is_held_for_an_action_on_its_old_name() -> None:
@@ -77,10 +77,10 @@ def test_guest_with_a_new_name_is_held_for_an_action_on_its_old_name() -> None:
     have = b.observed(b.guest(power=Power.STOPPED))
     want = b.desired(b.desired_guest(name="web-1"))
 
-    plan = look.plan_of(want, have, [b.intended(Verb.START)])
+    plan = planning.plan_of(want, have, [b.intended(Verb.START)])
 
     assert plan.actions == ()
-    assert look.held(plan, "web-1").reason is Hold.IN_FLIGHT
+    assert planning.held(plan, "web-1").reason is Hold.IN_FLIGHT
 
 
 @pytest.mark.parametrize("succeeded", [True, False])
@@ -91,12 +91,12 @@ def test_action_that_finished_during_the_observation_is_checked_in_the_next_cycl
     end = b.finished(Verb.START, at=soon, succeeded=succeeded)
     history = as_of_observation(fold([*dispatched(b.intended(Verb.START)), end]), b.NOW)
 
-    plan = look.plan_of(
+    plan = planning.plan_of(
         b.desired(b.desired_guest()), b.observed(b.guest(power=Power.STOPPED)), history
     )
 
     assert plan.actions == ()
-    assert look.verdict(plan) == Held(
+    assert planning.verdict(plan) == Held(
         reason=Hold.IN_FLIGHT,
         message="'start' finished at 08:00:01 UTC, while the cluster was being read. The result will be checked in the next cycle.",
         remedy="No action needed.",
@@ -119,37 +119,39 @@ NEW_GUEST = b.desired_guest("aaa", source=EmptySource(), memory_bytes=4 * GIB, p
     ],
 )  # fmt: skip
 def test_memory_of_a_guest_in_flight_is_reserved_on_its_target_node(
-    verb: Verb, power: Power, answer: look.Answer, *, have_web: bool
+    verb: Verb, power: Power, answer: planning.Answer, *, have_web: bool
 ) -> None:
     web = b.desired_guest(memory_bytes=8 * GIB, power=power)
     have = b.observed(*([b.guest()] if have_web else []), nodes=NODES)
     records = dispatched(b.intended(verb, target=b.PVE2))
 
-    plan = look.plan_of(b.desired(web, NEW_GUEST), have, records)
+    plan = planning.plan_of(b.desired(web, NEW_GUEST), have, records)
 
-    assert look.answer(plan, "aaa") == answer
+    assert planning.answer(plan, "aaa") == answer
 
 
 def test_memory_of_a_migrated_guest_is_reserved_once() -> None:
     web = b.desired_guest(memory_bytes=4 * GIB)
     have = b.observed(b.guest(node=b.PVE2), nodes=NODES)
 
-    plan = look.plan_of(
+    plan = planning.plan_of(
         b.desired(web, NEW_GUEST), have, dispatched(b.intended(Verb.MIGRATE, target=b.PVE2))
     )
 
-    assert look.answer(plan, "aaa") == ("create", "start")
+    assert planning.answer(plan, "aaa") == ("create", "start")
 
 
 def test_guest_that_is_being_destroyed_is_shown_until_the_result_is_known() -> None:
-    plan = look.plan_of(b.desired(), b.observed(), dispatched(b.intended(Verb.DESTROY)))
+    plan = planning.plan_of(b.desired(), b.observed(), dispatched(b.intended(Verb.DESTROY)))
 
-    assert look.held(plan).reason is Hold.IN_FLIGHT
+    assert planning.held(plan).reason is Hold.IN_FLIGHT
 
 
 def test_guest_with_a_new_name_is_shown_once() -> None:
     web = b.desired_guest(name="web-1")
 
-    plan = look.plan_of(b.desired(web), b.observed(b.guest()), dispatched(b.intended(Verb.START)))
+    plan = planning.plan_of(
+        b.desired(web), b.observed(b.guest()), dispatched(b.intended(Verb.START))
+    )
 
     assert list(plan.verdicts) == ["web-1"]

@@ -12,7 +12,7 @@ from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.preconditions import locked
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 from tests.planner.test_existing_guest import task
 
 WANT = b.desired_guest(options={"cores": "4"})
@@ -94,6 +94,6 @@ def test_nobody_is_told_to_unlock_a_guest_while_a_job_backs_it_up(
     )
     guest = b.guest(lock="backup", config=b.config(b.mark()))
 
-    plan = look.plan_of(b.desired(b.desired_guest()), b.observed(guest, tasks=(job,)))
+    plan = planning.plan_of(b.desired(b.desired_guest()), b.observed(guest, tasks=(job,)))
 
-    assert remedy in look.held(plan, "web").remedy
+    assert remedy in planning.held(plan, "web").remedy

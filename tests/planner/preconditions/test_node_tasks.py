@@ -11,7 +11,7 @@ from qlop.model.ids import NodeName, Upid
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 WANT = b.desired(b.desired_guest())
 CHANGED = b.desired(b.desired_guest(options={"cores": "2"}))
@@ -44,9 +44,9 @@ def stopped(*, onboot: bool = True) -> ObservedGuest:
     return b.guest(power=Power.STOPPED, config=config)
 
 
-def answer(guest: ObservedGuest, *tasks: ObservedTask, uptime_s: int = 86_400) -> look.Answer:
+def answer(guest: ObservedGuest, *tasks: ObservedTask, uptime_s: int = 86_400) -> planning.Answer:
     nodes = [replace(b.node(name), uptime_s=uptime_s) for name in b.NODES]
-    return look.answer(look.plan_of(WANT, b.observed(guest, nodes=nodes, tasks=tasks)))
+    return planning.answer(planning.plan_of(WANT, b.observed(guest, nodes=nodes, tasks=tasks)))
 
 
 @pytest.mark.parametrize(
@@ -55,10 +55,10 @@ def answer(guest: ObservedGuest, *tasks: ObservedTask, uptime_s: int = 86_400) -
 def test_guests_are_held_while_their_node_is_emptied(verb: str) -> None:
     guest = b.guest()
 
-    plan = look.plan_of(CHANGED, b.observed(guest, tasks=(task(verb),)))
+    plan = planning.plan_of(CHANGED, b.observed(guest, tasks=(task(verb),)))
 
-    assert look.held(plan).reason is Hold.TASK_RUNNING
-    assert f"ani@pve started {verb}" in look.held(plan).message
+    assert planning.held(plan).reason is Hold.TASK_RUNNING
+    assert f"ani@pve started {verb}" in planning.held(plan).message
     assert plan.actions == ()
 
 
@@ -77,7 +77,9 @@ def test_guests_are_held_while_their_node_is_emptied(verb: str) -> None:
         ),
     ],
 )
-def test_stopped_guest_waits_for_node_tasks(other: ObservedTask, expected: look.Answer) -> None:
+def test_stopped_guest_waits_for_node_tasks(
+    other: ObservedTask, expected: planning.Answer
+) -> None:
     assert answer(stopped(), other) == expected
 
 
@@ -104,7 +106,7 @@ def test_guest_without_onboot_is_started_while_startall_runs() -> None:
     ],
 )
 def test_stopped_guest_waits_for_startall_after_a_boot(
-    uptime_s: int, tasks: tuple[ObservedTask, ...], expected: look.Answer
+    uptime_s: int, tasks: tuple[ObservedTask, ...], expected: planning.Answer
 ) -> None:
     assert answer(stopped(), *tasks, uptime_s=uptime_s) == expected
 
@@ -122,7 +124,7 @@ def test_next_plan_is_made_when_the_wait_ends(
 ) -> None:
     nodes = [replace(b.node(name), uptime_s=uptime_s) for name in b.NODES]
 
-    plan = look.plan_of(WANT, b.observed(stopped(), nodes=nodes, tasks=tasks))
+    plan = planning.plan_of(WANT, b.observed(stopped(), nodes=nodes, tasks=tasks))
 
     assert plan.reconsider_at == b.NOW + timedelta(seconds=after_s)
 
@@ -130,16 +132,16 @@ def test_next_plan_is_made_when_the_wait_ends(
 def test_no_guest_is_created_on_a_node_that_is_being_emptied() -> None:
     tasks = tuple(task("migrateall", node=name) for name in b.NODES)
 
-    plan = look.plan_of(WANT, b.observed(tasks=tasks))
+    plan = planning.plan_of(WANT, b.observed(tasks=tasks))
 
-    assert look.held(plan).reason is Hold.NO_NODE
-    assert "is being shut down, or its guests are being moved away" in look.held(plan).message
+    assert planning.held(plan).reason is Hold.NO_NODE
+    assert "is being shut down, or its guests are being moved away" in planning.held(plan).message
 
 
 def test_removed_guest_is_held_while_its_node_is_emptied() -> None:
     have = b.observed(b.guest(), tasks=(task("migrateall"),))
 
-    plan = look.plan_of(b.desired(policy=PRUNE_STOP), have)
+    plan = planning.plan_of(b.desired(policy=PRUNE_STOP), have)
 
     assert plan.actions == ()
-    assert look.held(plan).reason is Hold.TASK_RUNNING
+    assert planning.held(plan).reason is Hold.TASK_RUNNING

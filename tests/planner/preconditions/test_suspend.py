@@ -9,7 +9,7 @@ from qlop.model.orders import EVERYTHING, Freeze, Order, Scope, ScopeKind, Suspe
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Converged, Held, Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 SOON = b.NOW + timedelta(hours=1)
 
@@ -42,17 +42,17 @@ STOPPED = b.guest(power=Power.STOPPED)
         pytest.param(FREEZE, Hold.FROZEN, id="freeze"),
     ],
 )
-def test_suspended_guest_is_held(order: Order, answer: look.Answer) -> None:
-    plan = look.plan_of(b.desired(b.desired_guest()), b.observed(STOPPED), orders=[order])
+def test_suspended_guest_is_held(order: Order, answer: planning.Answer) -> None:
+    plan = planning.plan_of(b.desired(b.desired_guest()), b.observed(STOPPED), orders=[order])
 
-    assert look.answer(plan) == answer
+    assert planning.answer(plan) == answer
 
 
 def test_hold_names_person_reason_end_and_command() -> None:
     order = suspend(ScopeKind.SERVICE, "web")
-    plan = look.plan_of(b.desired(b.desired_guest()), b.observed(STOPPED), orders=[order])
+    plan = planning.plan_of(b.desired(b.desired_guest()), b.observed(STOPPED), orders=[order])
 
-    assert look.held(plan) == Held(
+    assert planning.held(plan) == Held(
         reason=Hold.SUSPENDED,
         message="ani suspended service web until 2026-11-24 09:00 UTC: new switch.",
         remedy="No action needed. To end it now: `qlop resume o1`.",
@@ -61,9 +61,9 @@ def test_hold_names_person_reason_end_and_command() -> None:
 
 
 def test_converged_guest_is_not_held_during_a_freeze() -> None:
-    plan = look.plan_of(b.desired(b.desired_guest()), b.observed(b.guest()), orders=[FREEZE])
+    plan = planning.plan_of(b.desired(b.desired_guest()), b.observed(b.guest()), orders=[FREEZE])
 
-    assert isinstance(look.verdict(plan), Converged)
+    assert isinstance(planning.verdict(plan), Converged)
 
 
 def test_no_guest_is_created_on_a_suspended_node() -> None:
@@ -71,15 +71,15 @@ def test_no_guest_is_created_on_a_suspended_node() -> None:
         b.desired(b.desired_guest()),
         b.observed(b.template(node=b.PVE2), with_template=False),
     )
-    first = target_of(look.plan_of(wants, have))
-    plan = look.plan_of(wants, have, orders=[suspend(ScopeKind.NODE, first)])
+    first = target_of(planning.plan_of(wants, have))
+    plan = planning.plan_of(wants, have, orders=[suspend(ScopeKind.NODE, first)])
 
-    assert look.verbs(plan)[:1] == ("clone",)
+    assert planning.verbs(plan)[:1] == ("clone",)
     assert target_of(plan) != first
 
 
 def target_of(plan: Plan) -> NodeName:
-    clone = look.actions(plan)[0]
+    clone = planning.actions(plan)[0]
     assert isinstance(clone, CloneGuest)
     return clone.target
 
@@ -88,14 +88,16 @@ def test_hold_names_the_freeze_that_ends_last() -> None:
     longer = Freeze(
         id=OrderId("o3"), at=b.NOW, by="citra", reason="", until=SOON + timedelta(hours=1)
     )
-    plan = look.plan_of(b.desired(b.desired_guest()), b.observed(STOPPED), orders=[FREEZE, longer])
+    plan = planning.plan_of(
+        b.desired(b.desired_guest()), b.observed(STOPPED), orders=[FREEZE, longer]
+    )
 
-    assert look.held(plan).message == "citra froze all changes until 2026-11-24 10:00 UTC."
+    assert planning.held(plan).message == "citra froze all changes until 2026-11-24 10:00 UTC."
     assert plan.reconsider_at == SOON
 
 
 def test_everything_can_be_suspended() -> None:
     order = Suspend(id=OrderId("o1"), at=b.NOW, by="ani", reason="", until=SOON, scope=EVERYTHING)
-    plan = look.plan_of(b.desired(b.desired_guest()), b.observed(STOPPED), orders=[order])
+    plan = planning.plan_of(b.desired(b.desired_guest()), b.observed(STOPPED), orders=[order])
 
-    assert look.held(plan).message == "ani suspended everything until 2026-11-24 09:00 UTC."
+    assert planning.held(plan).message == "ani suspended everything until 2026-11-24 09:00 UTC."

@@ -10,7 +10,7 @@ from qlop.model.plan.verdict import Hold
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 DAY = timedelta(days=1)
 DESTROY = Policy(
@@ -20,23 +20,25 @@ DESTROY = Policy(
 
 def removed_guest() -> PlanInput:
     have = b.observed(b.guest(power=Power.STOPPED))
-    return look.source_of(b.desired(policy=DESTROY), have, [b.tombstone(at=b.NOW - DAY)])
+    return planning.source_of(b.desired(policy=DESTROY), have, [b.tombstone(at=b.NOW - DAY)])
 
 
 def test_guest_is_not_destroyed_while_clocks_differ() -> None:
-    assert look.verbs(look.audited(removed_guest())) == ("destroy",)
+    assert planning.verbs(planning.audited(removed_guest())) == ("destroy",)
 
-    plan = look.audited(replace(removed_guest(), cluster_ahead=-8 * DAY))
+    plan = planning.audited(replace(removed_guest(), cluster_ahead=-8 * DAY))
 
     assert plan.actions == ()
-    assert look.held(plan).reason is Hold.CLOCK_DIFFERS
-    assert "differ by 8d" in look.held(plan).message
+    assert planning.held(plan).reason is Hold.CLOCK_DIFFERS
+    assert "differ by 8d" in planning.held(plan).message
 
 
 def test_guest_is_started_while_clocks_differ() -> None:
-    source = look.source_of(b.desired(b.desired_guest()), b.observed(b.guest(power=Power.STOPPED)))
+    source = planning.source_of(
+        b.desired(b.desired_guest()), b.observed(b.guest(power=Power.STOPPED))
+    )
 
-    assert look.verbs(look.audited(replace(source, cluster_ahead=DAY))) == ("start",)
+    assert planning.verbs(planning.audited(replace(source, cluster_ahead=DAY))) == ("start",)
 
 
 def test_audit_rejects_destruction_while_clocks_differ() -> None:

@@ -14,7 +14,7 @@ from qlop.model.plan.verdict import Hold
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 SETTLE = timedelta(minutes=2)
 SECOND = timedelta(seconds=1)
@@ -36,7 +36,7 @@ def removed(
     have = b.observed(b.guest(power=power))
     want = b.desired(policy=Policy(prune=pruning, timezone="Asia/Jakarta"))
     history = [b.tombstone(at=LONG_AGO)] if power is Power.STOPPED else []
-    return replace(look.source_of(want, have, history), reads=reads)
+    return replace(planning.source_of(want, have, history), reads=reads)
 
 
 @pytest.mark.parametrize(
@@ -64,24 +64,28 @@ def removed(
 def test_guest_is_not_changed_until_its_removal_is_confirmed(
     reads: ManifestReads, pruning: Pruning, power: Power
 ) -> None:
-    plan = look.audited(removed(reads, pruning, power))
+    plan = planning.audited(removed(reads, pruning, power))
 
     assert (plan.actions, plan.journal_notes) == ((), ())
-    assert look.held(plan).reason is Hold.REMOVAL_UNCONFIRMED
+    assert planning.held(plan).reason is Hold.REMOVAL_UNCONFIRMED
     assert plan.awaits_manifests
     assert plan.reconsider_at is not None
     assert b.NOW < plan.reconsider_at <= b.NOW + SETTLE
 
 
 def test_guest_is_shut_down_or_destroyed_after_the_confirmation() -> None:
-    assert look.verbs(look.audited(removed(SETTLED))) == ("shutdown",)
-    assert look.verbs(look.audited(removed(SETTLED, DESTROY, Power.STOPPED))) == ("destroy",)
+    assert planning.verbs(planning.audited(removed(SETTLED))) == ("shutdown",)
+    assert planning.verbs(planning.audited(removed(SETTLED, DESTROY, Power.STOPPED))) == (
+        "destroy",
+    )
 
 
 def test_stopped_guest_gets_no_tombstone_before_the_removal_is_confirmed() -> None:
     source = removed(replace(SETTLED, busy="git is at work"), DESTROY, Power.STOPPED)
 
-    plan = look.audited(replace(source, history=look.source_of(b.desired(), b.observed()).history))
+    plan = planning.audited(
+        replace(source, history=planning.source_of(b.desired(), b.observed()).history)
+    )
 
     assert plan.journal_notes == ()
 
@@ -89,7 +93,7 @@ def test_stopped_guest_gets_no_tombstone_before_the_removal_is_confirmed() -> No
 def test_hold_names_times_in_the_time_zone_of_the_site() -> None:
     reads = replace(SETTLED, removed_at={WEB: b.NOW - SECOND})
 
-    message = look.held(planner.plan(removed(reads))).message
+    message = planning.held(planner.plan(removed(reads))).message
 
     assert message == (
         "Not in the manifests since 2026-11-24 14:59:59 WIB."

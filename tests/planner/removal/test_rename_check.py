@@ -16,7 +16,7 @@ from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Hold
 from qlop.model.units import GIB
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 OLD = "10.0.20.11/24"
 STOP = Policy(prune=Pruning(mode=Prune.STOP))
@@ -46,7 +46,7 @@ def removed_guest(service: str = "web", vmid: int = 10005, ip: str = OLD) -> Obs
 
 
 def planned(*wants: DesiredGuest, existing: tuple[ObservedGuest, ...], policy: Policy) -> Plan:
-    return look.plan_of(b.desired(*wants, policy=policy), b.observed(*existing))
+    return planning.plan_of(b.desired(*wants, policy=policy), b.observed(*existing))
 
 
 @pytest.mark.parametrize(
@@ -71,7 +71,7 @@ def test_hold_asks_whether_the_guest_was_renamed(new: DesiredGuest, why: str) ->
     ip = "dhcp" if new.options["ipconfig0"] == {"ip": "dhcp"} else OLD
     plan = planned(new, existing=(removed_guest(ip=ip),), policy=Policy())
 
-    held = look.held(plan)
+    held = planning.held(plan)
     assert held.reason is Hold.ORPHANED
     assert held.message.endswith(f" Was it renamed? {why}.")
     assert "To keep it with its new name: `qlop rename web portal`" in held.remedy
@@ -91,8 +91,8 @@ def test_renamed_guest_is_not_created(new: DesiredGuest, existing: ObservedGuest
     plan = planned(new, existing=(existing,), policy=Policy())
 
     assert plan.actions == ()
-    assert look.held(plan, "portal").reason is Hold.POSSIBLE_DUPLICATE
-    assert "`qlop rename web portal`" in look.held(plan, "portal").remedy
+    assert planning.held(plan, "portal").reason is Hold.POSSIBLE_DUPLICATE
+    assert "`qlop rename web portal`" in planning.held(plan, "portal").remedy
 
 
 def test_renamed_service_with_replicas_is_recognised() -> None:
@@ -108,7 +108,7 @@ def test_renamed_service_with_replicas_is_recognised() -> None:
         disks=[b.disk()],
         nics=[b.nic()],
     )
-    existing[1] = replace(existing[1], config=look.known(second))
+    existing[1] = replace(existing[1], config=planning.known(second))
 
     plan = planned(*new, existing=tuple(existing), policy=Policy())
 
@@ -121,7 +121,7 @@ def test_guest_is_created_if_the_policy_has_stopped_the_old_one() -> None:
 
     plan = planned(want(disks=(SYSTEM, drive)), existing=(existing,), policy=STOP)
 
-    assert look.verbs(plan, "portal")[0] == "clone"
+    assert planning.verbs(plan, "portal")[0] == "clone"
 
 
 @pytest.mark.parametrize(
@@ -135,14 +135,14 @@ def test_guest_is_created_if_the_policy_has_stopped_the_old_one() -> None:
 def test_different_guest_does_not_count_as_renamed(new: DesiredGuest) -> None:
     plan = planned(new, existing=(removed_guest(),), policy=Policy())
 
-    assert "renamed?" not in look.held(plan).message
+    assert "renamed?" not in planning.held(plan).message
 
 
 def test_template_does_not_count_as_renamed() -> None:
     plan = planned(want(), existing=(replace(removed_guest(), template=True),), policy=Policy())
 
-    assert look.held(plan).reason is Hold.IS_TEMPLATE
-    assert "renamed?" not in look.held(plan).message
+    assert planning.held(plan).reason is Hold.IS_TEMPLATE
+    assert "renamed?" not in planning.held(plan).message
 
 
 def test_two_services_with_the_same_configuration_are_ambiguous() -> None:
@@ -150,7 +150,7 @@ def test_two_services_with_the_same_configuration_are_ambiguous() -> None:
 
     plan = planned(*wants, existing=(removed_guest(ip="dhcp"),), policy=Policy())
 
-    assert "renamed?" not in look.held(plan).message
+    assert "renamed?" not in planning.held(plan).message
 
 
 def test_existing_guest_does_not_count_as_a_new_name() -> None:
@@ -158,16 +158,16 @@ def test_existing_guest_does_not_count_as_a_new_name() -> None:
 
     plan = planned(want(), existing=(removed_guest(), other), policy=Policy())
 
-    assert "renamed?" not in look.held(plan).message
+    assert "renamed?" not in planning.held(plan).message
 
 
 def test_shutdown_of_a_renamed_guest_needs_an_approval() -> None:
-    source = look.source_of(b.desired(want(), policy=STOP), b.observed(removed_guest()))
+    source = planning.source_of(b.desired(want(), policy=STOP), b.observed(removed_guest()))
 
-    plan = look.audited(source)
+    plan = planning.audited(source)
 
-    assert look.verbs(plan, "web") == ()
-    assert look.held(plan).reason is Hold.APPROVAL
+    assert planning.verbs(plan, "web") == ()
+    assert planning.held(plan).reason is Hold.APPROVAL
     (planned,) = plan.awaiting_approval
     order = Approve(
         id=OrderId("o1"),
@@ -177,16 +177,16 @@ def test_shutdown_of_a_renamed_guest_needs_an_approval() -> None:
         until=b.NOW + timedelta(hours=1),
         action=planned.id,
     )
-    approved = look.plan_of(
+    approved = planning.plan_of(
         b.desired(want(), policy=STOP), b.observed(removed_guest()), orders=[order]
     )
-    assert look.verbs(approved, "web") == ("shutdown",)
+    assert planning.verbs(approved, "web") == ("shutdown",)
 
 
 def test_same_configuration_does_not_prevent_the_shutdown() -> None:
     plan = planned(want(ip="dhcp"), existing=(removed_guest(ip="dhcp"),), policy=STOP)
 
-    assert look.verbs(plan, "web") == ("shutdown",)
+    assert planning.verbs(plan, "web") == ("shutdown",)
 
 
 def test_existing_new_guest_can_not_take_over_the_old_one() -> None:
@@ -194,8 +194,10 @@ def test_existing_new_guest_can_not_take_over_the_old_one() -> None:
 
     plan = planned(want(), existing=(removed_guest(), built), policy=Policy())
 
-    assert look.held(plan).remedy.startswith("To keep it, restore the name web in the manifests.")
-    assert look.held(plan, "portal").reason is Hold.ADDRESS_IN_USE
+    assert planning.held(plan).remedy.startswith(
+        "To keep it, restore the name web in the manifests."
+    )
+    assert planning.held(plan, "portal").reason is Hold.ADDRESS_IN_USE
 
 
 def test_hold_names_the_replica_with_the_same_address() -> None:
@@ -204,5 +206,5 @@ def test_hold_names_the_replica_with_the_same_address() -> None:
 
     plan = planned(first, second, existing=(removed_guest(),), policy=Policy())
 
-    assert "carry it over" not in look.held(plan).remedy
-    assert "renamed? portal-1" in look.held(plan).message
+    assert "carry it over" not in planning.held(plan).remedy
+    assert "renamed? portal-1" in planning.held(plan).message

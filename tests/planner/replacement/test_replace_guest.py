@@ -26,7 +26,7 @@ from qlop.model.units import GIB
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 OLD, NEW = "template:debian-12", "template:debian-13"
 SOURCE = CloneSource(template="debian-13")
@@ -78,7 +78,7 @@ def planned(
         name: replace(service, update=replace(service.update, order=order))
         for name, service in desired.services.items()
     }
-    return look.plan_of(replace(desired, services=services), b.observed(*existing, TEMPLATE))
+    return planning.plan_of(replace(desired, services=services), b.observed(*existing, TEMPLATE))
 
 
 STEPS = ("replace", "clone", "shutdown", "hand-over", "start")
@@ -103,15 +103,15 @@ def test_replacement_continues_from_its_present_step(
 ) -> None:
     plan = planned(want(DO), *existing)
 
-    assert look.verbs(plan) == verbs
+    assert planning.verbs(plan) == verbs
 
 
 def test_replacement_needs_an_approval_that_lists_all_disks() -> None:
     plan = planned(want(), old())
 
-    assert look.verbs(plan) == ()
-    assert look.held(plan).reason is Hold.APPROVAL
-    assert look.held(plan).message == (
+    assert planning.verbs(plan) == ()
+    assert planning.held(plan).reason is Hold.APPROVAL
+    assert planning.held(plan).message == (
         "Waiting for an approval to replace the guest (impact: downtime): template debian-12 -> template debian-13: this requires a new guest; scsi0 (8GiB) stays with guest 10000, which is stopped and kept; scsi1 (40GiB) moves to the new guest."
     )
 
@@ -151,7 +151,7 @@ def test_impact_is_data_loss_if_data_stays_behind(
 def test_guest_is_not_replaced_without_a_reason(wanted: DesiredGuest) -> None:
     plan = planned(wanted, old())
 
-    assert look.verdict(plan) == Converged()
+    assert planning.verdict(plan) == Converged()
 
 
 def test_guest_with_an_unknown_source_is_never_replaced() -> None:
@@ -159,7 +159,7 @@ def test_guest_with_an_unknown_source_is_never_replaced() -> None:
 
     plan = planned(want(DO), guest)
 
-    assert look.verdict(plan) == Converged()
+    assert planning.verdict(plan) == Converged()
 
 
 def test_guest_is_not_replaced_for_another_iso() -> None:
@@ -167,13 +167,13 @@ def test_guest_is_not_replaced_for_another_iso() -> None:
 
     plan = planned(want(DO, source=IsoSource(volume="nas:iso/x.iso")), guest)
 
-    assert look.verdict(plan) == Converged()
+    assert planning.verdict(plan) == Converged()
 
 
 def test_replacement_can_be_a_warning_only() -> None:
     plan = planned(want(ChangePolicy(fields={REPLACE: ChangeMode.WARN})), old())
 
-    assert look.verdict(plan) == Converged()
+    assert planning.verdict(plan) == Converged()
     (warnings,) = {verdict.warnings for verdict in plan.verdicts.values()}
     assert "requires a new guest" in warnings[0]
 
@@ -195,7 +195,7 @@ def test_other_machine_family_or_firmware_requires_a_replacement(
 
     plan = planned(wanted, old())
 
-    assert ("requires a new guest" in look.held(plan).message) is asked
+    assert ("requires a new guest" in planning.held(plan).message) is asked
 
 
 def test_manifest_can_allow_another_machine_type_without_a_replacement() -> None:
@@ -207,7 +207,7 @@ def test_manifest_can_allow_another_machine_type_without_a_replacement() -> None
 
     plan = planned(wanted, old())
 
-    assert look.verbs(plan) == ("configure", "reboot")
+    assert planning.verbs(plan) == ("configure", "reboot")
 
 
 @pytest.mark.parametrize(
@@ -230,16 +230,16 @@ def test_replacement_that_can_not_begin_is_held(
 ) -> None:
     plan = planned(wanted, existing)
 
-    assert "replace" not in look.verbs(plan)
-    assert look.held(plan).reason is reason
-    assert text in look.held(plan).message
+    assert "replace" not in planning.verbs(plan)
+    assert planning.held(plan).reason is reason
+    assert text in planning.held(plan).message
 
 
 def test_restored_manifest_cancels_the_replacement() -> None:
     plan = planned(want(source=CloneSource(template="debian-12")), old(**MARKED))  # type: ignore[arg-type]
 
-    (action,) = look.actions(plan)
-    assert look.verbs(plan) == ("configure",)
+    (action,) = planning.actions(plan)
+    assert planning.verbs(plan) == ("configure",)
     assert "yields" not in str(action)
 
 
@@ -248,9 +248,9 @@ def test_old_guest_is_started_again_if_the_manifest_was_restored() -> None:
 
     plan = planned(wanted, old(power=Power.STOPPED, **MARKED), successor())  # type: ignore[arg-type]
 
-    assert look.verbs(plan) == ("start",)
+    assert planning.verbs(plan) == ("start",)
     assert plan.on_guests[0].action.vmid == b.WEB_VMID
-    assert look.held(plan).reason is Hold.REPLACEMENT
+    assert planning.held(plan).reason is Hold.REPLACEMENT
 
 
 @pytest.mark.parametrize(
@@ -276,10 +276,10 @@ def test_old_guest_keeps_running_if_the_successor_can_not_get_the_disk(
 ) -> None:
     plan = planned(want(DO), old(next_build=NEW, moved_disks=("scsi1",)), new)
 
-    assert "shutdown" not in look.verbs(plan)
-    assert "hand-over" not in look.verbs(plan)
-    assert look.held(plan).reason is Hold.REPLACEMENT
-    assert text in look.held(plan).message
+    assert "shutdown" not in planning.verbs(plan)
+    assert "hand-over" not in planning.verbs(plan)
+    assert planning.held(plan).reason is Hold.REPLACEMENT
+    assert text in planning.held(plan).message
 
 
 @pytest.mark.parametrize(
@@ -317,17 +317,17 @@ def test_replacement_waits_for_an_unavailable_successor(
     plan = planned(want(DO), old(next_build=NEW, moved_disks=("scsi1",)), new)
 
     assert plan.actions == ()
-    assert look.held(plan).reason is reason
-    assert look.held(plan).message.startswith("Guest 10001 (successor of 10000) ")
-    assert text in look.held(plan).message
+    assert planning.held(plan).reason is reason
+    assert planning.held(plan).message.startswith("Guest 10001 (successor of 10000) ")
+    assert text in planning.held(plan).message
 
 
 def test_disk_in_neither_guest_is_held_as_data_loss() -> None:
     plan = planned(want(DO), old(SCSI0, power=Power.STOPPED, **MARKED), successor())  # type: ignore[arg-type]
 
-    assert look.verbs(plan) == ()
-    assert look.held(plan).reason is Hold.DATA_LOSS
-    assert "scsi1 should have been moved from guest 10000" in look.held(plan).message
+    assert planning.verbs(plan) == ()
+    assert planning.held(plan).reason is Hold.DATA_LOSS
+    assert "scsi1 should have been moved from guest 10000" in planning.held(plan).message
 
 
 @pytest.mark.parametrize(
@@ -344,7 +344,7 @@ def test_start_first_starts_the_successor_before_the_shutdown(
 ) -> None:
     plan = planned(want(DO, disks=(SYSTEM,)), *existing, order=ReplacementOrder.START_FIRST)
 
-    assert look.verbs(plan) == verbs
+    assert planning.verbs(plan) == verbs
 
 
 @pytest.mark.parametrize(
@@ -361,7 +361,7 @@ def test_write_to_the_successor_requires_an_unchanged_old_guest(
     plan = planned(wanted, guest, successor())
 
     write = plan.on_guests[0]
-    assert (look.verbs(plan)[0], write.action.vmid) == ("configure", SUCCESSOR)
+    assert (planning.verbs(plan)[0], write.action.vmid) == ("configure", SUCCESSOR)
     assert write.precondition is not None
     assert write.precondition.other_guest is not None
     assert (write.precondition.other_guest.vmid, write.precondition.other_guest.power) == (
@@ -375,7 +375,7 @@ def test_replaced_guest_that_a_person_started_is_shut_down() -> None:
 
     plan = planned(want(DO), old(SCSI0, **MARKED), done)  # type: ignore[arg-type]
 
-    assert look.verbs(plan) == ("shutdown",)
+    assert planning.verbs(plan) == ("shutdown",)
     assert plan.on_guests[0].action.vmid == b.WEB_VMID
 
 
@@ -396,7 +396,7 @@ def test_budget_limits_how_many_guests_are_replaced_at_once() -> None:
 
     assert audit(source, plan) == ()
     assert [planned.action.subject for planned in plan.on_guests][:1] == ["web-1"]
-    assert look.held(plan, "web-2").reason is Hold.BUDGET
+    assert planning.held(plan, "web-2").reason is Hold.BUDGET
 
 
 @pytest.mark.parametrize(
@@ -417,7 +417,7 @@ def test_successor_does_not_start_with_its_node_during_the_replacement(
 
     plan = planned(want(DO), marked, seen)
 
-    writes = [action for action in look.actions(plan) if isinstance(action, ConfigureGuest)]
+    writes = [action for action in planning.actions(plan) if isinstance(action, ConfigureGuest)]
     assert [write.set.get("onboot") for write in writes] == ([] if written is None else [written])
 
 
@@ -438,6 +438,6 @@ def test_new_guest_starts_with_its_node_if_the_old_one_did(
         b.plan_input(b.desired(want(DO)), b.observed(down, new, TEMPLATE), history)
     )
 
-    writes = [action for action in look.actions(plan) if isinstance(action, ConfigureGuest)]
+    writes = [action for action in planning.actions(plan) if isinstance(action, ConfigureGuest)]
     assert [write.set for write in writes] == written
-    assert "start" in look.verbs(plan)
+    assert "start" in planning.verbs(plan)

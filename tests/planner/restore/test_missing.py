@@ -17,7 +17,7 @@ from qlop.model.orders import Restore
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 WEB = b.desired_guest()
 VOLUME = b.backup().volume
@@ -31,9 +31,9 @@ REMAINS = b.guest(name="", power=Power.STOPPED, config=b.config(hardware_id="", 
 def journal() -> list[JournalRecord]:
     """Return the journal of a guest that has run and then vanished."""
     guest = b.guest(config=b.config(b.mark()))
-    seen = look.plan_of(b.desired(WEB), b.observed(guest)).seen
+    seen = planning.plan_of(b.desired(WEB), b.observed(guest)).seen
     assert seen is not None
-    gone = look.plan_of(b.desired(WEB), b.observed(), [seen]).seen
+    gone = planning.plan_of(b.desired(WEB), b.observed(), [seen]).seen
     assert gone is not None
     return [seen, gone]
 
@@ -66,11 +66,11 @@ def order(since: datetime = b.NOW, storage: str = "") -> Restore:
 def planned(
     have: Observed = HAVE, records: list[JournalRecord] = LOST, given: Restore | None = None
 ) -> Plan:
-    return look.plan_of(b.desired(WEB), have, records, [given or order()])
+    return planning.plan_of(b.desired(WEB), have, records, [given or order()])
 
 
 def restored(plan: Plan) -> RestoreGuest:
-    action = look.actions(plan)[0]
+    action = planning.actions(plan)[0]
     assert isinstance(action, RestoreGuest)
     return action
 
@@ -83,7 +83,7 @@ def test_missing_guest_is_restored_with_its_vmid_and_hardware_id() -> None:
     plan = planned()
 
     action = restored(plan)
-    assert look.verbs(plan) == ("restore", "start")
+    assert planning.verbs(plan) == ("restore", "start")
     assert (action.vmid, action.volume, action.storage) == (b.WEB_VMID, VOLUME, None)
     mark = parse_mark(action.params["description"])
     assert mark is not None
@@ -94,7 +94,7 @@ def test_missing_guest_is_restored_with_its_vmid_and_hardware_id() -> None:
 def test_order_is_valid_for_one_disappearance() -> None:
     earlier = order(b.NOW - timedelta(days=1))
 
-    assert look.answer(planned(given=earlier)) is Hold.MISSING
+    assert planning.answer(planned(given=earlier)) is Hold.MISSING
 
 
 def test_all_disks_go_to_the_storage_in_the_order() -> None:
@@ -104,7 +104,7 @@ def test_all_disks_go_to_the_storage_in_the_order() -> None:
 def test_unreadable_backup_is_not_restored() -> None:
     have = replace(HAVE, backup_contents={VOLUME: Unknown("nas is offline")})
 
-    held = look.held(planned(have))
+    held = planning.held(planned(have))
 
     assert "could not be read: nas is offline" in held.message
 
@@ -112,7 +112,7 @@ def test_unreadable_backup_is_not_restored() -> None:
 def test_vmid_of_another_guest_is_not_touched() -> None:
     other = b.guest(name="shop", config=b.config(hardware_id="uuid:shop"))
 
-    assert look.answer(planned(with_guest(other), FAILED)) is Hold.NOT_OURS
+    assert planning.answer(planned(with_guest(other), FAILED)) is Hold.NOT_OURS
 
 
 @pytest.mark.parametrize(
@@ -123,11 +123,11 @@ def test_vmid_of_another_guest_is_not_touched() -> None:
     ],
 )
 def test_only_the_remains_of_an_own_restore_are_overwritten(
-    records: list[JournalRecord], answer: look.Answer
+    records: list[JournalRecord], answer: planning.Answer
 ) -> None:
     plan = planned(with_guest(REMAINS), records)
 
-    assert look.answer(plan) == answer
+    assert planning.answer(plan) == answer
     if isinstance(answer, tuple):
         assert restored(plan).over_remains
 
@@ -147,6 +147,6 @@ def test_restored_guest_is_not_replaced_if_its_source_has_changed() -> None:
 def test_adopted_guest_can_be_restored() -> None:
     adopted = replace(WEB, source=ExistingSource(), vmid=b.WEB_VMID)
 
-    plan = look.plan_of(b.desired(adopted), HAVE, LOST, [order()])
+    plan = planning.plan_of(b.desired(adopted), HAVE, LOST, [order()])
 
-    assert look.verbs(plan) == ("restore", "start")
+    assert planning.verbs(plan) == ("restore", "start")

@@ -12,7 +12,7 @@ from qlop.model.ids import OrderId, VmId
 from qlop.model.observed.state import Observed
 from qlop.model.orders import UndoRestore
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 RESTORED = VmId(10005)
 PREVIOUS = b.guest(power=Power.STOPPED, config=b.config(b.mark(next_build="backup:nas:backup/1")))
@@ -47,17 +47,17 @@ def test_restored_guest_is_shut_down_whatever_its_health(condition: Condition) -
     desired = b.desired(b.desired_guest())
     services = {name: replace(one, checks=(CHECK,)) for name, one in desired.services.items()}
 
-    plan = look.plan_of(replace(desired, services=services), site(condition), (), [order()])
+    plan = planning.plan_of(replace(desired, services=services), site(condition), (), [order()])
 
-    assert look.verbs(plan) == ("shutdown",)
+    assert planning.verbs(plan) == ("shutdown",)
 
 
 def test_message_about_an_unhealthy_restored_guest_has_the_way_back() -> None:
     desired = b.desired(b.desired_guest())
     services = {name: replace(one, checks=(CHECK,)) for name, one in desired.services.items()}
 
-    held = look.held(
-        look.plan_of(replace(desired, services=services), site(Condition.UNHEALTHY, ""))
+    held = planning.held(
+        planning.plan_of(replace(desired, services=services), site(Condition.UNHEALTHY, ""))
     )
 
     assert held.remedy == "Repair the guest. Or return to guest 10000: `qlop restore web --undo`."

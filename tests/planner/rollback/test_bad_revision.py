@@ -18,7 +18,7 @@ from qlop.model.plan.verdict import Hold
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from tests import builders as b
-from tests.planner import look, three_replicas
+from tests.planner import planning, three_replicas
 from tests.planner.replacement import test_replace_guest as replacement
 from tests.planner.three_replicas import AUTO, guest, judged, observed, tried
 
@@ -34,8 +34,8 @@ def test_missing_guest_is_not_created_from_a_bad_revision() -> None:
         three_replicas.LATER,
     )
 
-    held = look.held(plan, "web-2")
-    assert look.answer(plan, "web-2") is Hold.REVISION_BAD
+    held = planning.held(plan, "web-2")
+    assert planning.answer(plan, "web-2") is Hold.REVISION_BAD
     assert held.message == f"{BAD_REVISION} No guest is created from this revision."
     assert "Restore the last good manifest" in held.remedy
 
@@ -47,13 +47,13 @@ def test_missing_guest_is_created_from_another_revision() -> None:
         wants, observed(guest(1, "4"), guest(3, "4")), BAD, three_replicas.LATER
     )
 
-    assert look.verbs(plan, "web-2")[0] == "clone"
+    assert planning.verbs(plan, "web-2")[0] == "clone"
 
 
 def never_started(cores: str) -> tuple[ObservedGuest, tuple[JournalRecord, ...]]:
     """Return guest ``web-2``, which was cloned and never ran, and its journal."""
     clone = three_replicas.stopped(2)
-    config = look.known(replace(clone.config.value, options={"cores": cores}))  # type: ignore[union-attr]
+    config = planning.known(replace(clone.config.value, options={"cores": cores}))  # type: ignore[union-attr]
     hardware_id = f"uuid:{derived_uuid(b.CLUSTER, ServiceName('web'), 2, three_replicas.vmid(2))}"
     record = b.intended(Verb.CLONE, index=2, vmid=three_replicas.vmid(2), hardware_id=hardware_id)
     return replace(clone, config=config), (record, b.finished(Verb.CLONE))
@@ -67,7 +67,7 @@ def never_started(cores: str) -> tuple[ObservedGuest, tuple[JournalRecord, ...]]
     ],
 )
 def test_clone_of_a_bad_revision_is_completed_but_not_started(
-    cores: str, answer: look.Answer
+    cores: str, answer: planning.Answer
 ) -> None:
     clone, journal = never_started(cores)
 
@@ -78,8 +78,8 @@ def test_clone_of_a_bad_revision_is_completed_but_not_started(
         three_replicas.LATER,
     )
 
-    assert look.answer(plan, "web-2") == answer
-    assert look.held(plan, "web-2").reason is Hold.REVISION_BAD
+    assert planning.answer(plan, "web-2") == answer
+    assert planning.held(plan, "web-2").reason is Hold.REVISION_BAD
 
 
 def test_plan_that_finds_a_bad_revision_does_not_apply_it() -> None:
@@ -89,8 +89,8 @@ def test_plan_that_finds_a_bad_revision_does_not_apply_it() -> None:
     plan = three_replicas.plan(wants, have, tried(), three_replicas.LATER)
 
     assert [judged.result for judged in plan.trial_results] == [TrialResult.BAD]
-    assert [look.answer(plan, f"web-{n}") for n in (2, 3)] == [Hold.REVISION_BAD] * 2
-    assert "Revision cafe0001 made web-1 unhealthy" in look.held(plan, "web-3").message
+    assert [planning.answer(plan, f"web-{n}") for n in (2, 3)] == [Hold.REVISION_BAD] * 2
+    assert "Revision cafe0001 made web-1 unhealthy" in planning.held(plan, "web-3").message
 
 
 @pytest.mark.parametrize(
@@ -127,7 +127,7 @@ def test_guest_is_not_replaced_by_one_with_a_bad_revision(
     plan = planner.plan(source)
 
     assert audit(source, plan) == ()
-    assert look.verbs(plan) == verbs
+    assert planning.verbs(plan) == verbs
     found = plan.verdicts[next(iter(plan.verdicts))].verdict
     held = getattr(found, "held", found)
     assert getattr(held, "reason", None) is reason
@@ -147,12 +147,12 @@ def test_unhealthy_successor_is_held_and_not_undone(rollback: Rollback) -> None:
     observed_guests = b.observed(*existing, replacement.TEMPLATE)
     health = {replacement.successor().vmid: three_replicas.health(Condition.UNHEALTHY)}
 
-    plan = look.plan_of(
+    plan = planning.plan_of(
         replace(desired, services=services), replace(observed_guests, health=health)
     )
 
-    assert look.verbs(plan) == ()
-    held = look.held(plan)
+    assert planning.verbs(plan) == ()
+    held = planning.held(plan)
     assert held.reason is Hold.REPLACEMENT
     assert "The guest replaced 10000 and is not healthy" in held.message
     assert ("rollback: auto does not undo replacements" in held.message) is (rollback is AUTO)
@@ -171,4 +171,4 @@ def test_trial_of_an_earlier_guest_does_not_apply_to_its_successor() -> None:
         three_replicas.LATER,
     )
 
-    assert look.answer(plan, "web-1") is None
+    assert planning.answer(plan, "web-1") is None

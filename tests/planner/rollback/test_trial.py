@@ -21,7 +21,7 @@ from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Converged, Hold
 from qlop.planner.ownership.ownership import config_of
 from tests import builders as b
-from tests.planner import look, three_replicas
+from tests.planner import planning, three_replicas
 from tests.planner.three_replicas import AUTO, guest, judged, observed, snapshot, tried
 
 ONE_GUEST = three_replicas.desired(three_replicas.want(1), rollback=AUTO)
@@ -31,8 +31,8 @@ UNHEALTHY, UNKNOWN = Condition.UNHEALTHY, Condition.UNKNOWN
 VERIFYING, BAD = Hold.VERIFYING, Hold.REVISION_BAD
 
 
-def answer(plan: Plan) -> look.Answer:
-    return look.answer(plan, "web-1")
+def answer(plan: Plan) -> planning.Answer:
+    return planning.answer(plan, "web-1")
 
 
 def results(plan: Plan) -> list[TrialResult]:
@@ -87,7 +87,7 @@ def test_no_snapshot_is_taken_before_the_reboot_is_approved() -> None:
     plan = three_replicas.plan(wants, observed(guest(1)))
 
     assert answer(plan) == ("configure",)
-    assert look.held(plan, "web-1").reason is Hold.APPROVAL
+    assert planning.held(plan, "web-1").reason is Hold.APPROVAL
 
 
 def test_no_snapshot_is_taken_while_a_budget_holds_the_reboot() -> None:
@@ -97,7 +97,7 @@ def test_no_snapshot_is_taken_while_a_budget_holds_the_reboot() -> None:
     plan = three_replicas.plan(wants, observed(guest(1)))
 
     assert answer(plan) == ("configure",)
-    assert look.held(plan, "web-1").reason is Hold.BUDGET
+    assert planning.held(plan, "web-1").reason is Hold.BUDGET
 
 
 @pytest.mark.parametrize(
@@ -120,7 +120,7 @@ def test_no_snapshot_is_taken_while_a_budget_holds_the_reboot() -> None:
     ],
 )
 def test_existing_snapshot_of_a_trial_is_used_or_replaced(
-    snapshots: tuple[object, ...], *, in_journal: bool, expected: look.Answer
+    snapshots: tuple[object, ...], *, in_journal: bool, expected: planning.Answer
 ) -> None:
     journal = (
         three_replicas.ended(Verb.SNAPSHOT, role=TrialRole.SNAPSHOT, snapshot="qlop-cafe0001")
@@ -138,7 +138,7 @@ def test_risky_change_waits_while_the_health_is_unknown() -> None:
     plan = three_replicas.plan(ONE_GUEST, observed(guest(1), web1=UNKNOWN))
 
     assert answer(plan) is Hold.HEALTH_UNKNOWN
-    assert "rollback: {mode: none}" in look.held(plan, "web-1").remedy
+    assert "rollback: {mode: none}" in planning.held(plan, "web-1").remedy
 
 
 def test_unhealthy_guest_is_changed_without_a_trial() -> None:
@@ -152,9 +152,9 @@ def test_risky_change_is_held_if_no_snapshot_is_possible() -> None:
     raw = guest(1)
     config = config_of(raw)
     disks = {"scsi0": b.disk(volume="nas:110/vm-110-disk-0.raw")}
-    raw = replace(raw, config=look.known(replace(config, disks=disks)))
+    raw = replace(raw, config=planning.known(replace(config, disks=disks)))
 
-    held = look.held(three_replicas.plan(ONE_GUEST, observed(raw)), "web-1")
+    held = planning.held(three_replicas.plan(ONE_GUEST, observed(raw)), "web-1")
 
     assert held.reason is Hold.NO_SNAPSHOT
     assert "scsi0 is raw on nas (nfs), which does not support snapshots" in held.message
@@ -163,10 +163,10 @@ def test_risky_change_is_held_if_no_snapshot_is_possible() -> None:
 def test_snapshot_problems_are_noted_before_a_change() -> None:
     old = snapshot("mine", ours=False, taken_at=b.NOW - timedelta(days=100))
     many = tuple(snapshot(f"s{n}", ours=False) for n in range(20))
-    fine = look.verdict(
+    fine = planning.verdict(
         three_replicas.plan(ONE_GUEST, observed(guest(1, "4", snapshots=(old,)))), "web-1"
     )
-    full = look.verdict(
+    full = planning.verdict(
         three_replicas.plan(ONE_GUEST, observed(guest(1, "4", snapshots=many))), "web-1"
     )
 
@@ -180,7 +180,7 @@ def test_plan_for_a_converged_guest_does_not_depend_on_free_space() -> None:
     """Otherwise each cycle would need a new plan."""
     plan = three_replicas.plan(ONE_GUEST, observed(guest(1, "4")))
 
-    assert isinstance(look.verdict(plan, "web-1"), Converged)
+    assert isinstance(planning.verdict(plan, "web-1"), Converged)
     assert not plan.needs_room
 
 
@@ -202,7 +202,10 @@ def test_plan_for_a_converged_guest_does_not_depend_on_free_space() -> None:
     ],
 )
 def test_changed_guest_is_watched_and_judged(
-    seconds: int, condition: Condition, expected: look.Answer, expected_results: list[TrialResult]
+    seconds: int,
+    condition: Condition,
+    expected: planning.Answer,
+    expected_results: list[TrialResult],
 ) -> None:
     now = b.NOW + timedelta(seconds=seconds)
 
@@ -283,8 +286,10 @@ def test_only_the_snapshot_of_the_trial_is_deleted_after_it() -> None:
 
     plan = three_replicas.plan(ONE_GUEST, observed(both), journal, three_replicas.LATER)
 
-    assert [getattr(action, "snapshot", "") for action in look.actions(plan)] == ["qlop-cafe0001"]
-    assert look.verbs(plan) == ("delete-snapshot",)
+    assert [getattr(action, "snapshot", "") for action in planning.actions(plan)] == [
+        "qlop-cafe0001"
+    ]
+    assert planning.verbs(plan) == ("delete-snapshot",)
 
 
 # Undo
@@ -362,7 +367,7 @@ def test_disks_are_rolled_back_if_the_manifest_allows_it() -> None:
         disks, observed(TRIED, web1=UNHEALTHY), BAD_JOURNAL, three_replicas.LATER
     )
 
-    assert look.actions(plan) == (
+    assert planning.actions(plan) == (
         RollbackSnapshot(
             subject=three_replicas.want(1).name,
             vmid=three_replicas.vmid(1),
@@ -418,8 +423,8 @@ def test_bad_revision_is_not_applied_to_any_guest() -> None:
 
     plan = three_replicas.plan(wants, have, journal, three_replicas.LATER)
 
-    assert [look.answer(plan, f"web-{n}") for n in (1, 2, 3)] == [BAD] * 3
-    assert look.held(plan, "web-2").message == (
+    assert [planning.answer(plan, f"web-{n}") for n in (1, 2, 3)] == [BAD] * 3
+    assert planning.held(plan, "web-2").message == (
         "Revision cafe0001 made web-1 unhealthy at 2026-11-24 08:00 UTC: it is unhealthy."
     )
 
@@ -430,7 +435,7 @@ def test_healthy_guest_with_a_bad_revision_is_not_changed() -> None:
     journal = (*UNDONE, judged(TrialResult.RESTORED))
 
     assert (
-        look.answer(three_replicas.plan(wants, have, journal, three_replicas.LATER), "web-2")
+        planning.answer(three_replicas.plan(wants, have, journal, three_replicas.LATER), "web-2")
         is None
     )
 
@@ -444,7 +449,7 @@ def test_stopped_guest_is_started_without_the_bad_revision() -> None:
     )
 
     assert answer(found) == ("start",)
-    assert look.held(found, "web-1").reason is BAD
+    assert planning.held(found, "web-1").reason is BAD
 
 
 def test_new_revision_is_applied_after_a_bad_one() -> None:
@@ -467,7 +472,7 @@ def test_snapshot_is_kept_if_the_undo_did_not_help() -> None:
     )
 
     assert answer(plan) is BAD
-    assert "still not healthy" in look.held(plan, "web-1").message
+    assert "still not healthy" in planning.held(plan, "web-1").message
 
 
 def test_pending_options_of_a_revision_that_failed_elsewhere_are_reverted() -> None:
@@ -487,7 +492,7 @@ def test_pending_options_of_a_revision_that_failed_elsewhere_are_reverted() -> N
     )
 
     assert results(first) == [TrialResult.BAD]
-    assert look.verbs(then, "web-2")[0] == "configure"
+    assert planning.verbs(then, "web-2")[0] == "configure"
 
 
 @pytest.mark.parametrize("power", [Power.UNKNOWN, Power.SUSPENDED])
@@ -518,5 +523,5 @@ def test_snapshot_includes_the_memory_if_declared() -> None:
         three_replicas.desired(three_replicas.want(1), rollback=memory), observed(guest(1))
     )
 
-    (snap,) = (action for action in look.actions(plan) if isinstance(action, CreateSnapshot))
+    (snap,) = (action for action in planning.actions(plan) if isinstance(action, CreateSnapshot))
     assert snap.memory

@@ -68,9 +68,9 @@ def test_scripts_run_as_in_a_shell(lab: Lab, script: str, out: str | None, statu
 
 def test_program_gets_its_input_and_arguments(lab: Lab) -> None:
     piped = _finished(lab, "cat", **{"input-data": "line ü\n"})
-    told = _finished(lab, "/bin/echo", "a b", "$HOME")
+    echoed = _finished(lab, "/bin/echo", "a b", "$HOME")
 
-    assert (piped["out-data"], told["out-data"]) == ("line ü\n", "a b $HOME\n")
+    assert (piped["out-data"], echoed["out-data"]) == ("line ü\n", "a b $HOME\n")
 
 
 def test_signal_ends_a_program_without_exit_status(lab: Lab) -> None:

@@ -120,7 +120,7 @@ def _set_load(guest: Guest, resource: str, percent: float) -> str:
 
 
 def _recover(world: World, guest: Guest) -> str:
-    guest.agent_hung = guest.acpi_deaf = False
+    guest.agent_hung = guest.ignores_shutdown = False
     if power.root_volume(world, guest) is not None:
         _set_app(world, guest, [App.OK.value])
     if guest.run is not None:
@@ -137,8 +137,8 @@ def _set_condition(guest: Guest, verb: str, words: list[str]) -> str:
         guest.agent_hung = words[0] == "hang"
         return f"guest {guest.vmid}: the agent {'hangs' if guest.agent_hung else 'answers'}"
     if verb == "acpi":
-        guest.acpi_deaf = words[0] == "deaf"
-        how = "ignored" if guest.acpi_deaf else "obeyed"
+        guest.ignores_shutdown = words[0] == "deaf"
+        how = "ignored" if guest.ignores_shutdown else "obeyed"
         return f"guest {guest.vmid}: shutdown requests are {how}"
     if not ip_address(words[0]).is_loopback:
         raise ValueError(f"{words[0]} is not on the loopback network (127.A.B.C)")

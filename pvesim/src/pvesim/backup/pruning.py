@@ -18,8 +18,8 @@ _ACTIVATE_S = 0.3
 
 def policy(call: Call, storage: Storage) -> dict[str, str]:
     """Return the retention policy of the call, or else of the storage."""
-    told = call.text("prune-backups", storage.options.get("prune-backups", "keep-all=1"))
-    return drives.parse(told, "keep-all")
+    retention = call.text("prune-backups", storage.options.get("prune-backups", "keep-all=1"))
+    return drives.parse(retention, "keep-all")
 
 
 def archives_of(world: World, storage: Storage, node: str, vmid: int, kind: str) -> list[Volume]:

@@ -264,8 +264,8 @@ def _write_archive(
     policy = pruning.policy(call, storage)
     if call.text("remove", "1") == "0" or policy.get("keep-all") == "1":
         return
-    told = ", ".join(f"{option}={count}" for option, count in sorted(policy.items()))
-    task.say(f"INFO: prune older backups with retention: {told}")
+    retention = ", ".join(f"{option}={count}" for option, count in sorted(policy.items()))
+    task.say(f"INFO: prune older backups with retention: {retention}")
     found = pruning.archives_of(call.world, storage, call.node, guest.vmid, guest.kind.value)
     pruned = [
         volume for volume in found if archives.marks(found, policy)[volume.volid] == "remove"

@@ -190,7 +190,7 @@ class Guest:
     """The encoded row of the resource list, while it is current."""
     row_key: tuple[object, ...] = ()
     agent_hung: bool = False
-    acpi_deaf: bool = False
+    ignores_shutdown: bool = False
     restarting: bool = False
     """An API reboot has stopped the process; ``qmeventd`` will start it again."""
     address: str = ""

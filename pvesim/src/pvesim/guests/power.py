@@ -236,7 +236,7 @@ def ask_down(world: World, task: Task, guest: Guest, timeout_s: float, *, force:
             f"failed - got timeout"
         )
     needed_s = world.spec.timing.guest_shutdown_s
-    listens = world.now >= run.booted_at and not run.hung and not guest.acpi_deaf
+    listens = world.now >= run.booted_at and not run.hung and not guest.ignores_shutdown
     if listens and needed_s <= timeout_s:
         run.shuts_down = True
         yield needed_s
@@ -263,7 +263,7 @@ def ask_ct_down(
     if run is None:
         return
     needed_s = world.spec.timing.lxc_shutdown_s
-    if guest.acpi_deaf or run.hung or needed_s > timeout_s:
+    if guest.ignores_shutdown or run.hung or needed_s > timeout_s:
         yield float(timeout_s)
         if not force:
             task.say(

@@ -14,7 +14,7 @@ from pvesim.ha import rules as ha_rules
 
 TICK_S = 10.0
 
-_FIRST_LOOK_S = 2.0
+_FIRST_CHECK_S = 2.0
 
 _OFFLINE_S = 60.0
 """How long a node may be offline before its services are recovered on other nodes."""
@@ -32,8 +32,8 @@ def begin(world: World) -> None:
     world.ha.heard_at = dict.fromkeys(world.nodes, world.now)
     world.ha.beginnings += 1
     world.ha.master = world.ha.master or next(iter(world.nodes))
-    world.schedule(_FIRST_LOOK_S, lambda: _tick(world))
-    ha_lrm.begin(world, _FIRST_LOOK_S)
+    world.schedule(_FIRST_CHECK_S, lambda: _tick(world))
+    ha_lrm.begin(world, _FIRST_CHECK_S)
 
 
 def _tick(world: World) -> None:

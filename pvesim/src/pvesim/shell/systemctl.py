@@ -36,13 +36,13 @@ def systemctl(session: Session, arguments: list[str], streams: Streams) -> int:
     quiet = bool(options & {"-q", "--quiet"})
     match verb:
         case "is-active" | "is-failed":
-            return _tell_states(session, verb, names, Streams() if quiet else streams)
+            return _print_states(session, verb, names, Streams() if quiet else streams)
         case "is-enabled":
-            return _tell_enabled(session, names, streams)
+            return _print_enabled(session, names, streams)
         case "is-system-running":
-            return _tell_system(session, streams)
+            return _print_system(session, streams)
         case "status" | "show":
-            return _tell_status(session, verb, arguments, names, streams)
+            return _print_status(session, verb, arguments, names, streams)
         case "poweroff" | "halt":
             effects.power_off(session)
             return 0
@@ -73,7 +73,7 @@ def _word(session: Session, unit: Unit | None) -> str:
     return _SHOWN.get(state, state.value)
 
 
-def _tell_states(session: Session, verb: str, names: list[str], streams: Streams) -> int:
+def _print_states(session: Session, verb: str, names: list[str], streams: Streams) -> int:
     found = [_word(session, units.find(session.world, session.guest, name)) for name in names]
     for state in found:
         streams.write(f"{state}\n")
@@ -82,7 +82,7 @@ def _tell_states(session: Session, verb: str, names: list[str], streams: Streams
     return 0 if "active" in found else _NOT_RUNNING
 
 
-def _tell_enabled(session: Session, names: list[str], streams: Streams) -> int:
+def _print_enabled(session: Session, names: list[str], streams: Streams) -> int:
     status = 0
     for name in names:
         if units.find(session.world, session.guest, name) is None:
@@ -96,14 +96,14 @@ def _tell_enabled(session: Session, names: list[str], streams: Streams) -> int:
     return status
 
 
-def _tell_system(session: Session, streams: Streams) -> int:
+def _print_system(session: Session, streams: Streams) -> int:
     found = units.all_of(session.world, session.guest)
     is_degraded = any(units.state(session.guest, unit) is UnitState.FAILED for unit in found)
     streams.write("degraded\n" if is_degraded else "running\n")
     return int(is_degraded)
 
 
-def _tell_status(
+def _print_status(
     session: Session, verb: str, arguments: list[str], names: list[str], streams: Streams
 ) -> int:
     status = 0

@@ -48,7 +48,7 @@ PlanFile = Annotated[
 class ApplyResult:
     """The result of ``apply``."""
 
-    ending: ApplyState = ApplyState.WORKING
+    state: ApplyState = ApplyState.WORKING
     last: CycleResult | None = None
     refused: list[str] = field(default_factory=list)
     """What has changed since the plan file was written. Then nothing is done."""
@@ -72,7 +72,7 @@ def apply(
     if as_json:
         terminal.show_json(
             {
-                "ending": result.ending.value,
+                "ending": result.state.value,
                 "refused": [*result.refused],
                 "left_out": [*result.left_out],
                 "errors": [*result.errors],
@@ -81,7 +81,7 @@ def apply(
         )
     else:
         terminal.show(result_lines(result))
-    return EXIT_CODES[result.ending]
+    return EXIT_CODES[result.state]
 
 
 async def _apply(settings: Settings, saved: SavedPlan | None, progress: Progress) -> ApplyResult:
@@ -126,26 +126,26 @@ async def run_cycles(
     result = ApplyResult()
     plan_filter = PlanFilter(saved=saved) if saved is not None else None
     if plan_filter is not None:
-        parts.engine.placements = plan_filter.saved.placements
+        parts.cycle_runner.placements = plan_filter.saved.placements
         await observe(parts)  # As `qlop plan` did. Otherwise the first plan could differ.
-        parts.engine.allow = plan_filter.allowed
+        parts.cycle_runner.allow = plan_filter.allowed
 
     def after_cycle(found: CycleResult, _: float) -> None:
         result.last = allowed = _allowed(found, plan_filter)
         on_cycle(allowed)
         if plan_filter is not None and plan_filter.differences:
-            result.ending, result.refused = ApplyState.FAILED, plan_filter.differences
+            result.state, result.refused = ApplyState.FAILED, plan_filter.differences
         else:
             quiet_for = activity.quiet_for(allowed)
-            result.ending = apply_state.judge(allowed, quiet_for=quiet_for)
+            result.state = apply_state.judge(allowed, quiet_for=quiet_for)
             if plan_filter is not None and _is_plan_file_done(found, allowed, quiet_for):
-                result.ending = ApplyState.HELD
-        if result.ending is not ApplyState.WORKING:
+                result.state = ApplyState.HELD
+        if result.state is not ApplyState.WORKING:
             parts.stop()
 
     def on_error(error: Exception) -> None:
         result.errors.append(f"{type(error).__name__}: {error}")
-        result.ending = ApplyState.FAILED
+        result.state = ApplyState.FAILED
         parts.stop()
 
     await parts.run(on_cycle=after_cycle, on_error=on_error)
@@ -204,5 +204,5 @@ def result_lines(result: ApplyResult) -> list[Line]:
         if held.remedy:
             lines.append(line(f"  remedy: {held.remedy}"))
     lines += [line(f"not in the plan, so not done: {text}") for text in result.left_out]
-    tone = Tone.GOOD if result.ending is ApplyState.CONVERGED else Tone.WARN
+    tone = Tone.GOOD if result.state is ApplyState.CONVERGED else Tone.WARN
     return [*lines, line(Span(converged_text(status), tone))]

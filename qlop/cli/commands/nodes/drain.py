@@ -162,7 +162,7 @@ async def read_with(orders: Sequence[Order], given: OrderOptions) -> tuple[PlanI
     assumed = orders_of([*order_options.active_orders(given), *orders])
 
     async with for_commands.read_only(options.settings_of(given.config, given.overrides)) as parts:
-        parts.engine.ordering = OrderWatch(lambda: assumed)
+        parts.cycle_runner.order_watch = OrderWatch(lambda: assumed)
         result = await read_cluster.observe(parts)
     if (problem := problem_of(result)) or result.source is None or result.plan is None:
         raise CommandError(problem)

@@ -20,7 +20,7 @@ from qlop.model.orders import Adopt, Order, Release
 from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import held_in
-from qlop.observer.observer import Knowledge
+from qlop.observer.observer import ObserverCache
 from qlop.planner.adoption import adopt_guest
 from qlop.planner.ownership import ownership
 from qlop.planner.ownership.renames import Renames
@@ -72,7 +72,7 @@ def adopt(
     if not names and not everything:
         raise typer.BadParameter("name the guests, or use --all")
     settings = options.settings_of(given.config, given.overrides)
-    source, knowledge = read_cluster.read_complete(settings)
+    source, cache = read_cluster.read_complete(settings)
     previews = adopt_guest.adoption_previews(source)
     chosen, unknown = choose(previews.values(), [] if everything else names or [])
     if unknown:
@@ -101,7 +101,7 @@ def adopt(
     ]
     order_options.deliver(orders, given)
     guests = {preview.vmid: preview.name for preview in fitting}
-    waiting = await_marks(settings, guests, orders[0], knowledge, ("adopting", "adopted"))
+    waiting = await_marks(settings, guests, orders[0], cache, ("adopting", "adopted"))
     return options.ERROR if waiting else outcome
 
 
@@ -110,7 +110,7 @@ def release(
 ) -> int:
     """Stop managing guests. They keep running, unchanged."""
     settings = options.settings_of(given.config, given.overrides)
-    source, knowledge = read_cluster.read_complete(settings)
+    source, cache = read_cluster.read_complete(settings)
     chosen, unknown = choose(managed_guests(source), names)
     if unknown:
         raise CommandError(f"no managed guest has the name {', '.join(unknown)}")
@@ -132,7 +132,7 @@ def release(
     ]
     order_options.deliver(orders, given)
     guests = {guest.vmid: guest.name for guest in chosen}
-    waiting = await_marks(settings, guests, orders[0], knowledge, ("releasing", "released"))
+    waiting = await_marks(settings, guests, orders[0], cache, ("releasing", "released"))
     if as_json:
         terminal.show_json(
             [
@@ -153,7 +153,7 @@ def await_marks(
     settings: Settings,
     names: Mapping[VmId, GuestName],
     order: Order,
-    knowledge: Knowledge,
+    cache: ObserverCache,
     verb: tuple[str, str],
 ) -> frozenset[VmId]:
     """Have guests adopted or released, print the result, and return those that are not done yet.
@@ -170,7 +170,7 @@ def await_marks(
         return vmids - managed if is_release else vmids & managed
 
     owner = UNMANAGED if is_release else OURS
-    marks = MarkOrder(vmids=vmids, owner=owner, at=order.at, done=done, knowledge=knowledge)
+    marks = MarkOrder(vmids=vmids, owner=owner, at=order.at, done=done, cache=cache)
     result = run_adoption.run(settings, marks, f"{verb[0]} guests")
     finished = [name for vmid, name in names.items() if vmid in result.done]
     waiting = [name for vmid, name in names.items() if vmid not in result.done]

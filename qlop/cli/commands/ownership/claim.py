@@ -46,7 +46,7 @@ def claim(name: Name, vmid: Vmid, *, given: OrderOptions) -> int:
     with the usual approvals.
     """
     settings = options.settings_of(given.config, given.overrides)
-    source, knowledge = read_cluster.read_complete(settings)
+    source, cache = read_cluster.read_complete(settings)
     builder = PlanBuilder(source)
     want = source.desired.guests.get(GuestName(name))
     if want is None:
@@ -73,7 +73,7 @@ def claim(name: Name, vmid: Vmid, *, given: OrderOptions) -> int:
     )
     order_options.give([order], given, as_json=False)
     verb = ("claiming", "claimed")
-    waiting = adopt.await_marks(settings, {guest.vmid: want.name}, order, knowledge, verb)
+    waiting = adopt.await_marks(settings, {guest.vmid: want.name}, order, cache, verb)
     return options.HELD if waiting else options.CONVERGED
 
 

@@ -202,19 +202,19 @@ async def _read_everything(settings: Settings) -> tuple[Observed, History, Order
             observations += 1
             if observations == OBSERVATIONS_MAX or (observed.complete and not changed):
                 history = as_of_observation(history, asked_at)
-                return observed, history, parts.engine.ordering.read()
+                return observed, history, parts.cycle_runner.order_watch.read()
 
 
 async def _read_configurations(observer: ObserverPort) -> Observed:
     """Return the cluster with all readable configurations."""
     # The name of the cluster only matters for snapshots, and an import needs none.
-    interest = WantedReads(cluster=ClusterName(""), snapshots_of=frozenset())
-    observed = await observer.observe(interest)
+    wanted = WantedReads(cluster=ClusterName(""), snapshots_of=frozenset())
+    observed = await observer.observe(wanted)
     unread = _unread(observed)
     for _ in range(READS_MAX):
         if not unread:
             break
-        observed = await observer.observe(interest)
+        observed = await observer.observe(wanted)
         before, unread = unread, _unread(observed)
         if unread == before:
             break

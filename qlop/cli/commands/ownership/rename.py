@@ -19,7 +19,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.order_head import Head
 from qlop.model.orders import NO_END, Rename, RenameCluster
 from qlop.model.units import counted
-from qlop.observer.observer import Knowledge
+from qlop.observer.observer import ObserverCache
 from qlop.planner.adoption import mark_write
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.ownership import ownership
@@ -39,19 +39,19 @@ def rename(old: Old, new: New, *, given: OrderOptions) -> int:
     changed. Marks that can't be written now are written later.
     """
     settings = options.settings_of(given.config, given.overrides)
-    source, knowledge = read_cluster.read_complete(settings)
+    source, cache = read_cluster.read_complete(settings)
     builder = PlanBuilder(source)
     before, after = ServiceName(old), ServiceName(new)
     guests = guests_of(builder, before)
     if not guests and (unfinished := unwritten(builder, guests_of(builder, after))):
         # The order of an earlier, interrupted command is in force.
-        return _write_marks(settings, unfinished, datetime.now(UTC), knowledge)
+        return _write_marks(settings, unfinished, datetime.now(UTC), cache)
     problem = why_not_renamed(builder, before, after, guests)
     if problem:
         raise CommandError(*problem)
     order = Rename(**_endless_head(given), old=before, new=after, guests=guests)
     order_options.give([order], given, as_json=False)
-    return _write_marks(settings, guests, order.at, knowledge)
+    return _write_marks(settings, guests, order.at, cache)
 
 
 def why_not_renamed(
@@ -91,7 +91,7 @@ def rename_cluster(old: Old, new: New, *, given: OrderOptions) -> int:
     marks are changed. Never use this for guests that another qlop manages.
     """
     settings = options.settings_of(given.config, given.overrides)
-    source, knowledge = read_cluster.read_complete(settings)
+    source, cache = read_cluster.read_complete(settings)
     builder = PlanBuilder(source)
     name = source.desired.cluster.name
     if name != new:
@@ -104,11 +104,11 @@ def rename_cluster(old: Old, new: New, *, given: OrderOptions) -> int:
         unfinished = unwritten(builder, {guest.vmid: "" for guest in _managed(builder)})
         if unfinished:
             # The order of an earlier, interrupted command is in force.
-            return _write_marks(settings, unfinished, datetime.now(UTC), knowledge)
+            return _write_marks(settings, unfinished, datetime.now(UTC), cache)
         raise CommandError(f"no guest has an owner mark of cluster {old}")
     order = RenameCluster(**_endless_head(given), old=ClusterName(old), new=name, guests=guests)
     order_options.give([order], given, as_json=False)
-    return _write_marks(settings, guests, order.at, knowledge)
+    return _write_marks(settings, guests, order.at, cache)
 
 
 def guests_of(builder: PlanBuilder, service: ServiceName) -> HardwareIds:
@@ -161,7 +161,7 @@ def _endless_head(given: OrderOptions) -> Head:
 
 
 def _write_marks(
-    settings: Settings, guests: HardwareIds, at: datetime, knowledge: Knowledge
+    settings: Settings, guests: HardwareIds, at: datetime, cache: ObserverCache
 ) -> int:
     """Have the owner marks of these guests rewritten, and print which have to wait."""
     vmids = frozenset(guests)
@@ -169,7 +169,7 @@ def _write_marks(
     def done_or_held(result: CycleResult) -> frozenset[VmId]:
         return vmids - {vmid for vmid, reason in waiting(result, guests).items() if not reason}
 
-    order = MarkOrder(vmids=vmids, owner=OURS, at=at, done=done_or_held, knowledge=knowledge)
+    order = MarkOrder(vmids=vmids, owner=OURS, at=at, done=done_or_held, cache=cache)
     last = run_adoption.run(settings, order, "renaming guests").last
     later = waiting(last, guests) if last is not None else {}
     lines = [line(Span("renamed: ", Tone.GOOD), counted(len(guests) - len(later), "guest"))]

@@ -18,7 +18,7 @@ from qlop.model.history.records import (
 )
 from qlop.model.ids import ActionId, VmId
 from qlop.model.plan.plan import Plan
-from qlop.observer.observer import Knowledge
+from qlop.observer.observer import ObserverCache
 from qlop.planner.adoption import adopt_guest
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.settings import Settings
@@ -40,7 +40,7 @@ class MarkOrder:
     at: datetime
     done: Callable[[CycleResult], frozenset[VmId]]
     """Return the guests that are done, as an observation of the cluster shows."""
-    knowledge: Knowledge
+    cache: ObserverCache
     """Data that was read from the cluster before."""
 
 
@@ -94,8 +94,8 @@ async def write_marks(
     """Run cycles that only write owner marks, until all guests are done or no more will be."""
     last: CycleResult | None = None
     errors: list[Exception] = []
-    parts.observer.learn(order.knowledge)
-    parts.engine.allow = partial(only_marks, vmids=order.vmids)
+    parts.observer.learn(order.cache)
+    parts.cycle_runner.allow = partial(only_marks, vmids=order.vmids)
     deadline = _Deadline(at=_now())
 
     def on_cycle(result: CycleResult, _: float) -> None:
@@ -146,10 +146,10 @@ async def await_daemon(
         if deadline.is_over(len(done), _now()):
             break
         await parts.clock.sleep(POLL_INTERVAL)
-    parts.observer.learn(order.knowledge)
+    parts.observer.learn(order.cache)
     for vmid in order.vmids:
         parts.observer.touch(vmid)
-    result = await parts.engine.cycle(read_manifests=True, act=False)
+    result = await parts.cycle_runner.cycle(read_manifests=True, act=False)
     return MarkResult(done=order.done(result), last=result)
 
 
@@ -163,7 +163,7 @@ def marked(records: Iterable[JournalRecord], order: MarkOrder) -> frozenset[VmId
         match record:
             case Intended() if record.expects.get(EXPECTS_OWNER) == order.owner:
                 intended[record.action, record.attempt] = record.vmid
-            case Finished(ending=Outcome.SUCCEEDED):
+            case Finished(outcome=Outcome.SUCCEEDED):
                 vmid = intended.get((record.action, record.attempt))
                 if vmid in order.vmids:
                     done.add(vmid)

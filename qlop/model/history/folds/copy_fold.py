@@ -53,15 +53,15 @@ class CopyFold:
         copy = self.copies.get(intended.replica)
         if copy is None or copy.vmid != intended.vmid:
             return
-        is_failure = finished.ending is Outcome.FAILED and in_flight.dispatched
+        is_failure = finished.outcome is Outcome.FAILED and in_flight.dispatched
         if is_failure and intended.verb is Verb.RESTORE:
             copy = replace(copy, error=finished.message, failures=copy.failures + 1)
         step = intended.expects.get(EXPECTS_STEP)
-        if step and (is_failure or finished.ending is Outcome.SUCCEEDED):
+        if step and (is_failure or finished.outcome is Outcome.SUCCEEDED):
             error = f"{intended.verb.value} failed: {finished.message}" if is_failure else ""
             ended = MeasuredStep(begun_at=intended.at, error=error)
             copy = replace(copy, steps={**copy.steps, step: ended})
-        if finished.ending is Outcome.SUCCEEDED:
+        if finished.outcome is Outcome.SUCCEEDED:
             match intended.verb:
                 case Verb.RESTORE:
                     copy = replace(copy, restored_at=finished.at, error="")

@@ -31,7 +31,7 @@ class DrainFold:
 
     def end(self, intended: Intended, record: Finished) -> None:
         """Note the end of an action on a guest."""
-        if intended.verb is not Verb.MIGRATE or record.ending is not Outcome.SUCCEEDED:
+        if intended.verb is not Verb.MIGRATE or record.outcome is not Outcome.SUCCEEDED:
             return
         if intended.impact is Impact.DOWNTIME:
             self._restarts[intended.subject] = record.at
@@ -41,7 +41,7 @@ class DrainFold:
 
     def end_on_object(self, ended: Inflight[ObjectIntended], record: Finished) -> None:
         """Note a change of a maintenance mode. PVE HA may carry out a request much later."""
-        mode, is_done = ended.intended.options.get(HA_MODE), record.ending is Outcome.SUCCEEDED
+        mode, is_done = ended.intended.options.get(HA_MODE), record.outcome is Outcome.SUCCEEDED
         if mode == ENABLE and (is_done or ended.dispatched or ended.ambiguous):
             self._ha_modes[ended.intended.subject] = record.at
         if mode == DISABLE and is_done:

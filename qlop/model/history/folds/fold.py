@@ -261,7 +261,7 @@ class HistoryFold:
             return
         intended = in_flight.intended
         is_creation = TRAITS[intended.verb].is_creation
-        if record.ending is Outcome.UNKNOWN:
+        if record.outcome is Outcome.UNKNOWN:
             if is_creation and in_flight.upid is None and not in_flight.ambiguous:
                 which = (intended.kind, intended.verb, intended.source or intended.vmid)
                 self._unanswered[which] += 1
@@ -281,7 +281,7 @@ class HistoryFold:
         if is_creation:
             self._end_creation(in_flight, record)
         self._outcomes.end(intended, record, self._written_at)
-        if record.ending is Outcome.SUCCEEDED:
+        if record.outcome is Outcome.SUCCEEDED:
             self._succeed(intended)
 
     def _finish_copy(self, in_flight: Inflight, record: Finished) -> None:
@@ -290,7 +290,7 @@ class HistoryFold:
         self._copies.finish(in_flight, record)
         if intended.verb is Verb.RESTORE:
             self._end_creation(in_flight, record)
-        if record.ending is Outcome.SUCCEEDED and intended.verb in _ENDS_INTERRUPTION:
+        if record.outcome is Outcome.SUCCEEDED and intended.verb in _ENDS_INTERRUPTION:
             self._interrupted.pop(intended.vmid, None)
         self._outcomes.end(intended, record, self._written_at)
 
@@ -317,10 +317,10 @@ class HistoryFold:
         """
         intended = in_flight.intended
         predecessor = self._predecessors.pop(intended.replica, None)
-        if predecessor is not None and finished.ending is not Outcome.SUCCEEDED:
+        if predecessor is not None and finished.outcome is not Outcome.SUCCEEDED:
             self._reservations[intended.replica] = predecessor
         may_have_begun = in_flight.dispatched or in_flight.ambiguous
-        if finished.ending is Outcome.FAILED and may_have_begun:
+        if finished.outcome is Outcome.FAILED and may_have_begun:
             self._interrupted[intended.vmid] = InterruptedCreation(
                 at=finished.at,
                 service=intended.service,

@@ -34,12 +34,12 @@ class HealingFold:
     def end(self, intended: Intended, finished: Finished) -> None:
         """Note the end of a step. A step that was not sent is removed."""
         order = intended.expects.get(EXPECTS_ORDER)
-        if order is not None and finished.ending is not Outcome.SUPERSEDED:
+        if order is not None and finished.outcome is not Outcome.SUPERSEDED:
             self.orders.add(OrderId(order))
         case = self.cases.get(intended.replica)
         if EXPECTS_HEALING not in intended.expects or case is None or not case.steps:
             return
         *before, last = case.steps
-        if finished.ending is not Outcome.SUPERSEDED:
+        if finished.outcome is not Outcome.SUPERSEDED:
             before.append(replace(last, ended_at=finished.at))
         self.cases[intended.replica] = replace(case, steps=tuple(before))

@@ -36,11 +36,11 @@ class ObjectFold:
         if found is None:
             return None
         subject = found.intended.subject
-        if record.ending is Outcome.UNKNOWN:
+        if record.outcome is Outcome.UNKNOWN:
             self.in_flight[subject] = replace(found, ambiguous=True, doubtful_since=record.at)
             return None
         del self.in_flight[subject]
-        is_removed = found.intended.verb is Verb.REMOVE and record.ending is Outcome.SUCCEEDED
+        is_removed = found.intended.verb is Verb.REMOVE and record.outcome is Outcome.SUCCEEDED
         if is_removed and (service := service_of(subject)):
             self.security_groups.discard(service)
         return found

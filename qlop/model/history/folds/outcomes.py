@@ -28,7 +28,7 @@ class Outcomes:
     def end(self, intended: AnyIntended, record: Finished, written_at: datetime) -> None:
         """Count the result of an action. ``written_at`` is its time by the clock of orders."""
         self._count_unsent(intended.subject, record)
-        if record.ending is Outcome.SUPERSEDED:
+        if record.outcome is Outcome.SUPERSEDED:
             return  # Nothing was sent, so the number of failures stays the same.
         self.tried[record.action] = written_at
         if isinstance(intended, Intended) and intended.approval:
@@ -36,12 +36,12 @@ class Outcomes:
         which = (intended.subject, intended.verb)
         last_failed = self._failing.pop(which, None)
         before = self.failures.pop(last_failed, None) if last_failed is not None else None
-        if record.ending is Outcome.FAILED:
+        if record.outcome is Outcome.FAILED:
             self._failing[which] = record.action
             self.failures[record.action] = _failure(
                 record, before if last_failed == record.action else None
             )
-        if record.ending is Outcome.SUCCEEDED:
+        if record.outcome is Outcome.SUCCEEDED:
             last = self.repetitions.get(record.action)
             is_repeated = last is not None and record.at - last.at <= REPETITION_GAP_MAX
             count = last.count + 1 if is_repeated and last is not None else 1
@@ -49,7 +49,7 @@ class Outcomes:
 
     def _count_unsent(self, subject: SubjectId, record: Finished) -> None:
         action, before = self.unsent.pop(subject, (None, None))
-        if record.ending is Outcome.SUPERSEDED and record.error:
+        if record.outcome is Outcome.SUPERSEDED and record.error:
             self.unsent[subject] = (
                 record.action,
                 _failure(record, before if action == record.action else None),

@@ -71,8 +71,8 @@ class Trials:
 
     def end(self, in_flight: Inflight, finished: Finished) -> None:
         """Update the trial of a guest after the end of an action, successful or not."""
-        intended, succeeded = in_flight.intended, finished.ending is Outcome.SUCCEEDED
-        may_have_effect = in_flight.dispatched and finished.ending is Outcome.FAILED
+        intended, succeeded = in_flight.intended, finished.outcome is Outcome.SUCCEEDED
+        may_have_effect = in_flight.dispatched and finished.outcome is Outcome.FAILED
         if succeeded:
             self._succeed(intended, finished.at)
         replica = intended.replica
@@ -123,7 +123,7 @@ class Trials:
             if (judged.replica, judged.fingerprint) != (replica, fingerprint)
         ):
             self.bad[intended.service] = others
-        if finished.ending is Outcome.SUCCEEDED:
+        if finished.outcome is Outcome.SUCCEEDED:
             self.lost.discard(replica)
             self._kept.pop((replica, run_fold.kind_of(intended)), None)
         if intended.role is not TrialRole.APPLY:
@@ -133,7 +133,7 @@ class Trials:
             fingerprint=fingerprint,
             vmid=intended.vmid,
             applied_at=finished.at,
-            failed=finished.ending is not Outcome.SUCCEEDED,
+            failed=finished.outcome is not Outcome.SUCCEEDED,
             snapshot=_snapshot(intended),
             run=RunOnTrial(
                 kind=run_fold.kind_of(intended),

@@ -113,7 +113,7 @@ def answer(plan: Plan, subject: str = "web") -> Answer:
             return verbs(plan, subject)
 
 
-def premise(mark: OwnerMark, power: Power | None = None) -> Precondition:
+def precondition(mark: OwnerMark, power: Power | None = None) -> Precondition:
     """Return the precondition of an action on a managed guest with this mark."""
     return Precondition(mark=mark, hardware_id=mark.hardware_id, power=power)
 

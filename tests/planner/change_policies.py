@@ -13,7 +13,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Order
 from qlop.model.plan.plan import Plan
 from tests import builders as b
-from tests.planner import look
+from tests.planner import planning
 
 DO, WINDOW, ASK = ChangeMode.DO, ChangeMode.WINDOW, ChangeMode.ASK
 WARN, IGNORE = ChangeMode.WARN, ChangeMode.IGNORE
@@ -48,4 +48,4 @@ def plan_for(
     *orders: Order,
     history: Iterable[JournalRecord] = (),
 ) -> Plan:
-    return look.plan_of(b.desired(wanted), b.observed(have), history, orders)
+    return planning.plan_of(b.desired(wanted), b.observed(have), history, orders)

@@ -10,7 +10,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
 from qlop.ports import Json, PveCall
 from tests.observer.fake_cluster import NO_EXTRAS, Cluster, observer
-from tests.pve.odd import JSON
+from tests.pve.invalid_answers import JSON
 
 LISTS = ("/cluster/resources", "/cluster/status", "/cluster/tasks", "/cluster/log")
 
@@ -61,7 +61,7 @@ ENTRIES = JSON | st.fixed_dictionaries(
 
 
 @given(route=st.sampled_from(LISTS), entry=ENTRIES)
-def test_odd_entry_hides_no_other_guest(route: str, entry: Json) -> None:
+def test_invalid_entry_hides_no_other_guest(route: str, entry: Json) -> None:
     first, *others = asyncio.run(observed(OddCluster(route, entry, None)))
 
     for seen in (first, *others):
@@ -71,6 +71,6 @@ def test_odd_entry_hides_no_other_guest(route: str, entry: Json) -> None:
 
 
 @given(route=st.sampled_from(LISTS), entry=ENTRIES, place=st.integers(0, 9))
-def test_odd_entry_never_breaks_an_observation(route: str, entry: Json, place: int) -> None:
+def test_invalid_entry_never_breaks_an_observation(route: str, entry: Json, place: int) -> None:
     for seen in asyncio.run(observed(OddCluster(route, entry, place))):
         assert len(seen.guests) >= 2

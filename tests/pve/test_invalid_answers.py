@@ -12,7 +12,7 @@ from qlop.model.ids import NodeName, StorageId
 from qlop.ports import Json
 from qlop.pve.parsers import parse, parse_agent, parse_config, parse_resources, vmlist
 from tests.pve.fixture import known
-from tests.pve.odd import JSON, with_a_change
+from tests.pve.invalid_answers import JSON, with_a_change
 
 VM, CT = GuestKind.VM, GuestKind.CONTAINER
 CONFIG = known(parse_config.parse_config(VM, {}))
