@@ -313,7 +313,7 @@ class Daemon:
         """Store all ``orders`` and request a cycle."""
         if self._waits_for and self._is_past_file_lease:
             # The active daemon is on another machine, and would not see them.
-            message = f"Give them to the active daemon. This one waits for {self._waits_for}"
+            message = f"Send orders to the active daemon. This one waits for {self._waits_for}"
             raise PortError(ErrorKind.CONFLICT, message)
         await asyncio.to_thread(self._book.extend, orders)
         self._trail.write_orders(orders)

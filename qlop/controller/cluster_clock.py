@@ -54,7 +54,6 @@ class ClusterClock:
                 code=CODE,
                 message=f"The clock of this machine is {size} {direction} the cluster's."
                 " Nothing that loses data is done until the clocks agree.",
-                hint="Correct the wrong clock: `timedatectl`, here and on the nodes,"
-                " shows which one it is.",
+                hint="Correct the wrong clock. To find it, run `timedatectl` here and on the nodes.",
             ),
         )

@@ -174,7 +174,7 @@ def _cluster_hold(source: PlanInput) -> Held | None:
             remedy="Bring nodes back until more than half of the votes are present.",
         )
     if not isinstance(observed.quorate, Known) or not observed.complete:
-        gaps = "; ".join(observed.gaps) or "the listing of guests was not answered"
+        gaps = "; ".join(observed.gaps) or "PVE did not send the list of guests"
         return Held(
             reason=Hold.OBSERVATION_INCOMPLETE,
             message=f"The cluster could not be read completely: {gaps}.",

@@ -8,7 +8,7 @@ POINTER_BYTES_MAX = 4096
 """A ``.git`` file contains one path."""
 
 _UNFINISHED: Final = {
-    "index.lock": "git is at work on them",
+    "index.lock": "a git command is running",
     "BISECT_LOG": "`git bisect` is not finished",
     "rebase-merge": "`git rebase` is not finished",
     "rebase-apply": "`git rebase` or `git am` is not finished",

@@ -27,8 +27,8 @@ FETCHED: Final = "refs/qlop/fetched"
 _HINTS: Final = {
     "Host key verification failed": "Add the host key of the server to git.known_hosts:"
     " `ssh-keyscan HOST`, and compare it with the one on the server",
-    "Permission denied": "Add the public key of git.key_file to the repository as a deploy key,"
-    " and let only qlop's user read the private key",
+    "Permission denied": "Add the public key of git.key_file to the repository as a deploy key."
+    " Let only qlop's user read the private key",
     "could not read Username": "Set git.token_file: the server requires a token",
     "Authentication failed": "Check git.token_file and git.user: the server refuses the token",
     "certificate": "Set git.ca_file to the CA certificate of the server, and check the clock of"

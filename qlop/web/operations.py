@@ -152,6 +152,6 @@ class Operations:
         if isinstance(caller, Caller) and caller.name:
             return caller.name
         raise web.HTTPForbidden(
-            text="This requires a token with the name of a person or program (`qlop"
-            " token`), or the Unix socket, which the commands use."
+            text="This requires a token with the name of a person or program (`qlop token`)."
+            " The commands need no token, because they use the Unix socket."
         )

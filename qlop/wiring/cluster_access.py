@@ -28,7 +28,7 @@ def open_api(settings: Settings, metrics: Metrics) -> Iterator[ProxmoxerApi]:
     except OSError as error:
         raise PortError(
             ErrorKind.INVALID,
-            f"api.ca_file {settings.api.ca_file}: {error.strerror or error}: it has to be a file"
+            f"api.ca_file {settings.api.ca_file}: {error.strerror or error}. Use a file"
             " with the certificate of the cluster's CA (/etc/pve/pve-root-ca.pem on a node)",
         ) from error
     with contextlib.closing(api):

@@ -84,6 +84,9 @@ def test_standby_continues_with_journal_orders_and_commit(tmp_path: Path, guide:
             assert "active daemon" in run(one, "thaw").stderr
             assert run(two, "thaw").returncode == 0
             wait_until(lambda: site.cluster.files()[10_010][2], why=second.log)
-            wait_until(lambda: "is not recreated" in second.get("/status")[1], why=second.log)
+            wait_until(
+                lambda: "does not create a new, empty one" in second.get("/status")[1],
+                why=second.log,
+            )
             assert second.metric("qlop_standby_not_ready") == 1
         assert (tmp_path / "lease-token").read_text() not in first.log() + second.log()

@@ -51,6 +51,6 @@ def test_only_the_holder_changes_guests(tmp_path: Path) -> None:
             wait_until(lambda: "standby" in first.get("/readyz")[1], why=first.log)
             assert first.metric("qlop_leading") == 0
             freeze = site.qlop("freeze", "--for", "1h", "--reason", "test")
-            assert "Give them to the active daemon" in freeze.stderr
+            assert "Send orders to the active daemon" in freeze.stderr
             first.terminate()
         assert (site.cluster.changes, lease_text(site.cluster)) == ([], "held by another")

@@ -29,7 +29,7 @@ def test_unfinished_command_is_found_in_a_linked_work_tree(tmp_path: Path) -> No
     (root / ".git").write_text(f"gitdir: {directory}\n")
     (directory / "index.lock").touch()
 
-    assert "git is at work" in git.unfinished_work(root)
+    assert "a git command is running" in git.unfinished_work(root)
 
 
 def test_unfinished_command_is_part_of_the_result(tmp_path: Path) -> None:
@@ -37,4 +37,4 @@ def test_unfinished_command_is_part_of_the_result(tmp_path: Path) -> None:
     (tmp_path / ".git").mkdir()
     (tmp_path / ".git" / "index.lock").touch()
 
-    assert "git is at work" in files.load(tmp_path).busy
+    assert "a git command is running" in files.load(tmp_path).busy

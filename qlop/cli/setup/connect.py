@@ -83,7 +83,7 @@ def _ask(
         text = dialog.read_secret("Paste the output here. It is not shown: ")
         everything += text
         if not (secret := pasted.secret_in(text)):
-            terminal.show_error("No secret found.", "It looks like 12345678-1234-…")
+            terminal.show_error("No secret found.", "A secret looks like 12345678-1234-…")
             continue
         if not is_verified:
             _compare(request.servers[0], found, everything, dialog)
@@ -189,7 +189,7 @@ def _compare(server: Address, found: ServerCertificate, text: str, dialog: Dialo
 def _confirm(server: Address, dialog: Dialog) -> None:
     if dialog.says_yes:
         raise CommandError(
-            f"It is unknown whether the certificate of {server.url} is the right one.",
+            f"The certificate of {server.url} is not confirmed.",
             "Add --fingerprint, with the one that PVE shows: node > System > Certificates",
         )
     question = "Does PVE show this fingerprint too (node > System > Certificates)?"

@@ -142,7 +142,7 @@ def changes(before: ServerRecord, record: ServerRecord) -> Iterator[str]:
         options = [f"--path {one}" for one in first.paths] + [
             f"--exclude {one}" for one in first.excluded
         ]
-        yield f"This copy has begun with: {' '.join(options)}. Repeat these options, or use a new guest."
+        yield f"This copy was started with these options: {' '.join(options)}. Repeat these options, or use a new guest."
     for one in {one.engine for one in before.databases} - {one.engine for one in record.databases}:
         yield f"The {one.value} server of the source is no longer running. Start it."
 

@@ -243,7 +243,7 @@ def _identity_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGues
     if not have.hardware_id:
         return not_possible(
             f"{who} can't be adopted: it has no SMBIOS UUID, so qlop could"
-            " not tell it from a copy.",
+            " not distinguish it from a copy.",
             "Set a UUID in PVE (Options, SMBIOS settings) and restart the guest.",
         )
     if want.snapshots.keep or want.snapshots.prune:

@@ -32,7 +32,9 @@ def check_access(
         yield refused(planned, "not-ours", "changes a security group that qlop does not manage")
     guests = {*_guests_of(source, name, names)}
     for vmid in sorted(edited - guests):
-        yield refused(planned, "not-ours", f"changes guest {vmid}, which is no guest of {name}")
+        yield refused(
+            planned, "not-ours", f"changes guest {vmid}, which does not belong to {name}"
+        )
     is_removal, content = isinstance(planned.action, RemoveObject), change.content
     if is_removal and _may_be_in_use(source, change, guests - edited):
         yield refused(planned, "not-empty", "removes a security group that a guest may still use")

@@ -27,7 +27,7 @@ def check_copies(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             source, planned
         ):
             yield broken(
-                "not-a-copy", f"{planned.id} changes guest {action.vmid}, which is no copy"
+                "not-a-copy", f"{planned.id} changes guest {action.vmid}, which is not a copy"
             )
         if not is_copy:
             continue

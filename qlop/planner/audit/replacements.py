@@ -268,7 +268,7 @@ def _check_disk_move(
         mark.index,
         mark.generation + 1,
     ):
-        yield refused(planned, "carried", "moves a disk to a guest that is no successor")
+        yield refused(planned, "carried", "moves a disk to a guest that is not the successor")
 
 
 def _check_start(

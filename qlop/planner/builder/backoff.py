@@ -51,7 +51,7 @@ def hold(
     if repetition is None:
         return None
     at, times = repeat_at(repetition, policy), times_text(repetition.count)
-    message = f"{verb} succeeded {times}, but was undone by something each time."
+    message = f"{verb} succeeded {times}, but something undid it each time."
     return _held(message, f"Find out what undoes it. Next attempt: {utc_seconds_text(at)}."), at
 
 

@@ -107,7 +107,7 @@ def _scheduled(builder: PlanBuilder, due: _DueTest, test: DesiredRestoreTest) ->
         run=due.run,
         asked_at=due.asked_at,
         kept_until=builder.source.now + TEST_MAX,
-        reason=f"restore test {test.name} is due since {utc_text(due.asked_at)}",
+        reason=f"restore test {test.name} has been due since {utc_text(due.asked_at)}",
         backup=backup.volume if backup is not None else "",
         taken_at=backup.taken_at if backup is not None else due.asked_at,
         test=test,

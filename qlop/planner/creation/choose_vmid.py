@@ -44,7 +44,7 @@ def _unread(uses: VmidUses | None) -> Held:
     why = "; ".join(uses.unread) if uses is not None else "the storages have not been listed yet"
     return Held(
         reason=Hold.NO_FREE_VMID,
-        message=f"Which VMIDs are free is unknown: {why}. Backups of a deleted guest may be"
+        message=f"qlop can't check which VMIDs are free: {why}. Backups of a deleted guest may be"
         " there, and a new guest with its VMID would inherit them.",
         remedy="Bring the storage back. If it stays offline, disable it:"
         " `pvesm set STORAGE --disable 1` on a node.",

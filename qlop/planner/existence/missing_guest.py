@@ -18,7 +18,7 @@ from qlop.planner.existence import last_seen
 
 RESTORES = frozenset({"qmrestore", "vzrestore"})
 
-_NOT_RECREATED = "It has run, so it is not recreated: a new guest would be empty."
+_NOT_RECREATED = "This guest has run, so qlop does not create a new, empty one."
 
 
 def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
@@ -43,7 +43,7 @@ def _held(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held
     if task is not None and task.verb in RESTORES:
         return Held(
             reason=Hold.MISSING,
-            message=f"{who} was deleted. {task.user} is restoring it since"
+            message=f"{who} was deleted. {task.user} began to restore it at"
             f" {utc_text(task.started_at)}.",
             remedy="Wait for the restore to finish. qlop then manages the guest again.",
         )
@@ -53,7 +53,7 @@ def _held(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held
     predecessor = builder.ownership.owned.get(replica_of(want))
     if predecessor is not None:
         consequence = (
-            f"It had replaced guest {predecessor.vmid} on {predecessor.node}, which still exists"
+            f"This guest had replaced guest {predecessor.vmid} on {predecessor.node}, which still exists"
             " with the data from before the replacement. qlop does not change that guest."
         )
         recreate = (

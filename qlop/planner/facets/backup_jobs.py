@@ -170,7 +170,7 @@ def _encryption_hold(policy: BackupPolicy, archives: Archives | None) -> Held | 
         why = encrypting.reason if isinstance(encrypting, Unknown) else "not known"
         return Held(
             reason=Hold.OBSERVATION_INCOMPLETE,
-            message=f"It is unknown whether storage {policy.storage} encrypts backups: {why}.",
+            message=f"qlop can't check whether storage {policy.storage} encrypts backups: {why}.",
             remedy="Check that an API endpoint answers.",
         )
     if policy.storage in encrypting.value:
@@ -268,7 +268,7 @@ def _unread_hold(storage: StorageId, unread: Absent | Unknown) -> Held:
     why = unread.reason if isinstance(unread, Unknown) else "not known"
     return Held(
         reason=Hold.OBSERVATION_INCOMPLETE,
-        message="It is unknown which backups the retention in the manifest would delete:"
+        message="qlop can't check which backups the retention in the manifest would delete:"
         f" {why}. Until then, all backups are kept.",
         remedy=f"Check that storage {storage} is available.",
     )

@@ -208,7 +208,7 @@ def _removal_hold(
         return Held(
             reason=Hold.ORPHANED,
             message=f"{why}. It is kept (policy.prune: {policy.mode.value}).",
-            remedy="Declare it again, or remove it in PVE. Permissions given on it go with it.",
+            remedy="Declare it again, or remove it in PVE. This also removes its permissions.",
         )
     content = _content(builder, removal.about, objects) or _recent_refusal(builder, removal)
     if content:

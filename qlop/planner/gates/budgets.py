@@ -166,7 +166,7 @@ def _unknown_health(name: GuestName) -> Held:
     return Held(
         reason=Hold.BUDGET,
         message=f"Waiting, because it is not known yet whether {name} is healthy.",
-        remedy="No action needed: it continues when the health checks have a result.",
+        remedy="No action needed: the change continues when the health checks have a result.",
     )
 
 
@@ -182,7 +182,7 @@ def _service_hold(service: ServiceName, down: set[GuestName], limit: int) -> Hel
         reason=Hold.BUDGET,
         message=f"Waiting, because {', '.join(sorted(down))} {_are(down)} down or being changed, and"
         f" maxUnavailable of {service} is {limit}.",
-        remedy="No action needed: it continues when they are running again.",
+        remedy="No action needed: the change continues when these guests run again.",
     )
 
 
@@ -195,5 +195,5 @@ def _policy_hold(where: str, down: set[GuestName], limit: str) -> Held:
     return Held(
         reason=Hold.BUDGET,
         message=f"Waiting, because {names} {where} {_are(down)} down or being changed, and {limit}.",
-        remedy="No action needed: it continues when they are running again.",
+        remedy="No action needed: the change continues when these guests run again.",
     )

@@ -90,7 +90,7 @@ def start_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:
     return Held(
         reason=Hold.DEPENDENCY,
         message=sentence(f"The guest waits for {needed}, because {name} is not healthy: {why}"),
-        remedy=f"It starts when {needed} is running. For details: `qlop explain {name}`.",
+        remedy=f"The guest starts when {needed} is running. For details: `qlop explain {name}`.",
     )
 
 
@@ -104,7 +104,7 @@ def _change_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:
                 message=sentence(
                     f"The change waits for {needed}, because {name} is not ready: {why}"
                 ),
-                remedy=f"It continues when {needed} is healthy and matches its manifest."
+                remedy=f"The change continues when {needed} is healthy and matches its manifest."
                 f" For details: `qlop explain {name}`.",
             )
     return None
@@ -120,6 +120,6 @@ def _stop_hold(builder: PlanBuilder, dependents: frozenset[ServiceName]) -> Held
                 return Held(
                     reason=Hold.DEPENDENCY,
                     message=f"{name} depends on this guest and has to be stopped first.",
-                    remedy=f"It continues when {name} is stopped.",
+                    remedy=f"The shutdown continues when {name} is stopped.",
                 )
     return None

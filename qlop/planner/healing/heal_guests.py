@@ -173,7 +173,7 @@ def _hold(
     if end is not None and builder.source.now < end:
         builder.replan_at(end)
         return _waiting(
-            unhealthy, f"qlop waits until {utc_clock_text(end)} whether the step helps"
+            unhealthy, f"qlop checks at {utc_clock_text(end)} whether the step has helped"
         )
     if chosen is None:
         return _for_people(unhealthy, "All steps in its manifest were tried")
@@ -181,7 +181,8 @@ def _hold(
         builder.replan_at(chosen.not_before)
         until = utc_clock_text(chosen.not_before)
         return _for_people(
-            unhealthy, f"It had {next_step.STEPS_AN_HOUR} steps in an hour. Next step: {until}"
+            unhealthy,
+            f"qlop made {next_step.STEPS_AN_HOUR} healing steps in an hour. Next step: {until}",
         )
     if unhealthy.mode is HealingMode.ACT and being_healed not in {None, unhealthy.want.name}:
         builder.replan_at(builder.source.now)
@@ -228,13 +229,11 @@ def _reason_to_wait(
         return "its manifest forbids healing at this time (notDuring)"
     delay = failures.neighbour_answers_after(want, uses_network=rule.uses_network)
     if delay is None:
-        return (
-            "no other guest with such a check answers on the same way, so the network or qlop's"
-            " connection may be the cause"
-        )
+        where = " in the same network" if rule.uses_network else ""
+        return f"no other guest{where} answers such a check, so qlop's connection may be the cause"
     if source.now < unhealthy.health.since + delay:
         builder.replan_at(source.now)
-        return "qlop first checks whether other guests answer on the same way"
+        return "qlop first checks whether it can reach other guests"
     return ""
 
 
@@ -276,8 +275,8 @@ def _step_hold(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep
         if silent_s is None or silent_s < SILENCE.total_seconds():
             builder.replan_at(builder.source.now)
             why = (
-                "It is not certain that the system hangs: it wrote data or used the network within"
-                " the last two minutes, or PVE does not report this"
+                "The system may still be working. It used its disks or network in the last two"
+                " minutes, or PVE does not report this"
             )
             return _for_people(unhealthy, why)
     return None

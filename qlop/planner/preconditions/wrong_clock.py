@@ -21,7 +21,7 @@ def hold_destructive(builder: PlanBuilder) -> None:
         reason=Hold.CLOCK_DIFFERS,
         message=f"The clocks of this machine and of the cluster differ by {size}."
         " Nothing that loses data is done until they agree.",
-        remedy="Set the wrong clock: `timedatectl` here and on the nodes shows which it is.",
+        remedy="Correct the wrong clock. To find it, run `timedatectl` here and on the nodes.",
     )
     for subject, first in builder.first_actions(
         lambda planned: planned.impact is Impact.DATA_LOSS

@@ -61,7 +61,7 @@ def judge(
         )
         return Held(
             reason=Hold.OBSERVATION_INCOMPLETE,
-            message=f"It is unknown whether the guest has a backup: {why}.",
+            message=f"qlop can't check whether the guest has a backup: {why}.",
             remedy="Check that the storages answer, and that the API token may list backups.",
         )
     recent = [

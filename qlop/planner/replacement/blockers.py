@@ -32,8 +32,7 @@ def begin_hold(
         return Held(
             reason=Hold.REPLACEMENT,
             message="The guest has to be replaced, but its manifest has vmid:"
-            f" {guest.vmid}, which PVE can't give to the new guest while the old"
-            f" one exists. Reason: {reason}.",
+            f" {guest.vmid}. Two guests can't have the same VMID. Reason: {reason}.",
             remedy="Write another vmid together with the change, or remove vmid.",
         )
     if have.options.get("protection") == "1":
@@ -182,7 +181,7 @@ def _disks_hold(
     if slots and have.options.get("parent"):
         return _held(
             "The guest has to be replaced, but it has snapshots (the last one is"
-            f" {have.options['parent']}), and PVE can't move disks that a snapshot"
+            f" {have.options['parent']}). PVE can't move disks that a snapshot"
             f" uses ({', '.join(slots)}). Reason: {reason}.",
             "Delete its snapshots, and remove snapshots.keep from the manifest"
             " until the guest has been replaced.",

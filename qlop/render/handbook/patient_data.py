@@ -92,8 +92,8 @@ def _access(facts: Facts) -> Iterator[str]:
         yield cells.table(("Who", "Right"), ((cells.text(who), right) for who, right in operators))
     yield "### Not listed"
     yield (
-        "More people may reach the data: those with a login on a node or in a guest, with access to"
-        " a storage or the server room, or with the right to change the manifests."
+        "More people may reach the data. Check who can log in to a node or a guest, and who can"
+        " change the manifests. Also check who has access to a storage or the server room."
     )
 
 

@@ -59,9 +59,9 @@ def test_time_begins_again_after_a_change_of_the_prune_policy() -> None:
 
 
 def test_unfinished_work_of_git_keeps_a_removal_from_counting() -> None:
-    assert not reads(WITHOUT, WITHOUT, WITHOUT, "git is at work").is_settled(WEB, SETTLE)
+    assert not reads(WITHOUT, WITHOUT, WITHOUT, "a git command is running").is_settled(WEB, SETTLE)
 
 
 def test_removal_counts_at_once_for_a_command() -> None:
     assert ManifestReads().is_settled(WEB, SETTLE)
-    assert not ManifestReads(busy="git is at work").is_settled(WEB, SETTLE)
+    assert not ManifestReads(busy="a git command is running").is_settled(WEB, SETTLE)

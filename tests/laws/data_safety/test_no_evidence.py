@@ -81,4 +81,4 @@ def test_hold_names_what_could_not_be_read(gap: tuple[str, ...]) -> None:
     want = b.desired(b.desired_guest())
     plan = planning.plan_of(want, b.observed(complete=False, gaps=gap))
 
-    assert (gap[0] if gap else "was not answered") in planning.held(plan).message
+    assert (gap[0] if gap else "did not send the list") in planning.held(plan).message

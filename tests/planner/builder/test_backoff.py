@@ -122,7 +122,7 @@ def test_start_is_held_until_the_wait_is_over(
             journal(True, True, True),
             Held(
                 reason=Hold.BACKOFF,
-                message="start succeeded 3 times, but was undone by something each time.",
+                message="start succeeded 3 times, but something undid it each time.",
                 remedy="Find out what undoes it. Next attempt: 2026-11-24 08:00:10 UTC.",
             ),
             id="repetitions",

@@ -173,7 +173,7 @@ def test_missing_guest_is_held_while_it_is_restored() -> None:
 
     held = planning.held(planned(WEB, b.observed(incomplete, tasks=(restoring,)), LOST))
 
-    assert (held.reason, "budi@pve is restoring it" in held.message) == (Hold.MISSING, True)
+    assert (held.reason, "budi@pve began to restore it" in held.message) == (Hold.MISSING, True)
 
 
 def test_hold_gives_no_restore_command_if_the_vmid_is_reused() -> None:
@@ -202,7 +202,7 @@ def test_deleted_successor_is_missing_although_its_predecessor_exists() -> None:
 
     held = planning.held(plan)
     assert held.reason is Hold.MISSING
-    assert "It had replaced guest 10000 on pve1, which still exists" in held.message
+    assert "This guest had replaced guest 10000 on pve1, which still exists" in held.message
     assert plan.seen is not None
     journal.append(plan.seen)
     assert fold(journal).vanished[b.WEB, 1].guest.vmid == VmId(10001)

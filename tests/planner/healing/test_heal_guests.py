@@ -177,12 +177,12 @@ def alone_in_its_network(site: Site) -> None:
         ),
         pytest.param(
             lambda site: site.health.update(web=health(BAD, timedelta(seconds=20))),
-            "first checks whether other guests answer",
+            "first checks whether it can reach other guests",
             id="neighbours-not-asked-since",
         ),
         pytest.param(
             alone_in_its_network,
-            "no other guest with such a check answers",
+            "no other guest in the same network answers",
             id="alone-in-its-network",
         ),
         pytest.param(

@@ -51,7 +51,7 @@ def removed(
         ),
         pytest.param(replace(SETTLED, last_at=b.NOW - SECOND), id="not-read-again"),
         pytest.param(replace(SETTLED, changed_at=b.NOW - QUIET + SECOND), id="files-are-changing"),
-        pytest.param(replace(SETTLED, busy="git is at work"), id="git-is-busy"),
+        pytest.param(replace(SETTLED, busy="a git command is running"), id="git-is-busy"),
     ],
 )
 @pytest.mark.parametrize(
@@ -81,7 +81,7 @@ def test_guest_is_shut_down_or_destroyed_after_the_confirmation() -> None:
 
 
 def test_stopped_guest_gets_no_tombstone_before_the_removal_is_confirmed() -> None:
-    source = removed(replace(SETTLED, busy="git is at work"), DESTROY, Power.STOPPED)
+    source = removed(replace(SETTLED, busy="a git command is running"), DESTROY, Power.STOPPED)
 
     plan = planning.audited(
         replace(source, history=planning.source_of(b.desired(), b.observed()).history)
@@ -105,6 +105,8 @@ def test_audit_rejects_a_plan_for_an_unconfirmed_removal() -> None:
     source = removed(SETTLED)
     plan = planner.plan(source)
 
-    findings = audit(replace(source, reads=replace(SETTLED, busy="git is at work")), plan)
+    findings = audit(
+        replace(source, reads=replace(SETTLED, busy="a git command is running")), plan
+    )
 
     assert [found.code for found in findings] == ["audit-removal"]
