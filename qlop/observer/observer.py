@@ -119,7 +119,7 @@ class Observer:
         rows = _rows(listings, gaps)
         others = self._reader.memory.take(rows) if rows is not None else None
         overview = assemble.overview(others, _status(listings))
-        gaps += [*overview.gaps, *self._reader.memory.gaps, *self._reader.memory.odd.values()]
+        gaps += [*overview.gaps, *self._reader.memory.gaps, *self._reader.memory.invalid.values()]
         if rows is not None:
             self._reader.take_offline(frozenset(overview.nodes) - overview.online)
             self._take_events(listings, gaps)
@@ -137,7 +137,10 @@ class Observer:
             gaps.append(f"{number} of the task list or the cluster log could not be read")
         observed = self._observed(now, overview, gaps, listed=rows is not None)
         observed = self.usage.added_to(
-            observed, cluster=wanted.cluster, rows=rows or (), node_rows=others or ()
+            observed,
+            cluster=wanted.cluster,
+            guest_loads=self._reader.memory.loads if rows is not None else (),
+            node_rows=others or (),
         )
         if rows is None or not wanted.silence_of:
             return observed
@@ -212,7 +215,7 @@ class Observer:
             skipped=overview.skipped
             + self._events.skipped
             + len(self._reader.memory.gaps)
-            + len(self._reader.memory.odd),
+            + len(self._reader.memory.invalid),
         )
         return self._answers.added_to(observed) if listed else observed
 

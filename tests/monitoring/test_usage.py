@@ -6,9 +6,15 @@ import pytest
 
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Known, Unknown
-from qlop.model.observed.usage import DAY_S, FileSystem, daily_growth
+from qlop.model.observed.usage import DAY_S, FileSystem, Load, daily_growth
+from qlop.observer.cluster.guest_cache import GuestCache
 from qlop.ports import Json
-from qlop.pve.parsers.parse_usage import FILE_SYSTEMS_MAX, parse_file_systems, parse_load
+from qlop.pve.parsers.parse_usage import (
+    FILE_SYSTEMS_MAX,
+    parse_file_systems,
+    parse_listed_load,
+    parse_load,
+)
 from tests.monitoring.small_site import DB, LAB, SmallSite, small_site
 
 pytestmark = pytest.mark.slow  # runs the whole daemon
@@ -103,3 +109,20 @@ def test_invalid_answers_are_unknown() -> None:
     assert isinstance(parse_file_systems({"result": {"error": {"desc": "disabled"}}}), Unknown)
     assert parse_load({"cpu": [], "mem": 1, "maxmem": 2}) is None
     assert parse_load({"cpu": 0, "mem": "much", "maxmem": 2}) is None
+
+
+def test_each_list_of_guests_has_its_own_loads() -> None:
+    row: dict[str, Json] = {"vmid": 100, "type": "lxc", "node": "pve1", "status": "running"}
+    row |= {"cpu": 0.5, "mem": 1, "maxmem": 2, "disk": 3, "maxdisk": 4}
+    root = FileSystem(mountpoint="/", used_bytes=3, total_bytes=4)
+    cache, lists = GuestCache(), []
+
+    for changed in (row, row | {"mem": 2}, row | {"status": "stopped"}):
+        cache.take([changed])
+        lists.append(cache.loads)
+
+    assert [parse_listed_load(only, ()) for (only,) in lists] == [
+        Load(cpu=0.5, memory_used_bytes=1, memory_bytes=2, file_systems=(root,)),
+        Load(cpu=0.5, memory_used_bytes=2, memory_bytes=2, file_systems=(root,)),
+        None,
+    ]

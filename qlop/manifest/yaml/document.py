@@ -157,11 +157,11 @@ def _decoded(file: SourceFile) -> str | Finding:
         at = _position(before, len(before))
         return _error(file.path, "encoding", message, "save the file as UTF-8", at)
     text = text.replace("\r\n", "\n").replace("\r", "\n")
-    odd = _NOT_TEXT.search(text)
-    if odd is not None:
-        message = f"the character U+{ord(odd[0]):04X} is not allowed in a text file"
+    invalid = _NOT_TEXT.search(text)
+    if invalid is not None:
+        message = f"the character U+{ord(invalid[0]):04X} is not allowed in a text file"
         hint = "remove the character; if there are many, the file is not a manifest, or not UTF-8"
-        return _error(file.path, "not-text", message, hint, _position(text, odd.start()))
+        return _error(file.path, "not-text", message, hint, _position(text, invalid.start()))
     conflict = _CONFLICT.search(text)
     if conflict is not None:
         message = f"unfinished git merge: conflict marker {conflict[0]}"

@@ -3,6 +3,7 @@
 ``due`` has the guests to read again.
 """
 
+import sys
 from collections import OrderedDict
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
@@ -22,6 +23,7 @@ from qlop.pve.parsers.parse_resources import (
     is_guest,
     parse_guest_row,
 )
+from qlop.pve.parsers.parse_usage import ListedLoad, listed_load
 from qlop.pve.parsers.payload import Row
 
 NOT_READ = Unknown("not read yet")
@@ -77,7 +79,8 @@ class GuestCache:
     ``dirty`` are guests whose ``ObservedGuest`` must be created again, ``due`` those that must
     be read, and ``unreported`` those whose power is unknown. ``removed`` is true if a guest has
     disappeared from the list. ``by_age`` has all guests, the oldest configuration first. ``gaps``
-    are the problems of entries without a VMID, ``odd`` those of other unreadable entries.
+    are the problems of entries without a VMID, ``invalid`` those of other unreadable entries.
+    ``loads`` has the usage of CPU, memory and space. Each list of guests replaces it.
     """
 
     guests: dict[Json, CachedGuest] = field(default_factory=dict)
@@ -88,11 +91,12 @@ class GuestCache:
     removed: bool = False
     by_age: OrderedDict[VmId, None] = field(default_factory=OrderedDict)
     gaps: tuple[str, ...] = ()
-    odd: dict[VmId, str] = field(default_factory=dict)
+    invalid: dict[VmId, str] = field(default_factory=dict)
+    loads: list[ListedLoad] = field(default_factory=list)
 
     def take(self, rows: Sequence[Row]) -> Sequence[Row]:
         """Compare a new list with the last one. Return the entries that are not guests."""
-        self.gaps = ()
+        self.gaps, self.loads = (), []
         others: list[Row] = []
         listed: set[Json] = set()
         for row in rows:
@@ -101,36 +105,40 @@ class GuestCache:
                 continue
             key = guest_key(row)
             vmid = key[_VMID]
+            seen = None
             if isinstance(vmid, _VMID_TYPES):
                 listed.add(vmid)
                 seen = self.guests.get(vmid)
-                if seen is not None and seen.key == key:
-                    continue
-            self._change(row, key)
+            found = seen.row if seen is not None and seen.key == key else self._change(row, key)
+            if found is not None:
+                self.loads.append(listed_load(found, row))
         for vmid in self.guests.keys() - listed:
             self._forget(vmid)
         if self.dirty or self.removed:
             self.vmids = frozenset(seen.row.vmid for seen in self.guests.values())
         return others
 
-    def _change(self, row: Row, key: RowKey) -> None:
-        """Process an entry that is new, changed, or has no VMID."""
+    def _change(self, row: Row, key: RowKey) -> GuestRow | None:
+        """Process an entry that is new, changed, or has no VMID. Return its guest."""
         found = self._take_in(row)
         if found is None:
-            return
+            return None
+        # Guests share equal texts. This makes the comparison in each cycle faster.
+        key = tuple(sys.intern(value) if isinstance(value, str) else value for value in key)
         vmid, seen = found.vmid, self.guests.get(key[_VMID])
         if seen is None:
             self.guests[key[_VMID]] = CachedGuest(key=key, row=found)
             self.by_age[vmid] = None
             self.by_age.move_to_end(vmid, last=False)
             self.due.add(vmid)
-            return
+            return found
         moved = [index for index, value in enumerate(key) if value != seen.key[index]]
         if found.problem:
             found = replace(found, kind=seen.row.kind, name=seen.row.name)
         seen.key, seen.row = key, found
         if moved != [_HA_STATE]:
             self.mark_due(vmid)
+        return found
 
     def _take_in(self, row: Row) -> GuestRow | None:
         """Return the parsed entry, None if it has no VMID."""
@@ -140,10 +148,10 @@ class GuestCache:
             return None
         found = reading.value
         self.dirty.add(found.vmid)
-        self.odd.pop(found.vmid, None)
+        self.invalid.pop(found.vmid, None)
         self.unreported.discard(found.vmid)
         if found.problem:
-            self.odd[found.vmid] = found.problem
+            self.invalid[found.vmid] = found.problem
         elif found.power is Power.UNKNOWN:
             self.unreported.add(found.vmid)
         return found
@@ -151,7 +159,7 @@ class GuestCache:
     def _forget(self, listed: Json) -> None:
         seen = self.guests.pop(listed)
         self.by_age.pop(seen.row.vmid, None)
-        self.odd.pop(seen.row.vmid, None)
+        self.invalid.pop(seen.row.vmid, None)
         for noted in (self.due, self.dirty, self.unreported):
             noted.discard(seen.row.vmid)
         self.removed = True

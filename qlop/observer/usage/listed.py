@@ -10,8 +10,7 @@ from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import Load, VmDetails
-from qlop.pve.parsers.parse_resources import vmid_in
-from qlop.pve.parsers.parse_usage import parse_load
+from qlop.pve.parsers.parse_usage import ListedLoad, parse_listed_load, parse_load
 from qlop.pve.parsers.payload import Row
 
 StorageKey = tuple[StorageId, NodeName | None]
@@ -19,27 +18,26 @@ StorageKey = tuple[StorageId, NodeName | None]
 
 
 class GuestLoads(Mapping[VmId, Load]):
-    """The loads of the running guests. They are parsed on first use, so a cycle pays nothing."""
+    """The loads of the running guests. They are parsed on first use, because no plan needs them."""
 
     def __init__(
         self,
-        rows: Sequence[Row],
+        listed: Sequence[ListedLoad],
         guests: Mapping[VmId, ObservedGuest],
         details: Mapping[VmId, VmDetails],
     ) -> None:
-        self._rows, self._guests, self._details = rows, guests, details
+        self._listed, self._guests, self._details = listed, guests, details
 
     @cached_property
     def _loads(self) -> dict[VmId, Load]:
         loads: dict[VmId, Load] = {}
-        for row in self._rows:
-            vmid = vmid_in(row)
-            guest = self._guests.get(vmid) if vmid is not None else None
+        for listed in self._listed:
+            guest = self._guests.get(listed[0].vmid)
             # PVE lists the last figures of an offline node for minutes.
             if guest is None or guest.power is not Power.RUNNING:
                 continue
             details = self._details.get(guest.vmid)
-            load = parse_load(row, details.file_systems if details is not None else ())
+            load = parse_listed_load(listed, details.file_systems if details is not None else ())
             if load is not None:
                 loads[guest.vmid] = load
         return loads

@@ -63,13 +63,13 @@ class UsageReader:
         observed: Observed,
         *,
         cluster: ClusterName,
-        rows: Sequence[Row],
+        guest_loads: Sequence[parse_usage.ListedLoad],
         node_rows: Sequence[Row],
     ) -> Observed:
         """Return ``observed`` with the usage in the entries of the list of resources."""
         details = self._details.copy()
         usage = Usage(
-            guests=GuestLoads(rows, observed.guests, details),
+            guests=GuestLoads(guest_loads, observed.guests, details),
             details=details,
             nodes=listed.node_loads(node_rows, observed),
             storages=tuple(

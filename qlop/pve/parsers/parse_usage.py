@@ -1,8 +1,9 @@
 """Read how much CPU, memory and space guests, nodes and storages use. Pure."""
 
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.observed.usage import FileSystem, Load, UsageSeries
 from qlop.ports import Json
+from qlop.pve.parsers.parse_resources import GuestRow
 from qlop.pve.parsers.payload import FormatError, Row, integer, reading_of, row_of, rows_of, text
 
 FILE_SYSTEMS_MAX = 16
@@ -12,6 +13,9 @@ BYTES_MAX = 2**64
 
 _ALWAYS_FULL = frozenset({"squashfs", "erofs", "cramfs", "iso9660", "udf", "cdfs"})
 """Types of read-only images, such as snaps and CDs."""
+
+ListedLoad = tuple[GuestRow, Json, Json, Json, Json]
+"""A guest with ``cpu``, ``mem``, ``disk`` and ``maxdisk`` as PVE lists them, not parsed yet."""
 
 
 def parse_load(row: Row, file_systems: tuple[FileSystem, ...] = ()) -> Load | None:
@@ -33,6 +37,22 @@ def parse_load(row: Row, file_systems: tuple[FileSystem, ...] = ()) -> Load | No
         memory_used_bytes=used,
         memory_bytes=memory,
         file_systems=file_systems,
+    )
+
+
+def listed_load(guest: GuestRow, row: Row) -> ListedLoad:
+    """Return the figures of a guest's entry, so that the rest of the entry can be freed."""
+    return guest, row.get("cpu"), row.get("mem"), row.get("disk"), row.get("maxdisk")
+
+
+def parse_listed_load(listed: ListedLoad, file_systems: tuple[FileSystem, ...]) -> Load | None:
+    """Return the load of a guest, None if it is stopped or has no valid figures."""
+    guest, cpu, used, disk, size = listed
+    if guest.power in {Power.STOPPED, Power.SUSPENDED}:
+        return None
+    row = {"cpu": cpu, "mem": used, "disk": disk, "maxdisk": size}
+    return parse_load(
+        {**row, "type": guest.kind.value, "maxmem": guest.memory_bytes}, file_systems
     )
 
 
