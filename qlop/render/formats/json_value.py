@@ -1,4 +1,8 @@
-"""Convert values of the model to JSON."""
+"""Convert values of the model to JSON.
+
+The names of fields become keys, which people use in their scripts. So a renamed field needs a row
+in ``_FORMER_KEYS``.
+"""
 
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
@@ -6,12 +10,26 @@ from dataclasses import fields, is_dataclass
 from datetime import datetime, timedelta
 from enum import Enum, IntEnum
 
+from qlop.model.action.action import MarkForReplacement, ReassignDisk
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.owner_mark import OwnerMark
+from qlop.model.observed.state import GuestConfig
+
 Document = dict[str, "Plain"]
 Plain = bool | int | float | str | list["Plain"] | Document | None
 
 SECRET_KEYS = frozenset({"password", "cipassword"})
 """Options with secret values. They are always masked."""
 MASK = "********"
+
+_FORMER_KEYS: Mapping[type, Mapping[str, str]] = {
+    DesiredGuest: {"consents": "change_policy"},
+    GuestConfig: {"witness": "hardware_id"},
+    MarkForReplacement: {"carries": "moved_disks"},
+    OwnerMark: {"witness": "hardware_id", "yields": "next_build", "carries": "moved_disks"},
+    ReassignDisk: {"heir": "successor"},
+}
+"""Keys of older versions, each with its field. They are written in addition to the new keys."""
 
 
 def json_value(value: object) -> Plain:
@@ -49,10 +67,16 @@ def _composite(value: object) -> Plain:
         case list() | tuple():
             return [json_value(item) for item in value]
         case _ if is_dataclass(value):
-            shown = (field.name for field in fields(value) if field.repr)
-            return {name: json_value(getattr(value, name)) for name in shown}
+            shown = fields_by_key(type(value)).items()
+            return {key: json_value(getattr(value, name)) for key, name in shown}
         case _:
             return str(value)
+
+
+def fields_by_key(kind: type) -> Mapping[str, str]:
+    """Return the keys of a dataclass in JSON, each with the name of its field."""
+    shown = {field.name: field.name for field in fields(kind) if field.repr}
+    return {**shown, **_FORMER_KEYS.get(kind, {})}
 
 
 def iso_text(at: datetime) -> str:
