@@ -55,8 +55,8 @@ async def reason_not_to_send(api: PveApi, planned: Planned) -> str:
     except PortError as error:
         if error.kind is not ErrorKind.NOT_FOUND:
             raise
-        change = "the guest no longer exists"
-    return f"{action.subject} ({action.vmid}) on {action.node}: {change}" if change else ""
+        return "the guest no longer exists"
+    return change
 
 
 def relies_on_digest(planned: Planned) -> bool:

@@ -110,7 +110,7 @@ async def test_nothing_is_sent_to_a_changed_guest(
 
     end = await harness.carry_out(planned(verb))
 
-    assert result_of(end) == (Outcome.SUPERSEDED, "conflict", f"web (110) on pve1: {objection}")
+    assert result_of(end) == (Outcome.SUPERSEDED, "conflict", objection)
     assert cluster.mutations == []
     assert harness.ledger.history().failures == {}
 
@@ -136,7 +136,7 @@ async def test_nothing_is_sent_if_the_power_state_has_changed(
 
     end = await harness.carry_out(planned(verb))
 
-    assert result_of(end) == (Outcome.SUPERSEDED, "conflict", f"web (110) on pve1: {objection}")
+    assert result_of(end) == (Outcome.SUPERSEDED, "conflict", objection)
     assert cluster.mutations == []
 
 
@@ -175,7 +175,7 @@ async def test_disk_is_not_moved_if_the_successor_has_changed(
 
     end = await harness.carry_out(planned(Verb.HAND_OVER))
 
-    text = f"web (110) on pve1: the other guest, {SUCCESSOR}{objection}"
+    text = f"the other guest, {SUCCESSOR}{objection}"
     assert result_of(end) == (Outcome.SUPERSEDED, "conflict", text)
     assert cluster.mutations == []
 
@@ -193,7 +193,7 @@ async def test_disk_is_not_moved_if_the_successor_must_run_and_is_stopped() -> N
 
     end = await harness.carry_out(with_successor_power(Power.RUNNING))
 
-    text = f"web (110) on pve1: the other guest, {SUCCESSOR}, is stopped, not running"
+    text = f"the other guest, {SUCCESSOR}, is stopped, not running"
     assert result_of(end) == (Outcome.SUPERSEDED, "conflict", text)
     assert cluster.mutations == []
 
@@ -229,7 +229,7 @@ async def test_protected_guest_is_not_destroyed() -> None:
     assert result_of(end) == (
         Outcome.SUPERSEDED,
         "conflict",
-        "web (110) on pve1: the guest is protected",
+        "the guest is protected",
     )
     assert len(cluster.guests) == 1
 

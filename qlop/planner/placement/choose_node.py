@@ -125,8 +125,10 @@ def refusals_text(refusals: Mapping[NodeName, str]) -> str:
     for node, text in sorted(refusals.items()):
         nodes.setdefault(text, []).append(node)
     return "; ".join(
-        f"{names[0]} {text}" if len(names) == 1 else f"each of {', '.join(names)} {text}"
-        for text, names in nodes.items()
+        f"{first} {text}, and the same is true for {', '.join(others)}"
+        if others
+        else f"{first} {text}"
+        for text, (first, *others) in nodes.items()
     )
 
 
