@@ -9,6 +9,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
+import structlog
+
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
 from qlop.model.history.access_proof import AccessProbed
@@ -41,6 +43,8 @@ from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, ServiceName, VmId
 from qlop.model.observed.firewall import service_of
 
+log = structlog.get_logger()
+
 
 @dataclass(slots=True, eq=False)
 class _Attempt:
@@ -58,10 +62,28 @@ def forgettable(records: Sequence[JournalRecord], keep_after: datetime) -> froze
     """Return the indexes of the records that can be deleted: finished, and before ``keep_after``.
 
     Records of running actions, repeated failures, existing guests and unfinished work stay. If
-    the other records would fold to another history, nothing can be deleted. This happens only if
-    something else than qlop wrote the journal.
+    the other records would fold to another history, nothing can be deleted.
     """
     history = fold(records)
+    gone = outdated(records, history, keep_after)
+    if changes_history(records, history, gone):
+        log.warning("old records are kept, because the journal would have another meaning")
+        return frozenset()
+    return gone
+
+
+def changes_history(
+    records: Sequence[JournalRecord], history: History, gone: frozenset[int]
+) -> bool:
+    """Return whether the records fold to another history without those in ``gone``."""
+    kept = [record for index, record in enumerate(records) if index not in gone]
+    return _without_counts(fold(kept)) != _without_counts(history)
+
+
+def outdated(
+    records: Sequence[JournalRecord], history: History, keep_after: datetime
+) -> frozenset[int]:
+    """Return the indexes of the old records that no part of ``history`` should depend on."""
     attempts = _attempts(records)
     needed = {*_needed(attempts)}
     gone = frozenset(
@@ -72,9 +94,7 @@ def forgettable(records: Sequence[JournalRecord], keep_after: datetime) -> froze
     )
     gone |= _outdated_notices(records, history, keep_after)
     gone |= _outdated_guests_seen(records, keep_after)
-    gone |= _outdated_commits(records, history, keep_after)
-    kept = [record for index, record in enumerate(records) if index not in gone]
-    return gone if _without_counts(fold(kept)) == _without_counts(history) else frozenset()
+    return gone | _outdated_commits(records, history, keep_after)
 
 
 def _outdated_notices(
@@ -219,7 +239,7 @@ def _guest_entries(attempt: _Attempt, intended: Intended) -> Iterator[tuple[obje
     yield from _written_entries(intended)
     if is_creation:
         yield ("created", replica)
-    if is_creation or intended.verb is Verb.DESTROY:
+    if is_creation or intended.verb in {Verb.DESTROY, Verb.DELETE_COPY}:
         yield ("creation", intended.vmid)
         yield ("owner", intended.vmid)
     if intended.verb in {

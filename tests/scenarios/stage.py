@@ -6,9 +6,9 @@ import re
 import shlex
 import shutil
 import tempfile
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -19,6 +19,9 @@ from pvesim.cluster import Cluster
 from pvesim.cluster_spec import UserSpec
 from pvesim.messages import ScriptError
 from qlop.controller.cycle import CycleResult
+from qlop.journal import compact
+from qlop.model.history.folds.fold import fold
+from qlop.model.history.records import JournalRecord
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.orders import Adopt, Claim, Drain, Rename, RenameCluster
 from qlop.model.plan.verdict import Held
@@ -232,6 +235,8 @@ class StoryRun:
             found = sum(fnmatch.fnmatchcase(sent, pattern) for sent in self._api.sent)
             if found != count:
                 broken.append(f"sent {found} times, not {count}: {pattern}")
+        if not _can_be_compacted(self._disk.records):
+            broken.append("old records can't be deleted: journal/compact.py lacks a rule")
         status = self._last.status if self._last is not None else None
         assert status is not None
         if expect.ready is not None and status.ready != expect.ready:
@@ -454,3 +459,9 @@ def _reason(verdict: object) -> str:
 
 def _folded(text: str) -> str:
     return " / ".join(line.strip() for line in text.strip().splitlines())
+
+
+def _can_be_compacted(records: Sequence[JournalRecord]) -> bool:
+    history = fold(records)
+    gone = compact.outdated(records, history, keep_after=datetime.max.replace(tzinfo=UTC))
+    return not compact.changes_history(records, history, gone)
