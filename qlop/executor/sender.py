@@ -18,6 +18,7 @@ from qlop.executor.software.guest_runs import GuestRunner
 from qlop.executor.tasks import TaskWatch
 from qlop.executor.write_file import write_file
 from qlop.model.action.action import (
+    Action,
     EditObject,
     ObjectAction,
     RestartUnit,
@@ -25,7 +26,7 @@ from qlop.model.action.action import (
     SetServers,
     WriteFile,
 )
-from qlop.model.action.traits import TRAITS, Effect
+from qlop.model.action.traits import TRAITS, Channel, Effect, traits_of
 from qlop.model.event import EventKind
 from qlop.model.history.drains import HA_MODE
 from qlop.model.history.records import (
@@ -124,10 +125,8 @@ class Sender:
             return self.records.not_sent(intended, "qlop is stopping")
         if not self.may_dispatch():
             return self.records.not_sent(intended, "this qlop no longer holds the lease")
-        if isinstance(planned.action, RestartUnit | WriteFile | SetServers):
-            return await self._run_in_guest(running, planned.action)
-        if isinstance(planned.action, RunAction) and isinstance(intended, Intended):
-            return await self._start_run(running, intended, planned.action)
+        if traits_of(planned.action).channel is Channel.GUEST:
+            return await self._send_to_guest(running, planned.action)
         if isinstance(planned.action, EditObject) and HA_MODE in planned.action.options:
             return await self._switch_ha_mode(running, planned.action)
         if isinstance(planned, PlannedObject) and planned.access is not None:
@@ -211,6 +210,12 @@ class Sender:
             await self.write(self.records.dispatched(running.intended, None))
         await ha_mode.wait_for_effect(self.api, self.clock, action)
         return self.records.finished(running.intended, Outcome.SUCCEEDED)
+
+    async def _send_to_guest(self, running: RunningAction, action: Action) -> Finished:
+        if isinstance(action, RunAction) and isinstance(running.intended, Intended):
+            return await self._start_run(running, running.intended, action)
+        assert isinstance(action, RestartUnit | WriteFile | SetServers), "the action has no sender"
+        return await self._run_in_guest(running, action)
 
     async def _start_run(
         self, running: RunningAction, intended: Intended, action: RunAction

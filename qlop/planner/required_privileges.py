@@ -10,6 +10,13 @@ from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import AgentCheck, HttpCheck, TcpCheck
 from qlop.model.privileges import RUNNER_PATH, STORAGE_PATH, Feature, Grant
+from qlop.model.subject import OBJECT_KINDS, SubjectKind
+
+_FEATURES_OF_OBJECTS = {
+    SubjectKind.POOL: Feature.POOLS,
+    SubjectKind.BACKUP_JOB: Feature.BACKUP_JOBS,
+}
+assert _FEATURES_OF_OBJECTS.keys() == OBJECT_KINDS, "a kind of object has no privileges"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -25,7 +32,8 @@ def required_features(desired: Desired) -> frozenset[Feature]:
     found = {Feature.READ}
     if desired.guests:
         found.add(Feature.GUESTS)
-    if desired.cluster.objects or any(guest.pool is not None for guest in desired.guests.values()):
+    found.update(_FEATURES_OF_OBJECTS[want.subject.kind] for want in desired.cluster.objects)
+    if any(guest.pool is not None for guest in desired.guests.values()):
         found.add(Feature.POOLS)
     if any(service.access is not None for service in desired.services.values()):
         found.add(Feature.FIREWALL)

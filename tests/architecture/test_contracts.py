@@ -44,7 +44,7 @@ ACTIONS = (
 def test_every_action_has_its_own_verb() -> None:
     verbs = {verb_of(action): type(action) for action in ACTIONS}
 
-    assert set(verbs) == set(Verb)
+    assert set(verbs) == set(Verb), "add an example of the action to tests/executor/planned.py"
     assert set(verbs.values()) == set(get_args(Action))
 
 

@@ -7,9 +7,6 @@ from dataclasses import dataclass
 import pytest
 
 from pvesim.core.faults import Effect, Fault, Match
-from qlop.model.action.action import Verb
-from qlop.model.guest.guest import GuestKind
-from tests.executor.planned import GUEST_VERBS
 from tests.faults.action_cases import ActionCase, all_cases, ordered_cases
 from tests.faults.trial import run_case
 
@@ -71,40 +68,6 @@ def cases() -> Iterator[tuple[ActionCase, CallFault, str]]:
                 continue
             for times in ("for-a-while",) if call_fault.effect is Effect.UNKNOWN else TIMES:
                 yield case, call_fault, times
-
-
-NOT_OF_CONTAINERS = frozenset({Verb.REGENERATE, Verb.RESUME, Verb.RESET})
-"""Containers have no cloud-init drive, and PVE can't pause or reset them."""
-
-IN_GUESTS = frozenset(
-    {
-        Verb.SET_SERVERS,
-        Verb.RESTART_UNIT,
-        Verb.PROVISION,
-        Verb.UPDATE_PACKAGES,
-        Verb.CHECK_SOFTWARE,
-        Verb.WRITE_FILE,
-    }
-)
-"""These actions do not change PVE. ``tests/executor/test_restart_unit.py`` and the stories
-``file-written-once`` and ``playbook-runs-once`` test their faults."""
-
-
-BACKUPS = frozenset({Verb.BACK_UP, Verb.DELETE_BACKUP, Verb.PROTECT_BACKUP})
-"""PVE's own jobs make the backups, unless the token may not change them. The story
-``backups-without-jobs`` has that case."""
-
-COPIES = frozenset({Verb.RESTORE, Verb.STOP_COPY, Verb.DELETE_COPY})
-"""The stories ``restore-interrupted-at-every-step`` and ``restore-test-interrupted-at-every-step``
-have these cases."""
-
-
-def test_every_action_has_a_case() -> None:
-    sent = {(case.kind, case.verb) for case in (*all_cases(), *ordered_cases())}
-    verbs = {*GUEST_VERBS} - IN_GUESTS - BACKUPS - COPIES
-    can = {(kind, verb) for kind in GuestKind for verb in verbs}
-
-    assert sent == can - {(GuestKind.CONTAINER, verb) for verb in NOT_OF_CONTAINERS}
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,6 @@
 """Play stories from the command line, and accept their transcripts.
 
-scripts/stories play all stories, show differences scripts/stories NAME... --show also print the
-transcripts scripts/stories NAME... --accept save the transcripts, after you have read them
+Without options, the differences to the accepted transcripts are shown.
 """
 
 # ruff: noqa: T201 - a command line prints
@@ -60,9 +59,12 @@ def _play(name: str, chosen: argparse.Namespace) -> bool:
         print(f"== {name}\n{differs}")
     for broken in dict.fromkeys(played.broken):
         print(f"!! {name}: {broken}", file=sys.stderr)
+    accepted = story.HERE / name / "transcript.expect"
     if chosen.accept and not played.broken:
-        (story.HERE / name / "transcript.expect").write_text(played.transcript)
+        accepted.write_text(played.transcript)
         differs = ""
+    if not accepted.exists():
+        print(f"{name} has no transcript yet. To save it: scripts/stories {name} --accept")
     return not differs and not played.broken
 
 

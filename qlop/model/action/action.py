@@ -8,6 +8,7 @@ of each action.
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
+from typing import get_args
 
 from qlop.model.desired.backup import BackupMode
 from qlop.model.desired.software.provision import DesiredProvision
@@ -484,6 +485,7 @@ _VERBS: Mapping[type, Verb] = {
     EditObject: Verb.EDIT,
     RemoveObject: Verb.REMOVE,
 }
+assert _VERBS.keys() == {*get_args(Action)}, "an action has no verb"
 
 
 def verb_of(action: Action) -> Verb:

@@ -1,6 +1,6 @@
 """Return the calls that list, add, edit and remove the objects of a cluster.
 
-A new kind of object needs an entry here and one in ``parse_objects``. Pure.
+A new kind of object needs a route and a function here, and an entry in ``parse_objects``. Pure.
 """
 
 from collections.abc import Mapping
@@ -30,12 +30,14 @@ def listing(kind: SubjectKind) -> PveCall:
 
 def call_for(action: ObjectAction) -> PveCall:
     """Return the call that executes ``action``."""
-    kind, method = action.about.kind, _METHODS[type(action)]
-    if kind is SubjectKind.BACKUP_JOB:
-        return _on_job(action, method)
+    build = {SubjectKind.POOL: _on_pool, SubjectKind.BACKUP_JOB: _on_job}[action.about.kind]
+    return build(action, _METHODS[type(action)])
+
+
+def _on_pool(action: ObjectAction, method: Method) -> PveCall:
     # If the pool is part of the path, PVE does not find nested pools (PVE/API2/Pool.pm).
-    name = {"poolid": action.about.name}
-    return PveCall(method=method, route=_LISTS[kind], params=name | dict(action.options))
+    params = {"poolid": action.about.name, **action.options}
+    return PveCall(method=method, route=_LISTS[SubjectKind.POOL], params=params)
 
 
 def _on_job(action: ObjectAction, method: Method) -> PveCall:
