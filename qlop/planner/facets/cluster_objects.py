@@ -243,6 +243,8 @@ def _recent_refusal(builder: PlanBuilder, removal: RemoveObject) -> str:
 
 def _content(builder: PlanBuilder, subject: Subject, objects: Objects) -> str:
     """Return the first guest or pool in a pool; empty text if there is none."""
+    if subject.kind is not SubjectKind.POOL:
+        return ""
     guests = builder.source.observed.guests.values()
     guest = min((guest.vmid for guest in guests if guest.pool == subject.name), default=None)
     if guest is not None:

@@ -14,7 +14,7 @@ from qlop.model.desired.retention import Retention
 from qlop.model.desired.schedule import parse_schedule
 from qlop.model.desired.site_policy import Policy, Prune, Pruning
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.ids import NodeName, OrderId, StorageId, VmId
+from qlop.model.ids import NodeName, OrderId, PoolId, StorageId, VmId
 from qlop.model.observed.archive import Archive, Archives, PruneRequest, by_guest
 from qlop.model.observed.cluster_object import ObservedObject, ObservedObjects
 from qlop.model.observed.node import ObservedStorage
@@ -328,6 +328,15 @@ def test_job_without_guests_is_removed() -> None:
     empty = {**OPTIONS, "vmid": str(VmId(4711))}
 
     assert planned(source(empty, policy=None, prune=Prune.DESTROY)) == (RemoveObject(about=JOB),)
+
+
+def test_pool_with_the_name_of_its_service_does_not_keep_a_job() -> None:
+    guest = replace(b.guest(), pool=PoolId("web"))
+    empty = {**OPTIONS, "vmid": str(VmId(4711))}
+
+    plan_input = source(empty, policy=None, guests=(guest,), prune=Prune.DESTROY)
+
+    assert planned(plan_input) == (RemoveObject(about=JOB),)
 
 
 def test_job_of_a_person_is_not_changed() -> None:
