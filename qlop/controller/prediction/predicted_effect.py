@@ -291,7 +291,7 @@ def _configured(
             raw[f"unused{len(have.unused)}"] = have.disks[name].volume
         raw.pop(name, None)
     waiting = {change.field for change in planned.changes if change.impact is Impact.REBOOT}
-    return _written(guest, raw, have.pending | waiting)
+    return _written(guest, raw, (have.pending | waiting) - have.reverted_by(action.set))
 
 
 def _with_snapshots(

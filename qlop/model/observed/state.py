@@ -56,6 +56,13 @@ class GuestConfig:
         kept = {key: value for key, value in self.options.items() if key not in self.pending}
         return {**kept, **self.running_options}
 
+    def reverted_by(self, options: Mapping[str, OptionValue]) -> set[str]:
+        """Return the pending options that get their running value again.
+
+        PVE then removes the pending change (``cleanup_pending``, PVE/AbstractConfig.pm).
+        """
+        return {key for key, value in self.running_options.items() if options.get(key) == value}
+
     @property
     def has_agent(self) -> bool:
         """Return whether the guest agent is enabled. Containers have none."""

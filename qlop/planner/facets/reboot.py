@@ -45,10 +45,10 @@ def plan_reboot(
         builder.possibly_disrupted.add(want.name)
     if want.power is not Power.RUNNING or guest.power not in {Power.RUNNING, Power.UNKNOWN}:
         return Proposal()
-    policy = want.change_policy
+    policy, reverted = want.change_policy, have.reverted_by(want.options) & writes.rebooting
     modes = {
         name: policy.of(name, Impact.REBOOT)
-        for name in {*config_diff.managed_pending(want, have), *writes.rebooting}
+        for name in {*config_diff.managed_pending(want, have), *writes.rebooting} - reverted
     }
     warned = {name for name, mode in modes.items() if mode is ChangeMode.WARN}
     ignored = {name for name, mode in modes.items() if mode is ChangeMode.IGNORE}
