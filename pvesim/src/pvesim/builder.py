@@ -32,9 +32,12 @@ def build(spec: ClusterSpec, *, seed: int, now: float) -> World:
             type=storage.type,
             content=list(storage.content),
             total_bytes=int(storage.total_gib * GIB),
-            shared=storage.shared,
+            shared=storage.shared or storage.type == "pbs",
             nodes=list(storage.nodes),
             options=dict(storage.options),
+            may_prune=storage.may_prune,
+            verifies_new=storage.verifies_new,
+            list_s_per_backup=storage.list_s_per_backup,
         )
     for volume in spec.volumes:
         _add_volume(world, volume)

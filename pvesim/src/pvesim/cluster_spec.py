@@ -85,6 +85,12 @@ class StorageSpec:
     shared: bool = False
     nodes: Sequence[str] = ()
     options: Mapping[str, str] = field(default_factory=dict)
+    may_prune: bool = True
+    """For the type ``pbs``: whether its user on the server has ``Datastore.Prune``."""
+    verifies_new: bool = False
+    """For the type ``pbs``: whether the server verifies each new backup."""
+    list_s_per_backup: float = 0.0
+    """For the type ``pbs``: how long the server needs for each backup in a list."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -221,6 +227,15 @@ NAS = StorageSpec(
     shared=True,
     options={"server": "192.0.2.9", "export": "/export/pve", "path": "/mnt/pve/nas"},
 )
+PBS = StorageSpec(
+    name="pbs",
+    type="pbs",
+    content=("backup",),
+    total_gib=8000,
+    shared=True,
+    options={"server": "192.0.2.8", "datastore": "main", "username": "pve@pbs"},
+)
+"""A Proxmox Backup Server. It is not part of the default cluster."""
 
 _VOLUMES = (
     VolumeSpec(volid="local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst", size_gib=0.12),
@@ -321,8 +336,8 @@ def load(text: str) -> ClusterSpec:
     """Return the cluster that a YAML document describes.
 
     Keys are the field names of ``ClusterSpec`` and its parts. ``base: hospital`` starts from the
-    default cluster. Given ``guests``, ``volumes`` and ``users`` are added to it, other keys
-    replace it. A cluster without users gets the default token.
+    default cluster. Given ``guests``, ``volumes``, ``users`` and ``more_storages`` are added to
+    it, other keys replace it. A cluster without users gets the default token.
 
     Raises:
         SpecError: a key is unknown, or a value has the wrong type.
@@ -352,6 +367,7 @@ def from_mapping(raw: Mapping[str, Any]) -> ClusterSpec:
     base = values.pop("base", None)
     if base not in {None, "hospital"}:
         raise SpecError(f"base: '{base}' is unknown. The only base is 'hospital'.")
+    more_storages = values.pop("more_storages", ())
     start = hospital() if base else ClusterSpec(users=(root(),))
     given: dict[str, Any] = {name: getattr(start, name) for name in _names(ClusterSpec)}
     for key, value in values.items():
@@ -364,6 +380,8 @@ def from_mapping(raw: Mapping[str, Any]) -> ClusterSpec:
             given[key] = value
         else:
             raise SpecError(f"'{key}' is not a key of a cluster. Valid keys: {sorted(given)}")
+    added = (_build(StorageSpec, item, "more_storages") for item in more_storages)
+    given["storages"] = (*given["storages"], *added)
     return ClusterSpec(**given)
 
 

@@ -1,4 +1,4 @@
-"""Run the commands ``backup`` and ``archive`` of ``pvesim do``: create and damage backups."""
+"""Run the commands ``backup``, ``archive`` and ``pbs`` of ``pvesim do``."""
 
 import datetime as dt
 from dataclasses import replace
@@ -8,19 +8,23 @@ from pvesim.backup import archives
 from pvesim.cluster import Cluster
 from pvesim.core.engine import World
 from pvesim.core.software import App, Software
-from pvesim.core.state import Volume
+from pvesim.core.state import Storage, Volume
 from pvesim.messages import ScriptError, TaskError
+from pvesim.storage import pbs
 
 HELP = """\
-backup VMID [STORAGE] [age=DAYS] [notes=TEXT] [protected=1]
+backup VMID [STORAGE] [age=DAYS] [notes=TEXT] [protected=1] [unfinished=1]
                                                  create a backup of any age
 archive VMID | VOLID damage                      the backup is damaged: restores fail
 archive VMID | VOLID damage app                  restores succeed, but services do not start
+pbs STORAGE verify                               verify all backups on a Proxmox Backup Server
+pbs STORAGE prune allow | deny                   give or take its user's right to delete backups
+pbs STORAGE list SECONDS                         its time for each backup in a list
 """
 
 
 def backup(cluster: Cluster, words: list[str]) -> str:
-    """Run ``backup VMID [STORAGE] [age=DAYS] [notes=TEXT] [protected=1]``.
+    """Run ``backup VMID [STORAGE] [age=DAYS] [notes=TEXT] [protected=1] [unfinished=1]``.
 
     Raises:
         ScriptError: the guest or storage is unknown, or the storage is full.
@@ -37,6 +41,9 @@ def backup(cluster: Cluster, words: list[str]) -> str:
         )
     age = dt.timedelta(days=float(options.get("age", "0")))
     at = dt.datetime.fromtimestamp(world.stamp(), dt.UTC) - age
+    if options.get("unfinished") == "1":
+        begun = archives.begin(world, guest, _server_of(world, name), at)
+        return f"created unfinished backup {begun.volid}"
     try:
         archive = archives.write(
             world,
@@ -67,6 +74,34 @@ def archive(cluster: Cluster, words: list[str]) -> str:
         key: replace(disk, software=_spoiled(disk.software)) for key, disk in found.saved.items()
     }
     return f"after a restore of {found.volid}, services do not start"
+
+
+def backup_server(cluster: Cluster, words: list[str]) -> str:
+    """Run ``pbs STORAGE verify | prune allow | prune deny | list SECONDS``.
+
+    Raises:
+        ScriptError: the storage is not a Proxmox Backup Server, or the command is unknown.
+    """
+    storage = _server_of(cluster.world, words[0])
+    match words[1:]:
+        case ["verify"]:
+            for volume in cluster.world.volumes.values():
+                if volume.storage == storage.name:
+                    pbs.verify(volume)
+        case ["prune", "allow" | "deny" as word]:
+            storage.may_prune = word == "allow"
+        case ["list", seconds]:
+            storage.list_s_per_backup = float(seconds)
+        case _:
+            raise ScriptError("pbs STORAGE verify | prune allow | prune deny | list SECONDS")
+    return f"backup server {storage.name}: {' '.join(words[1:])}"
+
+
+def _server_of(world: World, name: str) -> Storage:
+    storage = world.storages.get(name)
+    if storage is None or not storage.is_pbs:
+        raise ScriptError(f"storage '{name}' is unknown or does not have the type pbs")
+    return storage
 
 
 def _archive_of(world: World, word: str) -> Volume:

@@ -114,7 +114,7 @@ def restoring(world: World, vmid: int, newid: int) -> list[Step]:
     if archive is None:
         raise LookupError(f"no storage has a backup of guest {vmid}")
     present = world.guests.get(newid)
-    kind = "lxc" if "-lxc-" in archive.name else "qemu"
+    kind = archive.saved_kind.value
     node = present.node if present else archive.node or next(iter(world.nodes))
     params = {"vmid": str(newid)}
     if kind == "lxc":

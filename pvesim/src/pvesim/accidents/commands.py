@@ -271,5 +271,6 @@ _COMMANDS: Mapping[str, Callable[[Cluster, list[str]], str]] = {
     "restore": guest_commands.restore,
     "backup": archive_commands.backup,
     "archive": archive_commands.archive,
+    "pbs": archive_commands.backup_server,
     "wait": _wait,
 }

@@ -9,7 +9,7 @@ from pvesim.core.engine import World
 from pvesim.core.state import Guest, Kind, Saved, Storage, Volume
 from pvesim.guests import drives, firewall_file, status
 from pvesim.messages import TaskError, bad_parameters
-from pvesim.storage import volumes
+from pvesim.storage import pbs, volumes
 
 _EXTENSIONS = {
     (Kind.QEMU, "zstd"): "vma.zst",
@@ -21,6 +21,9 @@ _EXTENSIONS = {
     (Kind.LXC, "lzo"): "tar.lzo",
     (Kind.LXC, "0"): "tar",
 }
+
+_INDEX_BYTES = 1024
+"""The index and the configuration in a backup on a Proxmox Backup Server."""
 
 
 def is_saved(guest: Guest, key: str, drive: Mapping[str, str]) -> tuple[bool, str]:
@@ -56,7 +59,7 @@ def newest(world: World, vmid: int) -> Volume | None:
     found = [
         volume
         for volume in world.volumes.values()
-        if (volume.content, volume.vmid) == ("backup", vmid)
+        if (volume.content, volume.vmid) == ("backup", vmid) and not volume.unfinished
     ]
     return max(found, key=lambda volume: volume.ctime, default=None)
 
@@ -70,6 +73,33 @@ def name(guest: Guest, at: dt.datetime, compress: str) -> str:
     """Return the file name of a backup that starts at ``at``."""
     extension = _EXTENSIONS[guest.kind, compress.replace("1", "lzo")]
     return f"vzdump-{guest.kind.value}-{guest.vmid}-{at:%Y_%m_%d-%H_%M_%S}.{extension}"
+
+
+def snapshot_name(guest: Guest, at: dt.datetime) -> str:
+    """Return the name of a backup on a Proxmox Backup Server."""
+    return f"{_group(guest)}/{guest.vmid}/{at:%Y-%m-%dT%H:%M:%SZ}"
+
+
+def _group(guest: Guest) -> str:
+    return "vm" if guest.kind is Kind.QEMU else "ct"
+
+
+def begin(world: World, guest: Guest, storage: Storage, at: dt.datetime) -> Volume:
+    """Create an unfinished backup on a Proxmox Backup Server. PVE lists it with the size 1."""
+    return volumes.add(
+        world,
+        Volume(
+            volid=f"{storage.name}:backup/{snapshot_name(guest, at)}",
+            node="",
+            size_bytes=1,
+            used_bytes=0,
+            format=f"pbs-{_group(guest)}",
+            content="backup",
+            ctime=int(at.timestamp()),
+            vmid=guest.vmid,
+            unfinished=True,
+        ),
+    )
 
 
 def path(storage: Storage, file: str) -> str:
@@ -95,18 +125,19 @@ def write(
     """
     saved = contents(world, guest)
     size = sum(disk.used_bytes for disk in saved.values())
-    file = name(guest, at, compress)
+    file = snapshot_name(guest, at) if storage.is_pbs else name(guest, at, compress)
     if volumes.free_bytes(storage, guest.node) < size // 2:
         raise TaskError("vma_queue_write: write error - No space left on device")
     config = {key: value for key, value in guest.config.items() if key != "lock"}
+    is_pbs = storage.is_pbs
     return volumes.add(
         world,
         Volume(
             volid=f"{storage.name}:backup/{file}",
             node=volumes.place(storage, guest.node),
-            size_bytes=max(1, size // 2),
+            size_bytes=_logical_bytes(guest, saved) if is_pbs else max(1, size // 2),
             used_bytes=size // 2,
-            format=file.partition(".")[2],
+            format=f"pbs-{_group(guest)}" if is_pbs else file.partition(".")[2],
             content="backup",
             ctime=int(at.timestamp()),
             vmid=guest.vmid,
@@ -114,9 +145,18 @@ def write(
             firewall=firewall_file.read(world, guest.vmid),
             notes=_filled(world, guest, notes),
             protected=is_protected,
+            verification="ok" if is_pbs and storage.verifies_new else "",
             config=replace(guest, config=config, pending={}, deletes={}, snapshots={}).text(),
         ),
     )
+
+
+def _logical_bytes(guest: Guest, saved: Mapping[str, Saved]) -> int:
+    """Return the size that a backup server shows: whole disks of a VM, files of a container."""
+    if guest.kind is Kind.LXC:
+        return _INDEX_BYTES + sum(disk.used_bytes for disk in saved.values())
+    sizes = (drives.parse(guest.config[key]).get("size", "0") for key in saved)
+    return _INDEX_BYTES + sum(map(drives.size_bytes, sizes))
 
 
 def check_notes(template: str) -> None:
@@ -166,7 +206,8 @@ _USUAL_NAME = re.compile(r"vzdump-(?:qemu|lxc)-\d+-\d{4}_\d\d_\d\d-\d\d_\d\d_\d\
 
 def has_usual_name(volume: Volume) -> bool:
     """Return whether a backup has the name that ``vzdump`` gives it. Others are never pruned."""
-    return _USUAL_NAME.match(volume.name.rpartition("/")[2]) is not None
+    file = volume.name.rpartition("/")[2]
+    return bool(_USUAL_NAME.match(file) or pbs.NAME.fullmatch(volume.name))
 
 
 def marks(found: Sequence[Volume], policy: Mapping[str, str]) -> dict[str, str]:
@@ -174,6 +215,7 @@ def marks(found: Sequence[Volume], policy: Mapping[str, str]) -> dict[str, str]:
 
     It follows ``prune_mark_backup_group`` in ``PVE/Storage.pm``. Each option keeps the newest
     backup of a number of periods. Periods that an earlier option has covered do not count.
+    An unfinished backup is kept only if it is the newest, and it covers no period.
     """
     known = {volume.volid: "renamed" for volume in found if not has_usual_name(volume)}
     known |= {volume.volid: "protected" for volume in found if volume.protected}
@@ -181,9 +223,11 @@ def marks(found: Sequence[Volume], policy: Mapping[str, str]) -> dict[str, str]:
     if policy.get("keep-all") == "1" or not any(counts.values()):
         return {volume.volid: known.get(volume.volid, "keep") for volume in found}
     newest_first = sorted(found, key=lambda volume: volume.ctime, reverse=True)
+    finished = [volume for volume in newest_first if not volume.unfinished]
     for name, period_of in _PERIODS.items():
         if counts[name]:
-            _keep(newest_first, known, counts[name], period_of)
+            _keep(finished, known, counts[name], period_of)
+    known |= {volume.volid: "keep" for volume in newest_first[:1] if volume.unfinished}
     return {volume.volid: known.get(volume.volid, "remove") for volume in found}
 
 

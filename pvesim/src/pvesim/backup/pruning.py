@@ -8,9 +8,9 @@ from pvesim.core.call import Call, Handlers
 from pvesim.core.engine import World
 from pvesim.core.state import Kind, Storage, Task, Volume, Worker
 from pvesim.guests import drives
-from pvesim.messages import ApiError
+from pvesim.messages import ApiError, TaskError
 from pvesim.outside import Json
-from pvesim.storage import volumes
+from pvesim.storage import pbs, volumes
 
 _ACTIVATE_S = 0.3
 """Time to activate the storage. Every pruning takes at least this long."""
@@ -29,8 +29,20 @@ def archives_of(world: World, storage: Storage, node: str, vmid: int, kind: str)
         for volume in world.volumes.values()
         if (volume.storage, volume.node) == (storage.name, volumes.place(storage, node))
         and (volume.content, volume.vmid) == ("backup", vmid)
-        and f"-{kind}-" in volume.name
+        and volume.saved_kind.value == kind
     ]
+
+
+REFUSED = "error pruning backups - check log"
+"""The error if a Proxmox Backup Server refuses. Only the log has the reason."""
+
+
+def check_allowed(task: Task, storage: Storage, backup: Volume) -> None:
+    """Fail if the backup server does not let its user prune the backups of a guest."""
+    if refusal := pbs.prune_refusal(storage):
+        group = backup.name.removeprefix("backup/").rpartition("/")[0]
+        task.say(f"ERROR: prune '{group}': {refusal}")
+        raise TaskError(REFUSED)
 
 
 def _marks(call: Call) -> list[tuple[str, Volume]]:
@@ -57,15 +69,19 @@ def _marks(call: Call) -> list[tuple[str, Volume]]:
 
 def prune_preview(call: Call) -> Json:
     """Answer ``GET …/prunebackups`` with what a pruning would do."""
+    marked = _marks(call)
+    is_one_group = {"vmid", "type"} <= call.params.keys()
+    if (marked or is_one_group) and not call.world.storages[call.params["storage"]].may_prune:
+        raise ApiError(REFUSED)
     return [
         {
             "volid": volume.volid,
             "ctime": volume.ctime,
-            "type": "qemu" if "-qemu-" in volume.name else "lxc",
+            "type": volume.saved_kind.value,
             "vmid": volume.vmid if archives.has_usual_name(volume) else str(volume.vmid),
             "mark": mark,
         }
-        for mark, volume in _marks(call)
+        for mark, volume in marked
     ]
 
 
@@ -82,6 +98,7 @@ def prune(call: Call) -> Json:
 def _prune(call: Call, task: Task) -> Worker:
     yield _ACTIVATE_S
     for mark, volume in _marks(call):
+        check_allowed(task, call.world.storages[volume.storage], volume)
         if mark == "remove":
             task.say(f"removing backup {volume.volid}")
             volumes.drop(call.world, volume)

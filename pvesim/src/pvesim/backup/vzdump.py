@@ -13,7 +13,7 @@ from pvesim.core.state import Guest, Kind, Storage, Task, Worker
 from pvesim.guests import power
 from pvesim.messages import ApiError, Row, TaskError, bad_parameters
 from pvesim.outside import Json
-from pvesim.storage import bandwidth, volume_access, volumes
+from pvesim.storage import bandwidth, pbs, volume_access, volumes
 
 _LOCK_WAIT_MINUTES = 180
 """How long a backup waits for another one on the same node (``lockwait``)."""
@@ -196,18 +196,26 @@ def _dump(call: Call, task: Task, guest: Guest, storage_name: str) -> Worker:
     was_running = guest.is_running
     mode = call.text("mode", "snapshot") if was_running else "stop"
     storage = volumes.on_node(world, storage_name, call.node)
+    begun = None
     try:
         backup_process.describe(task, guest, mode)
         if was_running and mode == "stop":
             yield from _stop_first(call, task, guest)
-        name = archives.name(guest, at, call.text("compress", "0"))
-        task.say(f"INFO: creating vzdump archive '{archives.path(storage, name)}'")
+        if storage.is_pbs:
+            name = archives.snapshot_name(guest, at)
+            task.say(f"INFO: creating Proxmox Backup Server archive '{name}'")
+            begun = archives.begin(world, guest, storage, at)
+        else:
+            name = archives.name(guest, at, call.text("compress", "0"))
+            task.say(f"INFO: creating vzdump archive '{archives.path(storage, name)}'")
         yield from backup_process.begin(world, task, guest, was_running=was_running)
         size = archives.payload(world, guest)
         usual_s = world.spec.timing.backup_s_per_gib * size / 1024**3 + 1.0
         yield bandwidth.at_least_s(usual_s, size, call.number("bwlimit"))
         _write_archive(call, task, guest, storage, at)
     finally:
+        if begun is not None and volumes.find(world, begun.volid, "") is begun:
+            volumes.drop(world, begun)
         backup_process.end(world, task, guest, was_running=was_running)
         if guest.config.get("lock") == "backup":
             guest.config.pop("lock")
@@ -256,7 +264,8 @@ def _write_archive(
         notes=call.text("notes-template"),
         is_protected=call.flag("protected"),
     )
-    task.say(f"INFO: archive file size: {_size_text(archive.size_bytes)}")
+    if not storage.is_pbs:
+        task.say(f"INFO: archive file size: {_size_text(archive.size_bytes)}")
     if call.text("notes-template"):
         task.say("INFO: adding notes to backup")
     if archive.protected:
@@ -266,6 +275,7 @@ def _write_archive(
         return
     retention = ", ".join(f"{option}={count}" for option, count in sorted(policy.items()))
     task.say(f"INFO: prune older backups with retention: {retention}")
+    pruning.check_allowed(task, storage, archive)
     found = pruning.archives_of(call.world, storage, call.node, guest.vmid, guest.kind.value)
     pruned = [
         volume for volume in found if archives.marks(found, policy)[volume.volid] == "remove"
@@ -362,6 +372,7 @@ def extract_config(call: Call) -> Json:
         storage = volumes.config_of(call.world, parts[0])
         call.demand(f"/vms/{volume_access.named(storage, parts[1]).owner}", "VM.Backup")
     volume = volumes.need(call.world, volid, call.node)
+    pbs.check_finished(volume)
     return volume.config
 
 

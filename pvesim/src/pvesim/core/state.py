@@ -64,6 +64,10 @@ class Volume:
     """For a backup: the guest's firewall file."""
     damaged: bool = False
     """For a backup: its data can't be read to the end."""
+    unfinished: bool = False
+    """For a backup on a Proxmox Backup Server: it is still being written, or was interrupted."""
+    verification: str = ""
+    """For a backup on a Proxmox Backup Server: ``ok`` or ``failed``. Empty: not verified."""
     snapshots: dict[str, Software] = field(default_factory=dict)
     """The software in each snapshot."""
 
@@ -76,6 +80,12 @@ class Volume:
     def name(self) -> str:
         """Return the volume's name inside its storage."""
         return self.volid.partition(":")[2]
+
+    @property
+    def saved_kind(self) -> Kind:
+        """Return the kind of the guest in a backup."""
+        is_vm = "-qemu-" in self.name or self.name.startswith("backup/vm/")
+        return Kind.QEMU if is_vm else Kind.LXC
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -270,6 +280,14 @@ class Storage:
     """The growth that the history of the storage shows."""
     own_bytes: dict[str, int] = field(default_factory=dict)
     """Space used by the volumes of the cluster, by node."""
+    may_prune: bool = True
+    verifies_new: bool = False
+    list_s_per_backup: float = 0.0
+
+    @property
+    def is_pbs(self) -> bool:
+        """Return whether the storage is a Proxmox Backup Server."""
+        return self.type == "pbs"
 
     @property
     def has_files(self) -> bool:

@@ -17,7 +17,7 @@ from pvesim.lxc import options as lxc_options
 from pvesim.lxc import pending as lxc_pending
 from pvesim.messages import ApiError, TaskError
 from pvesim.outside import Json
-from pvesim.storage import bandwidth, volumes
+from pvesim.storage import bandwidth, pbs, volumes
 
 _LOCK_WAIT_S = 5.0
 _FORGOTTEN = re.compile(r"lock|parent|template|unprivileged|unused\d+|rootfs|mp\d+")
@@ -98,7 +98,8 @@ def _restore(call: Call, task: Task, given: dict[str, str]) -> Worker:
 
 def _recovered(archive: Volume) -> dict[str, str]:
     """Return the configuration in a backup."""
-    if "-qemu-" in archive.name:
+    pbs.check_finished(archive)
+    if archive.saved_kind is Kind.QEMU:
         raise TaskError("ERROR: archive contains no configuration file")
     return parse(archive.config)[0]
 

@@ -19,7 +19,7 @@ from pvesim.messages import ApiError, TaskError, bad_parameters
 from pvesim.outside import Json
 from pvesim.qemu import disks as qemu_disks
 from pvesim.qemu import options as qemu_options
-from pvesim.storage import bandwidth, volume_access, volumes
+from pvesim.storage import bandwidth, pbs, volume_access, volumes
 
 _LOCK_WAIT_S = 5.0
 
@@ -123,7 +123,8 @@ def _read_to_end(task: Task, archive: Volume) -> None:
 
 
 def _check_kind(world: World, archive: Volume) -> None:
-    if "-lxc-" in archive.name:
+    pbs.check_finished(archive)
+    if archive.saved_kind is not Kind.QEMU:
         path = archives.path(world.storages[archive.storage], archive.name)
         raise TaskError(f"ERROR: file '{path}' does not look like a QemuServer vzdump backup")
 
@@ -133,6 +134,8 @@ _TOOLS = {"zst": "zstd -q -d -c", "gz": "zcat", "lzo": "lzop -d -c"}
 
 def _command(world: World, archive: Volume, task: Task) -> str:
     """Return the command that reads the backup."""
+    if world.storages[archive.storage].is_pbs:
+        return f"/usr/bin/pbs-restore {archive.name.removeprefix('backup/')}"
     path = archives.path(world.storages[archive.storage], archive.name)
     tool = _TOOLS.get(archive.name.rpartition(".")[2])
     target = f"/var/tmp/vzdumptmp{task.pid}"  # noqa: S108 - a text, not a file

@@ -10,12 +10,13 @@ from pvesim.guests import drives
 from pvesim.messages import ApiError, Row, TaskError, bad_parameters
 from pvesim.outside import Json
 from pvesim.qemu.config import split_list
-from pvesim.storage import volume_access, volumes
+from pvesim.storage import pbs, volume_access, volumes
 
 _DEFAULT_CONTENT = {
     "dir": "images,rootdir",
     "nfs": "images",
     "cifs": "images",
+    "pbs": "backup",
     "lvm": "images,rootdir",
     "lvmthin": "images,rootdir",
     "zfspool": "images,rootdir",
@@ -193,7 +194,7 @@ def content(call: Call) -> Json:
     wanted = split_list(call.text("content"))
     vmid = call.get("vmid")
     place = volumes.place(storage, call.node)
-    rows: list[Row] = []
+    listed: list[Volume] = []
     for volume in call.world.volumes.values():
         if volume.storage != name or volume.node != place:
             continue
@@ -201,8 +202,10 @@ def content(call: Call) -> Json:
             continue
         if vmid is not None and not _is_listed_for(volume, int(vmid)):
             continue
-        if _may_use(call, volume.volid):
-            rows.append(_content_row(storage, volume))
+        listed.append(volume)
+    if storage.is_pbs:
+        pbs.wait_for_list(call, storage, listed)
+    rows = [_content_row(storage, volume) for volume in listed if _may_use(call, volume.volid)]
     rows.sort(key=lambda row: str(row["volid"]))
     return list[Json](rows)
 
@@ -241,12 +244,12 @@ def _content_row(storage: Storage, volume: Volume) -> Row:
             row["used"] = volume.used_bytes
     if volume.content == "backup":
         row["vmid"] = volume.vmid
-        row["subtype"] = "qemu" if "-qemu-" in volume.name else "lxc"
+        row["subtype"] = volume.saved_kind.value
         if volume.notes:
             row["notes"] = volume.notes.partition("\n")[0]
         if volume.protected:
             row["protected"] = 1
-    return row
+    return row | pbs.row(storage, volume) if storage.is_pbs else row
 
 
 def _parent(storage: Storage, volume: Volume) -> str:
@@ -336,7 +339,7 @@ def volume_read(call: Call) -> Json:
         "path": f"{storage.options.get('path', '/dev/pve')}/{volume.name}",
         "size": volume.size_bytes,
         "used": volume.used_bytes,
-        "format": "raw" if volume.content == "backup" else volume.format,
+        "format": "raw" if volume.content == "backup" and not storage.is_pbs else volume.format,
     }
     if volume.content == "backup":
         row["protected"] = 1 if volume.protected else 0
@@ -392,6 +395,8 @@ def _delete(call: Call, task: Task, volid: str) -> Worker:
     volume = volumes.find(call.world, volid, call.node)
     if volume is not None and volume.protected:
         raise TaskError(f"cannot remove protected volume '{volume.name}' on '{volume.storage}'")
+    if refusal := pbs.prune_refusal(volumes.config_of(call.world, call.params["storage"])):
+        raise TaskError(refusal)
     yield call.world.spec.timing.allocate_s
     yield from volumes.lock(call.world, task, call.params["storage"])
     if volume is not None:

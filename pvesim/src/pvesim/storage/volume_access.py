@@ -11,7 +11,7 @@ from pvesim.core.access import denied
 from pvesim.core.call import Call
 from pvesim.core.state import Storage
 from pvesim.messages import ApiError
-from pvesim.storage import volumes
+from pvesim.storage import pbs, volumes
 
 _VOLID = re.compile(r"([a-zA-Z][a-zA-Z0-9\-_.]*[a-zA-Z0-9]):(\S+)", re.ASCII)
 _IMAGE = re.compile(r"(?:\d+/\S+/)?(\d+)/(\S+)")
@@ -48,6 +48,10 @@ def named(storage: Storage, name: str) -> Named:
     Raises:
         ApiError: 500, the name is invalid on this type of storage.
     """
+    if storage.is_pbs:
+        if (found := pbs.NAME.fullmatch(name)) is None:
+            raise ApiError(f"unable to parse PBS volume name '{name}'")
+        return Named(content="backup", owner=int(found[1]))
     if not storage.has_files:
         found = _BLOCK_IMAGE.fullmatch(name)
         if found is None:
