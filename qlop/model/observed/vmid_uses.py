@@ -16,6 +16,7 @@ class StoredVolume:
     node: NodeName
     is_backup: bool
     taken_at: datetime | None = None
+    """None for an unfinished backup: it uses the VMID, but is never the newest backup."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -11,7 +11,7 @@ from contextlib import suppress
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.state import ObservedBackup, ObservedTask
 from qlop.ports import Json
-from qlop.pve.parsers.parse_archives import SUBTYPES, verification_of
+from qlop.pve.parsers.parse_archives import SUBTYPES, is_unfinished, verification_of
 from qlop.pve.parsers.payload import (
     FormatError,
     Row,
@@ -152,8 +152,8 @@ def parse_backups(
     """Return the backups on a storage, as ``node`` lists them.
 
     ``verifies`` is true for a Proxmox Backup Server. There, a backup without a verification state
-    is not verified yet. Backups without a start time or a kind of guest, and invalid entries, are
-    left out, because they don't prove that a guest has a backup.
+    is not verified yet. Unfinished backups, those without a start time or a kind of guest, and
+    invalid entries are left out, because they don't prove that a guest has a backup.
     """
     rows, _ = objects_of(payload)
     found, _ = parse_rows(rows, lambda row: _backup(row, node, storage, verifies=verifies))
@@ -165,6 +165,8 @@ def _backup(
 ) -> ObservedBackup | None:
     kind, begun = SUBTYPES.get(text(row, "subtype")), instant(row, "ctime")
     if kind is None or begun is None or text(row, "content", "backup") != "backup":
+        return None
+    if is_unfinished(row):
         return None
     return ObservedBackup(
         volume=text(row, "volid"),

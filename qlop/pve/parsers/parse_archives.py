@@ -28,11 +28,21 @@ def parse_archives(
 ) -> tuple[Archive, ...]:
     """Return the backups on a storage, as ``node`` lists them.
 
-    Files that are not backups of a guest are left out. ``verifies``: the storage verifies backups.
+    Unfinished backups, and files that are not backups of a guest, are left out. ``verifies``: the
+    storage verifies backups.
     """
     rows, _ = objects_of(payload)
     found, _ = parse_rows(rows, lambda row: _archive(row, node, storage, verifies=verifies))
     return tuple(backup for backup in found if backup is not None)
+
+
+def is_unfinished(row: Row) -> bool:
+    """Return whether a Proxmox Backup Server still writes a backup, or has never finished it.
+
+    The server lists such a backup without a size, and PVE makes that 1 (``list_volumes`` in
+    ``PBSPlugin.pm``). Other storages list only finished backups.
+    """
+    return text(row, "format").startswith("pbs-") and integer(row, "size") <= 1
 
 
 def verification_of(row: Row, *, verifies: bool) -> Verification:
@@ -45,7 +55,7 @@ def verification_of(row: Row, *, verifies: bool) -> Verification:
 
 def _archive(row: Row, node: NodeName, storage: StorageId, *, verifies: bool) -> Archive | None:
     kind, begun = SUBTYPES.get(text(row, "subtype")), instant(row, "ctime")
-    if kind is None or begun is None or not row.get("vmid"):
+    if kind is None or begun is None or not row.get("vmid") or is_unfinished(row):
         return None
     return Archive(
         vmid=VmId(integer(row, "vmid")),

@@ -4,6 +4,7 @@ from qlop.model.ids import NodeName, PoolId, VmId
 from qlop.model.observed.node_offers import Bridge
 from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.ports import Json
+from qlop.pve.parsers.parse_archives import is_unfinished
 from qlop.pve.parsers.payload import (
     Row,
     flag,
@@ -81,7 +82,7 @@ def _stored(row: Row, node: NodeName) -> StoredVolume:
         volume=text(row, "volid"),
         node=node,
         is_backup=row["content"] == "backup",
-        taken_at=instant(row, "ctime"),
+        taken_at=None if is_unfinished(row) else instant(row, "ctime"),
     )
 
 
