@@ -11,6 +11,8 @@ import typer
 
 from qlop import __version__
 from qlop.cli.support import options, terminal
+from qlop.cli.support.find_zone import with_site_zone
+from qlop.cli.support.site_zone import SITE_ZONE
 from qlop.cli.support.terminal import CommandError
 from qlop.render.formats.line import line
 
@@ -101,9 +103,14 @@ def application(names: Collection[str] = COMMANDS.keys()) -> typer.Typer:
         heading = module.partition(".")[0].capitalize().replace("_", " ")
         command = getattr(importlib.import_module(f"qlop.cli.commands.{module}"), function)
         if name in _GROUPS:
-            app.add_typer(command(), name=name, rich_help_panel=heading)
+            group = command()
+            for inner in group.registered_commands:
+                inner.callback = with_site_zone(inner.callback)
+            app.add_typer(group, name=name, rich_help_panel=heading)
         else:
-            app.command(name, rich_help_panel=heading)(options.with_grouped_options(command))
+            app.command(name, rich_help_panel=heading)(
+                with_site_zone(options.with_grouped_options(command))
+            )
     app.callback()(_common_options)
     return app
 
@@ -139,6 +146,13 @@ def main() -> None:
 
 def outcome(arguments: Sequence[str]) -> int:
     """Run a command, print its errors, and return its exit code."""
+    try:
+        return _outcome(arguments)
+    finally:
+        SITE_ZONE.use(None)
+
+
+def _outcome(arguments: Sequence[str]) -> int:
     command = {*arguments[:1]} & COMMANDS.keys()
     try:
         code = application(command or COMMANDS.keys())(

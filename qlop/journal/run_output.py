@@ -28,6 +28,14 @@ def save(folder: Path, at: datetime, kind: RunKind, state: RunState, text: str) 
     (folder / name).write_text(text, encoding="utf-8")
 
 
+def time_of(file: Path) -> datetime | None:
+    """Return the time in the name of an output, None if qlop has not given this name."""
+    try:
+        return datetime.strptime(file.name.partition(".")[0], "%Y-%m-%dT%H%M%S%z")
+    except ValueError:
+        return None
+
+
 def listed(folder: Path) -> list[Path]:
     """Return the outputs in the ``folder`` of a guest, the newest first.
 

@@ -69,6 +69,8 @@ class Loaded:
     desired: Desired | None
     findings: tuple[Finding, ...]
     memory: Memory = field(default_factory=Memory, repr=False, compare=False)
+    zone: str | None = field(default=None, compare=False)
+    """The time zone of the site, if the Cluster is valid. Other manifests may have errors."""
 
 
 def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
@@ -122,7 +124,8 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
     memory = replace(
         memory, files=files, services=plain, secrets=secrets, tree_findings=tree.findings
     )
-    return Loaded(desired=desired, findings=ordered, memory=memory)
+    zone = None if spec is None else zone_of(spec)
+    return Loaded(desired=desired, findings=ordered, memory=memory, zone=zone)
 
 
 def _check_files(

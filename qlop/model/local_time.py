@@ -1,11 +1,64 @@
-"""Format times for people. Messages have UTC, and are shown in the time zone of the site."""
+"""Read and write times for people.
+
+Messages have UTC, also in the journal and in JSON. The terminal, the web server and notifications
+convert them to the time zone of the site.
+"""
 
 import re
-from datetime import UTC, datetime, timedelta
+from collections.abc import Callable
+from datetime import UTC, datetime, time, timedelta
 from zoneinfo import ZoneInfo
 
 _UTC_TIME = re.compile(r"(?:(\d{4}-\d\d-\d\d) |(?<![\d:…])(?<!\d ))(\d\d:\d\d)(:\d\d)? UTC\b")
 """A time, with or without its date. The rest of a time in a shortened message does not match."""
+_TYPED = re.compile(r"(?P<time>.*?\d)(?: (?P<zone>[A-Za-z]{2,5}))?")
+_TIME_OF_DAY = re.compile(r"\d\d?:\d\d")
+
+
+def parse_typed(
+    text: str, site_zone: Callable[[], ZoneInfo | None], *, next_after: datetime | None = None
+) -> datetime:
+    """Return the instant that a person has typed. Times that qlop has shown are valid too.
+
+    A time without an offset is in ``site_zone``. None is the zone of this machine. With
+    ``next_after``, a time of day means the next one.
+
+    Raises:
+        ValueError: if the time is invalid, or a change of the clocks skips or repeats it.
+    """
+    usage = f"write {'17:00 or' if next_after else 'it'} 2026-11-25T08:00"
+    found = _TYPED.fullmatch(text.strip())
+    written, name = (found["time"], (found["zone"] or "").upper()) if found else (text, "")
+    try:
+        if next_after is not None and _TIME_OF_DAY.fullmatch(written):
+            zone = UTC if name == "UTC" else site_zone()
+            now, clock = next_after.astimezone(zone), time.fromisoformat(written.zfill(5))
+            typed = datetime.combine(now.date() + timedelta(days=clock <= now.time()), clock)
+        else:
+            typed = datetime.fromisoformat(written)
+            if typed.tzinfo is not None and not name:
+                return typed.astimezone(UTC)
+            zone = UTC if name == "UTC" else site_zone()
+        both = [typed.replace(tzinfo=zone, fold=fold).astimezone(UTC) for fold in (0, 1)]
+        shown = [at.astimezone(zone) for at in sorted(set(both))]
+    except (ValueError, OverflowError):
+        raise ValueError(usage) from None
+    if typed.tzinfo is not None:
+        raise ValueError("write an offset or the name of a zone, not both")
+    return _only_time([at for at in shown if at.replace(tzinfo=None) == typed], name)
+
+
+def _only_time(possible: list[datetime], zone_name: str) -> datetime:
+    """Return the only one of the times at which the clocks show the typed time."""
+    if not possible:
+        raise ValueError("this time does not exist: the clocks skip it. Write another time")
+    named = [at for at in possible if zone_name in {"", at.tzname()}]
+    if len(named) == 1:
+        return named[0].astimezone(UTC)
+    choices = " or ".join(f"{at.isoformat()} ({at:%Z})" for at in possible)
+    if named:
+        raise ValueError(f"this time exists twice: the clocks go back. Write {choices}")
+    raise ValueError(f"the site does not have {zone_name} at this time. Write {choices}")
 
 
 def utc_text(at: datetime) -> str:
@@ -28,11 +81,21 @@ def local_text(at: datetime, zone: str) -> str:
     return f"{at.astimezone(ZoneInfo(zone)):%Y-%m-%d %H:%M:%S %Z}"
 
 
+def local_day_text(at: datetime, zone: str) -> str:
+    """Return the date in the given time zone, for a text that names the zone: ``2026-12-17``."""
+    return f"{at.astimezone(ZoneInfo(zone)):%Y-%m-%d}"
+
+
+def outside_times(text: str, position: int) -> tuple[int, int]:
+    """Return the nearest places before and after ``position`` at which a cut splits no time."""
+    spans = (found.span() for found in _UTC_TIME.finditer(text))
+    return next((one for one in spans if one[0] < position < one[1]), (position, position))
+
+
 def with_local_times(text: str, zone: str, now: datetime) -> str:
     """Return a message with its UTC times in the given zone.
 
-    Messages have UTC times, also those that are stored in the journal. A time without a date is
-    taken to be within twelve hours of ``now``.
+    A time without a date is taken to be within twelve hours of ``now``.
     """
 
     def convert(found: re.Match[str]) -> str:

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, Literal
 
-from qlop.model.local_time import local_text
+from qlop.model.local_time import local_text, with_local_times
 from qlop.model.units import counted
 from qlop.notify.outbox import Notice
 from qlop.render.formats.duration import age_text
@@ -40,21 +40,29 @@ def compose(notices: Sequence[Notice], sender: Sender, forgotten: int = 0) -> Me
     ordered = sorted(latest, key=lambda one: (bool(one.ended_at), topics.index(one.problem.topic)))
     lines = []
     for number, notice in enumerate(ordered[:LISTED_MAX]):
-        lines.append(f"{_headline(notice)} ({_times(notice, sender.zone)})")
+        lines.append(f"{_headline(notice, sender)} ({_times(notice, sender.zone)})")
         if number < DETAILED_MAX and notice.ended_at is None:
-            lines += [*(f"  {text}" for text in notice.problem.details), ""]
+            lines += [
+                *(f"  {_local(text, notice, sender)}" for text in notice.problem.details),
+                "",
+            ]
     if left_out := len(ordered[LISTED_MAX:]) + forgotten:
         lines.append(f"Not listed: {left_out} more. See `qlop status`.")
     body = "\n\n".join(filter(None, ("\n".join(lines).strip(), sender.page_url)))
-    title = f"[{sender.name}] {_headline(ordered[0])}{_others(ordered[1:])}"
+    title = f"[{sender.name}] {_headline(ordered[0], sender)}{_others(ordered[1:])}"
     if ordered[0].ended_at is not None:
         return Message(title=title, body=body, kind="success")
     is_outage = ordered[0].problem.topic is Topic.OUTAGES
     return Message(title=title, body=body, kind="failure" if is_outage else "warning")
 
 
-def _headline(notice: Notice) -> str:
-    return f"Resolved: {notice.problem.title}" if notice.ended_at else notice.problem.title
+def _headline(notice: Notice, sender: Sender) -> str:
+    title = _local(notice.problem.title, notice, sender)
+    return f"Resolved: {title}" if notice.ended_at else title
+
+
+def _local(text: str, notice: Notice, sender: Sender) -> str:
+    return with_local_times(text, sender.zone, notice.since)
 
 
 def _times(notice: Notice, zone: str) -> str:

@@ -15,7 +15,7 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.ids import ActionId, GuestName, ServiceName
-from qlop.model.local_time import utc_text
+from qlop.model.local_time import utc_text, with_local_times
 from qlop.model.plan.verdict import held_in
 from qlop.model.status import Status, SubjectStatus
 from qlop.render import history
@@ -60,6 +60,8 @@ class CommitReport:
     """Later commits have changed all of its services again before it was complete."""
     guests: tuple[GuestReport, ...]
     attempts: tuple[Attempt, ...]
+    zone: str = "UTC"
+    """The time zone of the site."""
 
 
 def report(
@@ -94,6 +96,7 @@ def report(
         is_replaced=not services and bool(active.services) and done_at is None,
         guests=guests,
         attempts=attempts,
+        zone=status.zone if status is not None else "UTC",
     )
 
 
@@ -216,7 +219,7 @@ def report_markdown(found: CommitReport) -> str:
             one for entry in found.attempts for one in history.entry_lines(entry, now=_end(found))
         ]
         lines += folded("All actions", plain(shown)[:DETAILS_LENGTH_MAX])
-    return "\n".join(lines).rstrip() + "\n"
+    return with_local_times("\n".join(lines).rstrip() + "\n", found.zone, found.active_at)
 
 
 def _end(found: CommitReport) -> datetime:

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 
 from qlop.model.event import Event, EventKind
+from qlop.model.local_time import utc_clock_text
 from qlop.render.formats.json_value import Document, json_value
 from qlop.render.formats.line import Line, Span, Tone, line
 from qlop.render.plan import short
@@ -54,11 +55,11 @@ def tone_of(event: Event) -> Tone:
 
 
 def event_line(event: Event) -> Line:
-    """Return an event as one line: ``08:00:00 action-started  web-1  clone …``."""
+    """Return an event as one line: ``08:00:00 UTC  action-started  web-1  clone …``."""
     is_shortened = event.kind in _SHORTENED
     message = short(event.message, MESSAGE_LENGTH_MAX) if is_shortened else event.message
     return line(
-        Span(f"{event.at:%H:%M:%S}  ", Tone.DIM),
+        Span(f"{utc_clock_text(event.at)}  ", Tone.DIM),
         Span(f"{event.kind.value:<17}  ", tone_of(event)),
         Span(f"{event.subject}  ", Tone.STRONG),
         message,

@@ -19,6 +19,7 @@ from qlop.model.action.action import (
 from qlop.model.action.action_id import approval_key, subject_and_verb
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId, SubjectId
+from qlop.model.local_time import outside_times
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Change, Plan, Planned, PlannedAction, TrippedFuse
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict, held_in
@@ -249,7 +250,9 @@ def short(value: str, length_max: int = VALUE_LENGTH_MAX) -> str:
     if len(text) <= length_max:
         return text
     half = length_max // 2
-    return f"{text[:half]}…{text[-half:]}"
+    # A part of a time would stay in UTC, and not say so.
+    (end, _), (_, start) = outside_times(text, half), outside_times(text, len(text) - half)
+    return f"{text[:end]}…{text[start:]}"
 
 
 def impact_span(planned: Planned) -> Span:

@@ -6,6 +6,7 @@ from qlop.model.action.action_id import approval_key
 from qlop.model.finding import Severity
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, SubjectId
+from qlop.model.local_time import with_local_times
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Plan, Planned
 from qlop.model.plan.preview import Preview
@@ -25,6 +26,11 @@ DETAILS_LENGTH_MAX = 30_000
 
 def preview_markdown(preview: Preview) -> str:
     """Return the consequences of the manifests: interrupted guests first, then everything else."""
+    text = _markdown(preview)
+    return with_local_times(text, preview.zone, preview.seen_at) if preview.seen_at else text
+
+
+def _markdown(preview: Preview) -> str:
     commit = f" of commit {preview.commit.short_id}" if preview.commit is not None else ""
     lines = [f"### Predicted impact{commit}", ""]
     errors = [one for one in preview.findings if one.severity is Severity.ERROR]

@@ -52,7 +52,7 @@ def answer(view: View, question: str, name: str) -> str:
     lines = _QUESTIONS[question](view, name)
     if problem := health.why_not_ready(view):
         lines.insert(0, line(f"Warning: qlop is not ready, so this may be outdated: {problem}"))
-    text = _LONG_WORD.sub(_HIDDEN, plain(lines))
+    text = _LONG_WORD.sub(_HIDDEN, view.local(plain(lines)))
     if len(text) <= LENGTH_MAX:
         return text
     half = LENGTH_MAX // 2

@@ -13,6 +13,10 @@ from qlop.render import (
 from qlop.render.formats import line
 from qlop.render.formats.json_value import Plain
 from qlop.render.formats.line import Line
+from qlop.render.formats.time_zone import in_zone
+from qlop.web.view import Control
+
+CONTROL: web.AppKey[Control] = web.AppKey("control")
 
 BODY_VALUES_MAX = 500_000
 """The maximum number of values in a body. They may need thirty times the memory of the text."""
@@ -47,7 +51,12 @@ def orders_answer(request: web.Request, orders: Sequence[Order], **more: Plain) 
 
 
 def document_answer(request: web.Request, document: Plain, lines: Sequence[Line]) -> web.Response:
-    """Return the document, its text or both, as the parameter ``as`` says."""
+    """Return the document, its text or both, as the parameter ``as`` says.
+
+    The text has its times in the time zone of the site.
+    """
+    if "as" in request.query and (view := request.app[CONTROL].view()).zone is not None:
+        lines = in_zone(lines, view.zone, view.now)
     match request.query.get("as", "json"):
         case "json":
             return web.json_response(document)

@@ -9,7 +9,6 @@ from pathlib import Path
 from aiohttp import web
 
 from qlop import __version__
-from qlop.model.local_time import with_local_times
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.usage import PERIODS
 from qlop.model.status import SubjectStatus
@@ -230,12 +229,11 @@ _VIEWS: Mapping[str, Callable[[View, Situation, Mapping[str, str]], Fields]] = {
 
 def _answer(view: View, **fields: object) -> web.Response:
     """Return the fields as JSON. Texts get the site's time zone, and lose control characters."""
-    zone = view.status.zone if view.status is not None else "UTC"
 
     def shown(value: Plain) -> Plain:
         match value:
             case str():
-                return with_local_times(line.Span(value).text, zone, view.now)
+                return view.local(line.Span(value).text)
             case list():
                 return [*map(shown, value)]
             case dict():

@@ -1,7 +1,6 @@
 """Answer the requests of commands, probes and Prometheus that only read."""
 
 import asyncio
-from collections.abc import Sequence
 from dataclasses import dataclass
 
 from aiohttp import web
@@ -48,6 +47,7 @@ class Queries:
             web.get("/readyz", self._readyz),
             web.get("/metrics", self._metrics),
             web.get("/status", self._status),
+            web.get("/time-zone", self._time_zone),
             web.get("/backups", self._backups),
             web.get("/plan", self._plan),
             web.get("/explain/{name}", self._explain),
@@ -66,9 +66,9 @@ class Queries:
             web.get("/healing", self._healing),
         ]
 
-    def _local(self, lines: Sequence[Line]) -> Sequence[Line]:
-        view = self.control.view()
-        return in_zone(lines, view.status.zone, view.now) if view.status is not None else lines
+    async def _time_zone(self, request: web.Request) -> web.Response:
+        zone = self.control.view().zone
+        return document_answer(request, {"zone": zone}, [line.line(zone or "unknown")])
 
     async def _healthz(self, _: web.Request) -> web.Response:
         return _verdict(health.why_not_alive(self.control.view()))
@@ -100,9 +100,7 @@ class Queries:
         found = self.control.view().plan
         if found is None:
             return text_answer("no plan yet", 503)
-        return document_answer(
-            request, plan.plan_document(found), self._local(plan.plan_lines(found))
-        )
+        return document_answer(request, plan.plan_document(found), plan.plan_lines(found))
 
     async def _explain(self, request: web.Request) -> web.Response:
         view = self.control.view()
@@ -117,7 +115,7 @@ class Queries:
         for explanation in found:
             lines += [*explain.explanation_lines(explanation, now=view.now), line.line()]
         documents: list[Plain] = list(map(explain.explanation_document, found))
-        return document_answer(request, documents, self._local(lines[:-1]))
+        return document_answer(request, documents, lines[:-1])
 
     async def _dumps(self, request: web.Request) -> web.Response:
         name, view = request.match_info.get("name"), self.control.view()
@@ -138,9 +136,11 @@ class Queries:
         return document_answer(request, dumps.task_document(found), [line.line(found.doing)])
 
     async def _events(self, request: web.Request) -> web.Response:
-        found = self.control.view().events
-        documents: list[Plain] = list(map(event.event_document, found))
-        return document_answer(request, documents, list(map(event.event_line, found)))
+        view = self.control.view()
+        documents: list[Plain] = list(map(event.event_document, view.events))
+        zone = view.zone or "UTC"
+        lines = [in_zone([event.event_line(one)], zone, one.at)[0] for one in view.events]
+        return document_answer(request, documents, lines)
 
     async def _orders(self, request: web.Request) -> web.Response:
         view = self.control.view()
@@ -160,7 +160,7 @@ class Queries:
             orders = ()
         entries = history.with_orders(actions, orders, name)
         documents: list[Plain] = [*history.history_document(entries)]
-        lines = self._local(history.history_lines(entries, now=view.now))
+        lines = history.history_lines(entries, now=view.now)
         return document_answer(request, documents, lines)
 
     async def _commit(self, request: web.Request) -> web.Response:
@@ -170,7 +170,7 @@ class Queries:
             text = f"Commit {line.printable(wanted)} was never in force.\n"
             return text_answer(text, 404)
         document = commit_report.report_document(found)
-        return document_answer(request, document, self._local(commit_report.report_lines(found)))
+        return document_answer(request, document, commit_report.report_lines(found))
 
     async def _load_test(self, request: web.Request) -> web.Response:
         view, name = self.control.view(), ServiceName(request.match_info["name"])
@@ -182,9 +182,7 @@ class Queries:
         found = view.source.history.load_tests.get(name, ()), view.plan.load_tests.due.get(name)
         ordered = view.source.orders.load_tests.get(name)
         document = load_report.report_document(*found) | {"order": ordered.id if ordered else None}
-        return document_answer(
-            request, document, self._local(load_report.report_lines(name, *found))
-        )
+        return document_answer(request, document, load_report.report_lines(name, *found))
 
     async def _restore_tests(self, request: web.Request) -> web.Response:
         view = self.control.view()
@@ -207,7 +205,7 @@ class Queries:
     async def _healing(self, request: web.Request) -> web.Response:
         found = healing.reports(self.control.view().records())
         return document_answer(
-            request, [*healing.report_document(found)], self._local(healing.report_lines(found))
+            request, [*healing.report_document(found)], healing.report_lines(found)
         )
 
     async def _fleet(self, request: web.Request) -> web.Response:
@@ -216,7 +214,7 @@ class Queries:
             return text_answer("This daemon is not active, or not part of a fleet.\n", 404)
         rows, problem = fleet.cluster_rows(view.fleet, view.now), view.fleet.problem
         document = json_value({"clusters": rows, "problem": problem})
-        return document_answer(request, document, self._local(fleet.fleet_lines(rows, problem)))
+        return document_answer(request, document, fleet.fleet_lines(rows, problem))
 
 
 def _verdict(reason: str) -> web.Response:

@@ -19,7 +19,7 @@ from qlop.web import (
     page,
 )
 from qlop.web.access import Caller, Refusal, Right
-from qlop.web.bodies import document_answer, sent_json, text_answer
+from qlop.web.bodies import CONTROL, document_answer, sent_json, text_answer
 from qlop.web.operations import Operations
 from qlop.web.queries import Queries
 from qlop.web.tokens import Tokens
@@ -100,6 +100,7 @@ def _application(
     control: Control, find_caller: page.FindCaller, webhook_secret: SecretStr | None = None
 ) -> web.Application:
     app = web.Application(middlewares=[_guard(find_caller)], client_max_size=BODY_BYTES_MAX)
+    app[CONTROL] = control
     app.add_routes(
         [
             *page.Page(control, find_caller).routes(),

@@ -10,6 +10,7 @@ from qlop.model.dump_status import DumpRequest, DumpStatus, DumpTask
 from qlop.model.event import Event
 from qlop.model.fleet.report import FleetStatus
 from qlop.model.history.records import JournalRecord
+from qlop.model.local_time import with_local_times
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
@@ -51,6 +52,15 @@ class View:
     """Returns the metrics in the text format 0.0.4 of Prometheus."""
     fleet: FleetStatus | None = None
     """The reports of all clusters, None if this daemon is not part of a fleet."""
+
+    @property
+    def zone(self) -> str | None:
+        """Return the time zone of the site, None before valid manifests were read."""
+        return self.status.zone if self.status and self.status.revision is not None else None
+
+    def local(self, text: str) -> str:
+        """Return a message with its times in the time zone of the site."""
+        return with_local_times(text, self.zone or "UTC", self.now)
 
 
 class Control(Protocol):

@@ -21,7 +21,7 @@ from qlop.model.plan.verdict import Held, Hold
 from qlop.model.status import BEFORE_FIRST_CYCLE, Status, SubjectStatus
 from qlop.notify import outbox
 from qlop.notify.destination import Destination
-from qlop.notify.message import Message
+from qlop.notify.message import Message, Sender, compose
 from qlop.notify.notifier import Notifier
 from qlop.notify.problems import Problem
 from qlop.settings.reporting import NotifySettings, Topic
@@ -88,6 +88,15 @@ class People:
 @pytest.fixture
 def people(tmp_path: Path) -> People:
     return People(tmp_path)
+
+
+def test_all_times_of_a_message_are_in_the_zone_of_the_site() -> None:
+    text = "ani deleted it at 2026-11-23 21:31 UTC"
+    problem = Problem(key="a", topic=Topic.HOLDS, title=text, details=(text,))
+
+    sent = compose([outbox.Notice(problem=problem, since=NOW)], Sender(zone="Asia/Jakarta"))
+
+    assert f"{sent.title} {sent.body}".count("deleted it at 2026-11-24 04:31 WIB") == 3
 
 
 async def test_problem_and_recovery_are_sent_once_across_restarts(people: People) -> None:

@@ -212,7 +212,7 @@ def test_findings_are_listed_and_counted() -> None:
 
 def test_event_as_text_and_json() -> None:
     assert line.plain([event.event_line(worlds.EVENTS[0])]) == (
-        "07:58:45  node-lost          pve2  node pve2 is offline\n"
+        "07:58:45 UTC  node-lost          pve2  node pve2 is offline\n"
     )
     assert event.event_document(worlds.EVENTS[0])["kind"] == "node-lost"
 

@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.model.check_result import CheckResult, failure, passed, warning
+from qlop.model.local_time import utc_text
 from qlop.model.observed.reading import Unknown
 from qlop.ports import ErrorKind, PortError
 from qlop.pve import versions
@@ -126,7 +127,7 @@ def _certificate_result(answer: Answer) -> CheckResult:
     if answer.expires_at is None:
         return passed(f"{answer.endpoint.url} answers: PVE {version}")
     text = f"{answer.endpoint.url} answers: PVE {version}, certificate valid until"
-    text = f"{text} {answer.expires_at:%Y-%m-%d}"
+    text = f"{text} {utc_text(answer.expires_at)}"
     if answer.expires_at - datetime.now(UTC) < RENEWAL:
         return warning(text, "Renew it on that node: pvecm updatecerts --force")
     return passed(text)

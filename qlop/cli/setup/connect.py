@@ -14,6 +14,7 @@ from qlop.cli.setup.dialog import Dialog
 from qlop.cli.setup.join_cluster import Cluster, TokenRefusedError
 from qlop.cli.support import terminal
 from qlop.cli.support.terminal import CommandError
+from qlop.model.local_time import utc_text
 from qlop.ports import PortError
 from qlop.pve.http import certificate, no_answer
 from qlop.pve.http.certificate import ServerCertificate
@@ -145,7 +146,7 @@ def _show_certificate(server: Address, found: ServerCertificate) -> None:
         [
             line(Span(f"Certificate of {server.url}", Tone.STRONG)),
             line(f"  names        {', '.join(found.names) or 'none'}"),
-            line(f"  valid until  {found.expires_at:%Y-%m-%d}"),
+            line(f"  valid until  {utc_text(found.expires_at)}"),
             line(f"  fingerprint  {found.fingerprint}"),
             line(""),
         ]

@@ -14,7 +14,7 @@ import typer
 
 from qlop import paths
 from qlop.audit_trail.writer import Trail
-from qlop.cli.support import daemon_client, options, terminal
+from qlop.cli.support import daemon_client, options, terminal, typed_time
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.journal import order_json
 from qlop.journal.orderbook import SqliteOrderBook
@@ -44,7 +44,7 @@ class EndOptions:
         typer.Option(
             "--until",
             metavar="TIME",
-            help="Until when it stays in force: 2026-11-25T08:00, local time.",
+            help=f"Until when it stays in force: {typed_time.HELP}",
         ),
     ] = None
 
@@ -87,10 +87,7 @@ def end_of(end: EndOptions, start: datetime, *, default: timedelta | None = None
     if end.span is not None and end.until is not None:
         raise typer.BadParameter("use --for or --until, not both")
     if end.until is not None:
-        try:
-            found = datetime.fromisoformat(end.until).astimezone(UTC)
-        except ValueError:
-            raise typer.BadParameter(f"--until {end.until}: write it 2026-11-25T08:00") from None
+        found = typed_time.parse("--until", end.until)
         if found <= start:
             raise typer.BadParameter(f"--until {end.until}: this time is in the past")
         return found

@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 from datetime import timedelta
 from typing import TypeVar
 
+from qlop.cli.support.site_zone import SITE_ZONE
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
@@ -105,6 +106,8 @@ async def observe(parts: Components) -> CycleResult:
     guests can be planned only after the first health checks.
     """
     result = await parts.cycle_runner.cycle(read_manifests=True, act=False)
+    if result.status.revision is not None:
+        SITE_ZONE.use(result.status.zone)
     uncertain = [
         planned.action.vmid
         for planned in (result.plan.actions if result.plan is not None else ())

@@ -1,4 +1,7 @@
-"""Write lines to the terminal: in color on a terminal, as plain text elsewhere."""
+"""Write lines to the terminal: in color on a terminal, as plain text elsewhere.
+
+Lines get their times in the time zone of the site. JSON and ``show_text`` stay unchanged.
+"""
 
 import json
 import sys
@@ -9,6 +12,7 @@ import typer
 from rich.console import Console
 from rich.text import Text
 
+from qlop.cli.support.site_zone import SITE_ZONE
 from qlop.render.formats.json_value import Plain
 from qlop.render.formats.line import Line, Span, Tone, line
 
@@ -45,7 +49,7 @@ def error_console() -> Console:
 
 def colored(shown: Line) -> Text:
     """Return a line in the colors of the terminal."""
-    return Text.assemble(*((span.text, _STYLES[span.tone]) for span in shown))
+    return Text.assemble(*((SITE_ZONE.shown(span.text), _STYLES[span.tone]) for span in shown))
 
 
 def show(lines: Iterable[Line]) -> None:
@@ -92,5 +96,5 @@ def is_confirmed(word: str, question: str, *, flag: str) -> bool:
     if not sys.stdin.isatty():
         show_error("No terminal for the question.", f"in a script, add {flag}")
         return False
-    typed: str = typer.prompt(question, default="", show_default=False)
+    typed: str = typer.prompt(SITE_ZONE.shown(question), default="", show_default=False)
     return typed == word

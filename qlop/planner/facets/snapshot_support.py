@@ -11,6 +11,7 @@ from qlop.model.desired.scheduled_snapshot import is_scheduled
 from qlop.model.guest.device import is_local_path
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import StorageId
+from qlop.model.local_time import utc_text
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
@@ -82,7 +83,7 @@ def old_snapshots(guest: ObservedGuest, observed: Observed) -> tuple[str, ...]:
     if not isinstance(guest.snapshots, Known):
         return ()
     return tuple(
-        f"{snapshot.name} of {snapshot.taken_at:%Y-%m-%d}"
+        f"{snapshot.name} of {utc_text(snapshot.taken_at)}"
         for snapshot in guest.snapshots.value
         if snapshot.taken_at is not None and observed.taken_at - snapshot.taken_at > OLD
     )

@@ -12,6 +12,7 @@ def age_text(age: timedelta) -> str:
 
 def duration_text(duration: timedelta) -> str:
     """Return how long something took, in milliseconds if it took less than a second."""
+    duration = max(duration, timedelta())  # The clocks of qlop and of a node may differ.
     is_short = duration < timedelta(seconds=1)
     return format_span(
         duration if is_short else timedelta(seconds=round(duration.total_seconds()))

@@ -4,12 +4,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property
-from zoneinfo import ZoneInfo
 
 from qlop.model.backup_status import BackupStatus
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName, ServiceName, StorageId, VmId
+from qlop.model.local_time import local_day_text, with_local_times
 from qlop.model.observed.account import Account
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
@@ -82,7 +82,12 @@ class Facts:
 
     def day(self, at: datetime) -> str:
         """Return the date of a time in the time zone of the site."""
-        return f"{at.astimezone(ZoneInfo(self.desired.cluster.policy.timezone)):%Y-%m-%d}"
+        return local_day_text(at, self.desired.cluster.policy.timezone)
+
+    def local(self, message: str) -> str:
+        """Return a message with its times in the time zone of the site."""
+        zone = self.desired.cluster.policy.timezone
+        return with_local_times(message, zone, self.observed.taken_at)
 
 
 def _has_tag(tags: str) -> bool:

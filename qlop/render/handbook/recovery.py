@@ -123,7 +123,7 @@ def _newest(facts: Facts, want: DesiredGuest) -> str:
     unread = facts.unread_storages
     doubt = f"{', '.join(unread)} could not be read" if unread else ""
     if status.state is BackupState.UNKNOWN:
-        doubt = status.message
+        doubt = facts.local(status.message)
     if status.newest_at is None:
         return cells.unknown(doubt) if doubt else "**none found**"
     found = f"{facts.day(status.newest_at)} on {status.storage}"
@@ -144,7 +144,7 @@ def _problems(facts: Facts, want: DesiredGuest) -> str:
     for test in _tests(facts, want):
         result = "failed" if test.result is TestResult.FAILED else "not completed"
         later[test.result] = (
-            f"**test of {facts.day(test.at)} {result}**: {cells.text(test.message)}"
+            f"**test of {facts.day(test.at)} {result}**: {cells.text(facts.local(test.message))}"
         )
         if test.result is TestResult.PASSED:
             later.clear()

@@ -85,7 +85,7 @@ def test_lines_are_written_for_events_and_new_counts() -> None:
 
     assert stream.getvalue() == (
         "the daemon does not answer yet\n"
-        "07:58:45  node-lost          pve2  node pve2 is offline\n"
+        "07:58:45 UTC  node-lost          pve2  node pve2 is offline\n"
         "converged: 1/4 guests\n"
         "converged: 4/4 guests\n"
     )

@@ -15,7 +15,7 @@ from typing_extensions import override
 
 from qlop.cli import main
 from qlop.cli.support import order_options
-from qlop.cli.support.order_options import EndOptions, OrderOptions
+from qlop.cli.support.order_options import OrderOptions
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.action.action_id import approval_key
@@ -138,13 +138,14 @@ def test_unknown_or_short_id_approves_nothing(
 
 
 def test_approval_for_a_time_of_day_begins_at_the_next_one(tmp_path: Path) -> None:
-    code = run(tmp_path, ["approve", "db", "--at", "17:00"])
+    status = replace(STATUS, zone="Asia/Jakarta")
+    code = run(tmp_path, ["approve", "db", "--at", "17:00"], status=status)
     (order,) = recorded(tmp_path)
 
     assert code == 0
     assert isinstance(order, Approve)
     assert order.since is not None
-    assert order.since.astimezone().strftime("%H:%M") == "17:00"
+    assert order.since.strftime("%H:%M %Z") == "10:00 UTC"
     assert timedelta(0) < order.since - order.at <= timedelta(hours=25)
     assert order.until - order.since == timedelta(hours=1)
 
@@ -342,13 +343,43 @@ def test_orders_file_that_is_not_writable_is_an_error(
     assert "orders.sqlite3" in capsys.readouterr().err
 
 
-def test_until_is_in_local_time() -> None:
-    now = datetime(2026, 11, 24, 8, 0, tzinfo=UTC)
-    local = (now + timedelta(hours=1)).astimezone().replace(tzinfo=None)
+@pytest.mark.parametrize("source", ["daemon", "manifests", "manifests-with-an-error"])
+def test_until_and_its_confirmation_are_in_the_zone_of_the_site(
+    monkeypatch: pytest.MonkeyPatch,
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+    source: str,
+) -> None:
+    arguments = ["freeze", "--until", "2100-01-01T08:00"]
+    if source == "daemon":
+        run(tmp_path, arguments, status=replace(STATUS, zone="Asia/Jakarta"))
+    else:
+        site = tmp_path / "site"
+        site.mkdir()
+        (site / "cluster.yaml").write_text(
+            "apiVersion: qlop/v1\nkind: Cluster\nmetadata: {name: rs}\n"
+            "spec: {nodes: [pve1], vmidRange: 10000-10999, policy: {timezone: Asia/Jakarta}}\n"
+        )
+        if source != "manifests":
+            (site / "web.yaml").write_text("kind: [")
+        monkeypatch.setenv("QLOP_DESIRED_STATE", str(site))
+        main.outcome(arguments)
+    (order,) = recorded(tmp_path)
 
-    end = order_options.end_of(EndOptions(until=local.isoformat()), now)
+    assert order.until == datetime(2100, 1, 1, 1, tzinfo=UTC)
+    shown = capsys.readouterr().out
+    assert "until 2100-01-01 08:00 WIB" in shown
+    assert "UTC" not in shown
 
-    assert end == now + timedelta(hours=1)
+
+def test_until_is_in_the_zone_of_the_machine_if_that_of_the_site_is_unknown(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    main.outcome(["freeze", "--until", "2100-01-01T08:00"])
+    (order,) = recorded(tmp_path)
+
+    assert order.until == datetime(2100, 1, 1, 8).astimezone()
+    assert "The time zone of the site is unknown" in capsys.readouterr().err
 
 
 def test_author_behind_sudo_is_the_user_who_called_it(monkeypatch: pytest.MonkeyPatch) -> None:

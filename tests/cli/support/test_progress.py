@@ -16,7 +16,9 @@ def test_event_is_a_line_without_a_terminal(
         progress.event(worlds.EVENTS[0])
         progress.cycle(result())
 
-    assert capsys.readouterr().err == "07:58:45  node-lost          pve2  node pve2 is offline\n"
+    assert (
+        capsys.readouterr().err == "07:58:45 UTC  node-lost          pve2  node pve2 is offline\n"
+    )
 
 
 def test_quiet_progress_writes_nothing(capsys: pytest.CaptureFixture[str]) -> None:

@@ -143,4 +143,6 @@ def test_old_snapshots_of_people_are_listed() -> None:
     ]
     guest = b.guest(snapshots=Known((*days, three_replicas.snapshot("now", taken_at=None))))
 
-    assert snapshot_support.old_snapshots(guest, b.observed(guest)) == ("s40 of 2026-10-15",)
+    assert snapshot_support.old_snapshots(guest, b.observed(guest)) == (
+        "s40 of 2026-10-15 08:00 UTC",
+    )

@@ -6,10 +6,9 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, order_options
+from qlop.cli.support import options, order_options, typed_time
 from qlop.cli.support.order_options import EndOptions, OrderOptions
 from qlop.cli.support.terminal import CommandError
-from qlop.model.desired.maintenance_window import parse_time
 from qlop.model.ids import ActionId, ServiceName
 from qlop.model.order_head import APPROVED_FOR
 from qlop.model.orders import Acknowledge, Approve
@@ -28,7 +27,7 @@ At = Annotated[
     typer.Option(
         "--at",
         metavar="TIME",
-        help="Not before this time: 17:00, or 2026-11-25T17:00, local time. The"
+        help=f"Not before this time: 17:00, or {typed_time.HELP} The"
         " approval then lasts for an hour, unless you say otherwise.",
     ),
 ]
@@ -124,16 +123,7 @@ def start(at: str, now: datetime) -> datetime:
     Raises:
         typer.BadParameter: if it is invalid or in the past.
     """
-    local = now.astimezone()
-    try:
-        if "T" in at:
-            found = datetime.fromisoformat(at).astimezone(UTC)
-        else:
-            clock = parse_time(at)
-            day = local.date() if clock > local.time() else local.date() + timedelta(days=1)
-            found = datetime.combine(day, clock).astimezone(UTC)
-    except ValueError:
-        raise typer.BadParameter(f"--at {at}: write 17:00 or 2026-11-25T17:00") from None
+    found = typed_time.parse("--at", at, next_after=now)
     if found <= now:
         raise typer.BadParameter(f"--at {at}: this time is in the past")
     return found

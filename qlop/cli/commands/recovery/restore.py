@@ -16,7 +16,7 @@ from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.orders import Order
-from qlop.render.formats.duration import duration_text
+from qlop.render.formats.duration import age_text
 from qlop.render.formats.line import Span, Tone, line
 
 ORDERED_FOR = timedelta(days=1)
@@ -93,7 +93,7 @@ def restore(
 
 
 def _loss_text(name: str, backup: ObservedBackup) -> str:
-    age = duration_text(datetime.now(UTC) - backup.taken_at)
+    age = age_text(datetime.now(UTC) - backup.taken_at)
     return (
         f"{name} will lose all data from {utc_text(backup.taken_at)} until now ({age})."
         " The existing guest is stopped and kept for 7 days at least. To return to it:"

@@ -36,7 +36,6 @@ def _explain_now(
     from qlop.cli.support.terminal import CommandError
     from qlop.render import explain as rendering
     from qlop.render import subject_names
-    from qlop.render.formats.time_zone import in_zone
 
     result, records = read_cluster.read_with_journal(options.settings_of(config, overrides))
     if result.plan is None or result.source is None:
@@ -51,5 +50,5 @@ def _explain_now(
     for number, explanation in enumerate(found):
         terminal.show([line()] if number else [])
         lines = rendering.explanation_lines(explanation, now=result.status.at)
-        terminal.show(in_zone(lines, result.status.zone, result.status.at))
+        terminal.show(lines)
     return 0

@@ -8,7 +8,8 @@ import typer
 from qlop.cli.support import options, terminal
 from qlop.cli.support.terminal import CommandError
 from qlop.journal import run_output
-from qlop.render.formats.line import line
+from qlop.model.local_time import utc_seconds_text
+from qlop.render.formats.line import line, plain
 
 Guest = Annotated[str, typer.Argument(help="A guest.", show_default=False)]
 Number = Annotated[int, typer.Option("--run", min=1, help="Which run to show; 1 is the newest.")]
@@ -34,13 +35,18 @@ def output(
         text = files[number - 1].read_text(encoding="utf-8", errors="replace")
     except OSError as error:
         raise CommandError(f"{folder} can't be read: {error.strerror}. Use sudo.") from error
-    terminal.show([line(row) for row in text.expandtabs().splitlines()])
+    terminal.show_text(plain(line(row) for row in text.expandtabs().splitlines()))
     terminal.show_on_stderr(
         [
-            line(
-                f"{'shown:' if nth == number else '':6} --run {nth}  {file.stem.replace('.', '  ')}"
-            )
+            line(f"{'shown:' if nth == number else '':6} --run {nth}  {_run_text(file)}")
             for nth, file in enumerate(files, start=1)
         ]
     )
     return 0
+
+
+def _run_text(file: Path) -> str:
+    """Return the time, kind and result of the run whose output is in ``file``."""
+    written, *rest = file.stem.split(".")
+    at = run_output.time_of(file)
+    return "  ".join([utc_seconds_text(at) if at is not None else written, *rest])

@@ -27,7 +27,6 @@ def access(
     from qlop.model.observed.firewall import access_of
     from qlop.model.plan.verdict import held_in
     from qlop.pve.http.client import ProxmoxerApi
-    from qlop.render.formats.time_zone import in_zone
     from qlop.render.traffic.access import access_document, access_lines
 
     settings = options.settings_of(config, overrides)
@@ -55,7 +54,5 @@ def access(
     if as_json:
         terminal.show_json(access_document(status, undeclared))
     else:
-        terminal.show(
-            in_zone(access_lines(status, undeclared), result.status.zone, result.status.at)
-        )
+        terminal.show(access_lines(status, undeclared))
     return options.ERROR if undeclared.unread else 0

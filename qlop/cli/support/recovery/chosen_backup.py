@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import read_cluster, terminal
+from qlop.cli.support import read_cluster, terminal, typed_time
 from qlop.cli.support.recovery import restore_orders
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
@@ -16,7 +16,7 @@ from qlop.model.local_time import utc_text
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.plan.questions import Questions
-from qlop.render.formats.duration import duration_text
+from qlop.render.formats.duration import age_text
 from qlop.render.formats.line import Span, Tone, line
 from qlop.settings.settings import Settings
 
@@ -25,7 +25,7 @@ At = Annotated[
     typer.Option(
         "--at",
         metavar="TIME",
-        help="Use the newest backup from this time or before: 2026-11-25T08:00, local time."
+        help=f"Use the newest backup from this time or before: {typed_time.HELP}"
         " By default the newest backup.",
     ),
 ]
@@ -40,7 +40,7 @@ def read(
         CommandError: if there is none, or the cluster could not be read.
         typer.BadParameter: if ``at`` is not a time.
     """
-    until = _time(at)
+    until = None if at is None else typed_time.parse("--at", at)
 
     def choose(seen: CycleResult) -> ObservedBackup:
         want = restore_orders.wanted_guest(seen, guest)
@@ -84,18 +84,9 @@ def check(seen: CycleResult, guest: GuestName) -> None:
     restore_orders.wanted_guest(seen, guest)
 
 
-def _time(text: str | None) -> datetime | None:
-    if text is None:
-        return None
-    try:
-        return datetime.fromisoformat(text).astimezone(UTC)
-    except ValueError:
-        raise typer.BadParameter(f"--at {text}: write it 2026-11-25T08:00") from None
-
-
 def _show(seen: CycleResult, backup: ObservedBackup) -> None:
     """Show the age of a backup, and which disks are not in it."""
-    age = duration_text(datetime.now(UTC) - backup.taken_at)
+    age = age_text(datetime.now(UTC) - backup.taken_at)
     lines = [line(f"Backup: {utc_text(backup.taken_at)} ({age} old), {backup.volume}")]
     content = seen.source.observed.backup_contents.get(backup.volume) if seen.source else None
     if isinstance(content, Known) and content.value.left_out:

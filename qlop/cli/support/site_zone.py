@@ -1,0 +1,38 @@
+"""Remember the time zone of the site while a command runs.
+
+The terminal shows all times in this zone, and ``typed_time`` reads them in it. The zone is looked
+up only if a command has a time, because this may need the manifests.
+"""
+
+import functools
+from collections.abc import Callable
+from datetime import UTC, datetime
+
+from qlop.model.local_time import with_local_times
+
+
+class SiteZone:
+    """The time zone of the site that a command is about."""
+
+    def __init__(self) -> None:
+        self._look_up: Callable[[], str | None] = lambda: None
+
+    def look_up_with(self, look_up: Callable[[], str | None]) -> None:
+        """Call ``look_up`` once, when the zone is needed."""
+        self._look_up = functools.cache(look_up)
+
+    def use(self, zone: str | None) -> None:
+        """Use a zone that is known already."""
+        self._look_up = lambda: zone
+
+    def name(self) -> str | None:
+        """Return the name of the zone, None if it is unknown."""
+        return self._look_up()
+
+    def shown(self, text: str) -> str:
+        """Return a message with its times in this zone. If it is unknown, they stay in UTC."""
+        zone = self.name() if " UTC" in text else None
+        return with_local_times(text, zone, datetime.now(UTC)) if zone else text
+
+
+SITE_ZONE = SiteZone()

@@ -1,0 +1,69 @@
+"""Only ``model/local_time.py`` reads and writes the times of people."""
+
+import re
+from pathlib import Path
+
+import typer
+
+import qlop
+from qlop.cli import main
+from qlop.cli.support import typed_time
+
+ROOT = Path(qlop.__file__).parent
+
+FOR_PROGRAMS = {
+    "model/local_time.py",
+    "model/desired/scheduled_snapshot.py",
+    "model/guest/owner_mark.py",
+    "journal/run_output.py",
+    "controller/load_tests/k6_script.py",
+    "cli/setup/files.py",
+    "render/change_policy.py",
+    "cli/commands/recovery/restore_dump.py",
+}
+"""Files with a format of their own: for names of files and snapshots, marks, and windows."""
+
+OWN_FORMAT = re.compile(r"strftime\(|\{[^{}]*:[^{}]*%[dH](?![^{}]*Z\})[^{}]*\}")
+"""A format with a day or an hour. Those that end with Z are ISO 8601 for programs, or have a zone."""
+
+MACHINE_ZONE = re.compile(r"\.astimezone\(\)|datetime\.now\(\)|\.today\(\)|localtime\(")
+OWN_PARSER = re.compile(r"fromisoformat\([^()]*\)\.astimezone|strptime\(")
+
+
+def files_with(pattern: re.Pattern[str], folder: str = "") -> set[str]:
+    return {
+        str(file.relative_to(ROOT))
+        for file in (ROOT / folder).rglob("*.py")
+        if pattern.search(file.read_text())
+    }
+
+
+def test_messages_have_no_time_format_of_their_own() -> None:
+    assert files_with(OWN_FORMAT) <= FOR_PROGRAMS, "use utc_text of model/local_time.py"
+
+
+def test_zone_of_the_machine_is_used_only_where_the_site_is_unknown() -> None:
+    assert files_with(MACHINE_ZONE) == {
+        "cli/support/typed_time.py",
+        "cli/commands/installation/setup.py",
+    }
+
+
+def test_commands_have_no_parser_for_times_of_their_own() -> None:
+    assert files_with(OWN_PARSER, "cli") == set(), "use cli/support/typed_time.py"
+
+
+def test_every_option_with_a_time_says_that_it_is_in_the_zone_of_the_site() -> None:
+    commands = vars(typer.main.get_command(main.application()))["commands"]
+    options = {
+        f"{name} {option.opts[0]}": option.help
+        for name, command in commands.items()
+        for inner in getattr(command, "commands", {name: command}).values()
+        for option in inner.params
+        if {"--at", "--until", "--since"} & {*option.opts} or option.metavar == "TIME"
+    }
+
+    assert {"restore --at", "approve --at", "suspend --until"} <= options.keys()
+    assert [name for name, text in options.items() if typed_time.HELP not in text] == [
+        "restore-dump --at"
+    ]
