@@ -301,6 +301,17 @@ class DestroyGuest(_OnGuest):
     """Destroy a stopped guest with its volumes, and remove it from backup jobs and HA."""
 
 
+class OlderBackups(Enum):
+    """What PVE does with the older backups of a guest when it makes a new one."""
+
+    BY_STORAGE = "by-storage"
+    """PVE applies the retention of the storage."""
+    KEEP = "keep"
+    """PVE deletes none. The token needs ``Datastore.Allocate`` on the storage."""
+    KEEP_OR_FAIL = "keep-or-fail"
+    """PVE deletes none, and refuses the backup if the storage's retention allows no more."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackUpGuest(_OnGuest):
     """Make the backup that was scheduled for ``due``. ``notes`` has qlop's mark."""
@@ -309,6 +320,7 @@ class BackUpGuest(_OnGuest):
     mode: BackupMode
     notes: str
     due: str
+    older: OlderBackups = OlderBackups.BY_STORAGE
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,7 +7,7 @@ from dataclasses import fields
 from qlop.model.action.action import Action, Creation, verb_of
 from qlop.model.ids import ActionId
 
-_LEFT_OUT = frozenset({"digest", "writes", "with_conntrack"})
+_LEFT_OUT = frozenset({"digest", "writes", "with_conntrack", "older"})
 """Fields that depend on the time of the decision. Ids depend only on what the action does."""
 _NAMES_IN_IDS = {"successor": "heir", "moved_disks": "carries"}
 """Former names of fields. Ids keep them, so that stored approvals and journals stay valid."""

@@ -118,7 +118,10 @@ class PlanBuilder:
         """VMIDs of new guests, in this plan or in creation."""
         self.tasks = {
             task.vmid: task
-            for task in sorted(source.observed.tasks, key=lambda task: task.upid)
+            # Other tasks replace a backup, which may only be waiting.
+            for task in sorted(
+                source.observed.tasks, key=lambda task: (task.verb != "vzdump", task.upid)
+            )
             if task.vmid is not None and not task.exit_status and task.verb not in CONSOLES
         }
         self.node_tasks = tuple(task for task in source.observed.tasks if task.vmid is None)
@@ -199,6 +202,12 @@ class PlanBuilder:
         return backup_index.other_jobs(self.source.observed)
 
     @cached_property
+    def nodes_backing_up(self) -> frozenset[NodeName]:
+        """Return the nodes on which PVE is making a backup."""
+        tasks = self.source.observed.tasks
+        return frozenset(one.node for one in tasks if one.verb == "vzdump" and not one.exit_status)
+
+    @cached_property
     def lookalikes(self) -> Lookalikes:
         """Return the unmanaged guests that could be missing guests of the manifests."""
         return Lookalikes(self.source, self.orders, self.ownership)
@@ -214,6 +223,14 @@ class PlanBuilder:
         if guest is None or guest.power is not Power.RUNNING or guest.kind is not want.kind:
             return None
         return guest
+
+    def is_busy(self, guest: ObservedGuest) -> bool:
+        """Return whether a task is working on a guest.
+
+        A backup that has not locked its guest waits for other backups of the node, often for hours.
+        """
+        task = self.tasks.get(guest.vmid)
+        return task is not None and (task.verb != "vzdump" or guest.lock == "backup")
 
     def was_stopped(self, subject: GuestName) -> bool:
         """Return whether qlop shut down this guest, and has not started it since.

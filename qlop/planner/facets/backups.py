@@ -5,7 +5,7 @@ Only backups that qlop made are deleted, and never the newest usable one.
 
 from datetime import datetime
 
-from qlop.model.action.action import BackUpGuest, DeleteBackup
+from qlop.model.action.action import BackUpGuest, DeleteBackup, OlderBackups
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.backup import BackupMode, BackupPolicy
 from qlop.model.desired.retention import kept
@@ -18,6 +18,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
+from qlop.model.subject import SubjectKind
 from qlop.planner.builder import schedule_times
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of
@@ -48,8 +49,25 @@ def plan_backups(
     if due is not None and not any(
         backup.is_usable and backup.taken_at >= due - SKEW for backup in listed.value
     ):
+        if is_node_busy(builder, guest):
+            return Proposal()
         return _backup(builder, want, guest, have, policy, due)
     return Proposal(steps=_deletions(builder, want, guest, have, policy, listed.value))
+
+
+def is_node_busy(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether PVE is making a backup on the node of a guest.
+
+    Another backup would wait in PVE, and qlop could not start or heal its guest meanwhile.
+    """
+    return guest.node in builder.nodes_backing_up
+
+
+def keeping_older(builder: PlanBuilder) -> OlderBackups:
+    """Return how a backup outside of the schedule keeps all older backups, with this token."""
+    listing = builder.source.observed.objects.get(SubjectKind.BACKUP_JOB)
+    may_keep = listing is not None and not listing.lacking
+    return OlderBackups.KEEP if may_keep else OlderBackups.KEEP_OR_FAIL
 
 
 def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.health import Condition
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_clock_text, utc_seconds_text
 from qlop.model.observed.reading import Known
@@ -40,12 +41,22 @@ def hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | 
             message=f"{message}{_cause(builder, name, guest.lock)}",
             remedy=_remedy(guest),
         )
-    if task is None:
+    if task is None or (not builder.is_busy(guest) and _is_down(builder, guest)):
         return None
     return Held(
         reason=Hold.TASK_RUNNING,
         message=f"{task.user} started {task.verb} on the guest at"
         f" {utc_clock_text(task.started_at)}. It is still running.",
+    )
+
+
+def _is_down(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether a guest may need a start or a restart, which can't wait for a queued backup."""
+    health = builder.source.observed.health.get(guest.vmid)
+    return (
+        guest.power is not Power.RUNNING
+        or (health is not None and health.condition is Condition.UNHEALTHY)
+        or any(order.vmid == guest.vmid for order in builder.orders.restarts.values())
     )
 
 

@@ -84,7 +84,7 @@ def _server(builder: PlanBuilder, balancer: BalancerGuest, replica: ReplicaId) -
         settle = builder.source.desired.cluster.policy.prune.settle
         is_removed = builder.source.reads.is_settled(replica, settle) and not builder.fuses
         return None if have is None or (is_removed and balancer.can_spare(replica)) else have
-    if guest is None or replica in builder.in_flight or guest.vmid in builder.tasks:
+    if guest is None or replica in builder.in_flight or builder.is_busy(guest):
         return have
     if guest.power is want.power is Power.STOPPED:
         return None

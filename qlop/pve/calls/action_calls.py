@@ -24,6 +24,7 @@ from qlop.model.action.action import (
     MarkForReplacement,
     MigrateGuest,
     MigrationMode,
+    OlderBackups,
     ProtectBackup,
     ProvisionGuest,
     ReassignDisk,
@@ -48,6 +49,7 @@ from qlop.model.action.action import (
 from qlop.model.guest.device import pve_size
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
+from qlop.model.observed import backup_job
 from qlop.ports import Method, PveCall, Scalar
 from qlop.pve.calls import file_script, object_calls, run_scripts
 from qlop.pve.traffic import haproxy_socket
@@ -185,7 +187,7 @@ def _backup(action: BackUpGuest) -> PveCall:
     """Return the call that makes a backup.
 
     Without ``prune-backups`` PVE applies only the retention of the storage. To send another one
-    requires a privilege that qlop does not need otherwise.
+    requires a privilege that not every token has.
     """
     params: dict[str, Scalar] = {
         "vmid": str(action.vmid),
@@ -194,8 +196,11 @@ def _backup(action: BackUpGuest) -> PveCall:
         "compress": "zstd",
         "notes-template": action.notes,
     }
+    if action.older is OlderBackups.KEEP:
+        params[backup_job.PRUNE] = backup_job.KEEP_ALL
     route = "/nodes/{node}/vzdump"
-    return PveCall(method=Method.POST, route=route, at={"node": action.node}, params=params)
+    call = PveCall(method=Method.POST, route=route, at={"node": action.node}, params=params)
+    return without_pruning(call) if action.older is OlderBackups.KEEP_OR_FAIL else call
 
 
 def without_pruning(backup: PveCall) -> PveCall:

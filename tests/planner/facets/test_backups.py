@@ -17,6 +17,7 @@ from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from tests import builders as b
 from tests.planner.facets.test_backup_jobs import DAILY, OPTIONS, archive, source
+from tests.planner.test_existing_guest import task
 
 NO_JOBS = "Sys.Modify on /"
 MARK = "web [qlop/v1 testland]"
@@ -86,6 +87,13 @@ def due_backup() -> BackUpGuest:
     (planned,) = plan_of(source(lacking=NO_JOBS)).on_guests
     assert isinstance(planned.action, BackUpGuest)
     return planned.action
+
+
+def test_backup_is_not_sent_into_the_queue_of_a_node() -> None:
+    plan_input = source(lacking=NO_JOBS)
+    observed = replace(plan_input.observed, tasks=(task("vzdump", vmid=4711),))
+
+    assert plan_of(replace(plan_input, observed=observed)).actions == ()
 
 
 def test_deleted_backup_is_not_made_again_before_the_next_time() -> None:

@@ -1,9 +1,12 @@
 """The hold of a locked guest says where the lock comes from, and how to remove it."""
 
+from dataclasses import replace
+
 import pytest
 
 from qlop.model.action.action import Verb
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.health import Condition, Health
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import NodeName, Upid
 from qlop.model.observed.reading import Known
@@ -97,3 +100,30 @@ def test_nobody_is_told_to_unlock_a_guest_while_a_job_backs_it_up(
     plan = planning.plan_of(b.desired(b.desired_guest()), b.observed(guest, tasks=(job,)))
 
     assert remedy in planning.held(plan, "web").remedy
+
+
+@pytest.mark.parametrize(
+    ("guest", "condition", "others", "reason"),
+    [
+        pytest.param(b.guest(power=Power.STOPPED), None, (), None, id="crashed"),
+        pytest.param(b.guest(), Condition.UNHEALTHY, (), None, id="unhealthy"),
+        pytest.param(b.guest(), Condition.HEALTHY, (), Hold.TASK_RUNNING, id="healthy"),
+        pytest.param(
+            b.guest(power=Power.STOPPED, lock="backup"), None, (), Hold.LOCKED, id="being-read"
+        ),
+        pytest.param(
+            b.guest(power=Power.STOPPED), None, ("qmigrate",), Hold.TASK_RUNNING, id="other-task"
+        ),
+    ],
+)
+def test_queued_backup_prevents_no_start_and_no_healing(
+    guest: ObservedGuest, condition: Condition | None, others: tuple[str, ...], reason: Hold | None
+) -> None:
+    health = {guest.vmid: Health(condition=condition, since=b.NOW)} if condition else {}
+    observed = replace(
+        b.observed(guest, tasks=tuple(map(task, (*others, "vzdump")))), health=health
+    )
+
+    held = locked.hold(PlanBuilder(b.plan_input(b.desired(WANT), observed)), WANT.name, guest)
+
+    assert (held and held.reason) is reason
