@@ -54,6 +54,7 @@ def _is_same(before: Observed, now: Observed) -> bool:
         and now.guest_files == before.guest_files
         and now.guest_runs == before.guest_runs
         and now.pruned == before.pruned
+        and now.replication == before.replication
         and now.load_balancers == before.load_balancers
         and now.backup_contents == before.backup_contents
         and _objects(now) == _objects(before)

@@ -85,6 +85,8 @@ def every_call() -> Iterator[PveCall]:
     yield read_calls.user_tasks(NODE, "qlop@pve!daemon")
     yield from _firewall_calls()
     yield read_calls.node_bridges(NODE)
+    yield read_calls.replication_jobs()
+    yield read_calls.replication_states(NODE)
     yield object_calls.listing(SubjectKind.POOL)
     for _, action, *_ in ACTIONS:
         yield action_calls.call_for(action)

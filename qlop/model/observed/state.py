@@ -18,7 +18,8 @@ from qlop.model.observed.last_known import ArchivedGuest
 from qlop.model.observed.migration import MigrationCheck, NodeLimits
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.node_offers import Site
-from qlop.model.observed.reading import Reading
+from qlop.model.observed.reading import Known, Reading, Unknown
+from qlop.model.observed.replication import ReplicationJobs
 from qlop.model.observed.usage import Usage
 from qlop.model.observed.verification import Verification
 from qlop.model.observed.vmid_uses import VmidUses
@@ -228,6 +229,8 @@ class Observed:
     """The backups of all guests. None if not read."""
     pruned: Mapping[PruneRequest, Reading[tuple[str, ...]]] = field(default_factory=dict)
     """The backups that PVE would delete, for each question that was asked."""
+    replication: Known[ReplicationJobs] | Unknown | None = None
+    """The replication jobs of all guests. None if not read."""
 
     def is_online(self, name: NodeName) -> bool:
         """Return whether a node exists and is online."""

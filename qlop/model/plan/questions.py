@@ -55,6 +55,8 @@ class Questions:
     """Read the backups of all guests, because manifests declare backups."""
     previews: frozenset[PruneRequest] = frozenset()
     """Read which backups PVE would delete."""
+    replication: bool = False
+    """Read the replication jobs of all guests."""
 
     def joined(self, other: "Questions") -> "Questions":
         """Return the questions of both."""
@@ -78,6 +80,7 @@ class Questions:
             balancer=self.balancer or other.balancer,
             archives=self.archives or other.archives,
             previews=self.previews | other.previews,
+            replication=self.replication or other.replication,
         )
 
     def is_answered_by(self, other: "Questions") -> bool:
@@ -102,6 +105,7 @@ class Questions:
             and self.balancer <= other.balancer
             and self.archives <= other.archives
             and self.previews <= other.previews
+            and self.replication <= other.replication
         )
 
 

@@ -19,6 +19,7 @@ from qlop.observer.plan_questions.guest_tasks import GuestTaskReader
 from qlop.observer.plan_questions.migrations import MigrationReader
 from qlop.observer.plan_questions.node_limits import NodeLimitReader
 from qlop.observer.plan_questions.node_offers import SiteReader
+from qlop.observer.plan_questions.replication import ReplicationReader
 from qlop.observer.plan_questions.vmid_uses import VmidUseReader
 from qlop.ports import GuestLogins, PveApi
 from qlop.pve.software.run_records import RunReader
@@ -41,6 +42,7 @@ class AnswerReader:
         self._archives = ArchiveReader(api)
         self._backup_contents = BackupContentReader(api)
         self._guest_files = GuestFileReader(api)
+        self._replication = ReplicationReader(api)
 
     def forget_files(self, vmid: VmId) -> None:
         """Read the files of a guest again in the next observation."""
@@ -97,6 +99,7 @@ class AnswerReader:
         await self._migrations.read_due(now, asked.migrations)
         await self.balancers.read_due(now, asked.load_balancers)
         await self._migrations.read_balancer(wanted=asked.balancer)
+        await self._replication.read_due(now, online, wanted=asked.replication)
         if asked.node_limits:
             await self._node_limits.read_due(now, overview)
         if asked.past_of:
@@ -124,4 +127,5 @@ class AnswerReader:
             guest_files=self._guest_files.found,
             pruned=self._archives.pruned,
             backup_contents=self._backup_contents.found,
+            replication=self._replication.found,
         )

@@ -1,5 +1,7 @@
 """Take the snapshots in a manifest, and delete snapshots of qlop that were removed from it."""
 
+from collections.abc import Iterable
+
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
 from qlop.model.desired.scheduled_snapshot import is_scheduled
 from qlop.model.desired.state import DesiredGuest
@@ -13,8 +15,10 @@ from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.proposal import Proposal, precondition_of
 
 
-def plan_snapshots(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> Proposal:
-    """Return the snapshots to take and to delete. Snapshots of other people are never deleted."""
+def plan_snapshots(
+    want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, needed: Iterable[str] = ()
+) -> Proposal:
+    """Return the snapshots to take and to delete. Those of other people, and ``needed``, stay."""
     declared = want.snapshots
     if not declared.keep and not declared.prune:
         return Proposal()
@@ -54,7 +58,7 @@ def plan_snapshots(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) 
                 impact=Impact.DATA_LOSS,
                 reason=f"qlop created snapshot {name}, and it was removed from the manifest",
             )
-            for name in sorted(existing.keys() - {*declared.keep})
+            for name in sorted(existing.keys() - {*declared.keep, *needed})
             if existing[name].ours and not (declared.schedule and is_scheduled(name))
         ]
     return Proposal(steps=tuple(steps))

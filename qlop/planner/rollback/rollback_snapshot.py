@@ -16,6 +16,7 @@ from qlop.model.text import sentence
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.facets import snapshot_support, snapshots
+from qlop.planner.rollback import replication_base
 
 AGE_MAX = timedelta(hours=1)
 """How old the snapshot of an earlier attempt may be. qlop replaces older ones, because a rollback
@@ -49,6 +50,8 @@ def prepare(
         return _no_snapshot(f"a snapshot {name} exists that qlop did not create")
     if earlier is not None and _is_usable(builder, want, earlier):
         return ()
+    if kept := replication_base.needed(builder, want, guest).get(name):
+        return _no_snapshot(f"its name is in use: {kept}", "Repair the replication of the guest.")
     why = snapshot_support.refusal(
         guest, have, builder.source.observed, builder.capacity, memory=memory
     )
@@ -100,7 +103,7 @@ def cleanup(
     """Return the deletion of snapshots whose trials are over.
 
     Only snapshots of qlop are deleted, by the journal and their mark. If the rollback did not
-    help, the snapshot is kept for a person.
+    help, the snapshot is kept for a person. Replication may need it, too.
     """
     replica, history = replica_of(want), builder.source.history
     names = history.leftovers.get(replica, frozenset())
@@ -109,6 +112,7 @@ def cleanup(
         return ()
     if not isinstance(guest.snapshots, Known):
         return ()
+    names -= replication_base.needed(builder, want, guest).keys()
     return tuple(
         _deletion(want, guest, have, snapshot, "the change is complete")
         for snapshot in guest.snapshots.value
@@ -117,14 +121,14 @@ def cleanup(
 
 
 def note(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> str:
-    """Return a note about old or impossible snapshots; empty text if there is none.
+    """Return a note about kept, old or impossible snapshots; empty text if there is none.
 
     A person can then act before the next change waits for a snapshot.
     """
     rollback = builder.source.desired.services[want.service].rollback
+    notes = [*replication_base.needed(builder, want, guest).values()]
     if rollback.mode is RollbackMode.NONE or not isinstance(guest.snapshots, Known):
-        return ""
-    notes = []
+        return "; ".join(notes)
     needed_room = builder.capacity.was_used
     why = snapshot_support.refusal(
         guest, have, builder.source.observed, builder.capacity, memory=rollback.memory
@@ -142,11 +146,13 @@ def note(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: G
     return "; ".join(notes)
 
 
-def _no_snapshot(why: str) -> Held:
+def _no_snapshot(
+    why: str, remedy: str = "Make snapshots possible, or set rollback: {mode: none}."
+) -> Held:
     return Held(
         reason=Hold.NO_SNAPSHOT,
         message=sentence(
             f"The change has to wait: it needs a snapshot first, which is not possible now: {why}"
         ),
-        remedy="Make snapshots possible, or set rollback: {mode: none}.",
+        remedy=remedy,
     )

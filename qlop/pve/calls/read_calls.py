@@ -190,6 +190,16 @@ def backup_jobs() -> PveCall:
     return _read("/cluster/backup")
 
 
+def replication_jobs() -> PveCall:
+    """List the replication jobs of the cluster."""
+    return _read("/cluster/replication")
+
+
+def replication_states(node: NodeName) -> PveCall:
+    """List the replication jobs of the guests on a node, with their last runs."""
+    return _read("/nodes/{node}/replication", {"node": node})
+
+
 def backup_config(node: NodeName, volume: str) -> PveCall:
     """Read the guest configuration in a backup."""
     return _read("/nodes/{node}/vzdump/extractconfig", {"node": node}, volume=volume)

@@ -291,3 +291,22 @@ def test_replication_fails_when_target_fails(lab: Lab) -> None:
 def test_invalid_schedule_is_refused(text: str) -> None:
     with pytest.raises(ValueError):  # noqa: PT011 - with any text
         calendar_event.parse(text)
+
+
+@pytest.mark.parametrize(
+    ("waits_s", "error"),
+    [(0, "No common base snapshot on volume(s) tank:vm-101-disk-0"), (ROUND_S * 2, None)],
+)
+def test_replication_after_a_rollback_needs_its_snapshot_once(
+    guest: str, waits_s: int, error: str | None
+) -> None:
+    lab = replicated(schedule="*/1")
+    assert lab.do("POST", f"{guest}/snapshot", snapname="before") == "OK"
+    lab.later(ROUND_S * 2 + 10)
+
+    assert lab.do("POST", f"{guest}/snapshot/before/rollback") == "OK"
+    lab.later(waits_s)
+    assert lab.do("DELETE", f"{guest}/snapshot/before") == "OK"
+    lab.later(ROUND_S * 2)
+
+    assert status(lab).get("error") == error

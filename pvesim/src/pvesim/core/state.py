@@ -394,6 +394,8 @@ class Replication:
     """The process that syncs the guest now. 0: none."""
     iteration: int = 0
     """The round of the scheduler in which it last ran."""
+    has_own_snapshot: bool = True
+    """Whether the snapshot of its last run still exists. A rollback removes it."""
     log: list[str] = field(default_factory=list)
 
     @property

@@ -14,6 +14,7 @@ from pvesim.messages import ApiError, Row, TaskError
 from pvesim.outside import Json
 from pvesim.qemu import options as qemu_options
 from pvesim.qemu import snapshot as qemu_snapshot
+from pvesim.replication import copies
 from pvesim.storage import volumes
 
 _META = {
@@ -276,6 +277,7 @@ def _rollback(call: Call, task: Task) -> Worker:
             f"unable to rollback to incomplete snapshot (snapstate = {section['snapstate']})"
         )
     check_lock(guest)
+    copies.rolled_back(world, task, guest, name)
     if guest.is_running:
         yield world.spec.timing.stop_s
         power.kill(world, guest)

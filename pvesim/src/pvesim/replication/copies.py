@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from pvesim.core import calendar_event
 from pvesim.core.engine import World
-from pvesim.core.state import Guest, Replication, Volume
+from pvesim.core.state import Guest, Replication, Task, Volume
 from pvesim.guests import drives
 from pvesim.messages import ApiError
 from pvesim.storage import volumes
@@ -111,6 +111,27 @@ def has_copy(world: World, volume: Volume, target: str) -> bool:
     jobs = of_guest(world, volume.vmid or 0)
     is_target = any(job.target == target for job in jobs)
     return is_target and (volume.volid, target) in world.volumes
+
+
+def rolled_back(world: World, task: Task, guest: Guest, name: str) -> None:
+    """Remove the snapshots of a guest's jobs that are newer than the snapshot ``name``."""
+    taken_at = int(guest.snapshots[name].get("snaptime", 0))
+    newer = [job for job in of_guest(world, guest.vmid) if job.last_sync > taken_at]
+    for job in newer:
+        job.has_own_snapshot = False
+    if newer:
+        task.say(f"WARN: you shouldn't remove '{name}' before running the next replication!")
+
+
+def check_base(world: World, job: Replication, volume: Volume) -> None:
+    """Fail if a volume and its copy have no snapshot in common."""
+    copy = world.volumes.get((volume.volid, job.target))
+    if (
+        copy is not None
+        and not job.has_own_snapshot
+        and not {*copy.snapshots} & {*volume.snapshots}
+    ):
+        raise ApiError(f"No common base snapshot on volume(s) {volume.volid}")
 
 
 def refresh(world: World, volume: Volume, target: str) -> None:

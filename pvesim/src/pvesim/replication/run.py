@@ -106,6 +106,7 @@ def _step(
         _say(world, job, f"end replication job with error: {error}")
     else:
         job.last_sync, job.fail_count, job.error = job.last_try, 0, ""
+        job.has_own_snapshot = True
         _say(world, job, "end replication job")
     _unlock(world, job, guest, node)
     _run_next(world, node, iteration)
@@ -136,6 +137,7 @@ def _copy(world: World, job: Replication, guest: Guest) -> Worker:
     _check_target(world, job)
     new, old = (f"__replicate_{job.id}_{at}__" for at in (job.last_try, job.last_sync))
     for volume in wanted:
+        copies.check_base(world, job, volume)
         _say(world, job, f"create snapshot '{new}' on {volume.volid}")
     rate = job.options.get("rate", "")
     limit = f"{rate} MByte/s" if rate else "none"

@@ -1,0 +1,27 @@
+"""Describe the jobs with which PVE copies the disks of guests to other nodes."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+
+from qlop.model.ids import NodeName, VmId
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReplicationJob:
+    """A job that copies the local disks of a guest to the node ``target``.
+
+    ``synced_at`` is the start of its last successful run, by the clock of the cluster. It is None
+    if the job has never succeeded, or if the node of the guest did not answer.
+    """
+
+    id: str
+    vmid: VmId
+    target: NodeName
+    schedule: str
+    is_enabled: bool = True
+    synced_at: datetime | None = None
+
+
+ReplicationJobs = Mapping[VmId, tuple[ReplicationJob, ...]]
+"""The jobs of each guest that has some. Jobs that PVE is removing are left out."""

@@ -1,0 +1,26 @@
+"""Read the replication jobs of the cluster, or of a node with their state."""
+
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.replication import ReplicationJob
+from qlop.ports import Json
+from qlop.pve.parsers.payload import flag, instant, integer, name_in, reading_of, rows_of, text
+
+_SCHEDULE = "*/15"
+"""The default of PVE (``PVE/ReplicationConfig.pm``)."""
+
+
+@reading_of("replication jobs")
+def parse_replication(payload: Json) -> tuple[ReplicationJob, ...]:
+    """Return the jobs in a list, without those that are marked for removal."""
+    return tuple(
+        ReplicationJob(
+            id=name_in(row, "id"),
+            vmid=VmId(integer(row, "guest")),
+            target=NodeName(name_in(row, "target")),
+            schedule=text(row, "schedule", _SCHEDULE),
+            is_enabled=not flag(row, "disable"),
+            synced_at=instant(row, "last_sync") if integer(row, "last_sync") else None,
+        )
+        for row in rows_of(payload)
+        if not row.get("remove_job")
+    )
