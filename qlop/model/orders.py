@@ -151,7 +151,7 @@ class Acknowledge(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _ReplicaOrder(_Order):
+class ReplicaOrder(_Order):
     """Fields that all orders about a replica have."""
 
     service: ServiceName
@@ -159,26 +159,26 @@ class _ReplicaOrder(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Undelete(_ReplicaOrder):
+class Undelete(ReplicaOrder):
     """Keep a guest that was removed from the manifests, and start it again."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Adopt(_ReplicaOrder):
+class Adopt(ReplicaOrder):
     """Start to manage an existing guest, as this replica of a service."""
 
     vmid: VmId
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Release(_ReplicaOrder):
+class Release(ReplicaOrder):
     """Stop managing a guest, which stays unchanged. The opposite of ``Adopt``."""
 
     vmid: VmId
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Recreate(_ReplicaOrder):
+class Recreate(ReplicaOrder):
     """Create an empty guest, once, for a replica whose guest has run and is missing.
 
     The order applies to the disappearance at ``missing_since`` only. If the new guest
@@ -189,7 +189,7 @@ class Recreate(_ReplicaOrder):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Restore(_ReplicaOrder):
+class Restore(ReplicaOrder):
     """Restore a guest from the backup ``volume``, once.
 
     For a missing guest, ``missing_since`` is its disappearance. Otherwise ``replaces`` is the guest
@@ -208,7 +208,7 @@ class Restore(_ReplicaOrder):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class UndoRestore(_ReplicaOrder):
+class UndoRestore(ReplicaOrder):
     """Return from the restored guest ``vmid`` to ``previous``, the guest that it replaced."""
 
     vmid: VmId
@@ -220,7 +220,7 @@ class UndoRestore(_ReplicaOrder):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class MakeCopy(_ReplicaOrder):
+class MakeCopy(ReplicaOrder):
     """Restore the backup ``volume`` as a copy on the test network, and check it.
 
     A restore test deletes the copy after the checks. A test copy is kept until ``kept_until``.
@@ -235,7 +235,7 @@ class MakeCopy(_ReplicaOrder):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class DeleteCopy(_ReplicaOrder):
+class DeleteCopy(ReplicaOrder):
     """Delete the test copy of a guest before its time."""
 
 
@@ -247,7 +247,7 @@ class RunLoadTest(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Restart(_ReplicaOrder):
+class Restart(ReplicaOrder):
     """Restart the guest ``vmid`` once: shut it down and start it, or ``reset`` it."""
 
     vmid: VmId
@@ -255,7 +255,7 @@ class Restart(_ReplicaOrder):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Claim(_ReplicaOrder):
+class Claim(ReplicaOrder):
     """Restore the owner mark of a guest, so that it belongs to this replica again.
 
     The order applies to exactly one guest, by VMID and hardware id (``OwnerMark.hardware_id``).

@@ -26,6 +26,7 @@ from qlop.model.orders import (
     Release,
     Rename,
     RenameCluster,
+    ReplicaOrder,
     Restart,
     Restore,
     Revoke,
@@ -71,6 +72,11 @@ def subject_of(order: Order) -> str:
             return "cluster"
         case _ as never:
             assert_never(never)
+
+
+def names_of(order: Order) -> set[str]:
+    """Return the subject of an order, and its service. A single guest has the name of its service."""
+    return {subject_of(order), *([order.service] if isinstance(order, ReplicaOrder) else [])}
 
 
 def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each order

@@ -2,7 +2,9 @@
 
 from difflib import get_close_matches
 
+from qlop.model.guest_names import Named
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.render.formats.line import Line, Span, Tone, line
 
 NAMES_MAX = 10
 """More names than this are not listed."""
@@ -15,6 +17,11 @@ def known_names(given: PlanInput, plan: Plan) -> tuple[str, ...]:
             {*given.desired.services, *given.desired.guests, *plan.verdicts, *plan.object_verdicts}
         )
     )
+
+
+def note_lines(named: Named | None) -> list[Line]:
+    """Return the warning that an unmanaged guest has the name too. Empty if none has."""
+    return [line(Span(named.note, Tone.WARN))] if named is not None and named.note else []
 
 
 def hint(name: str, known: tuple[str, ...]) -> str:

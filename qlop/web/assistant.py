@@ -49,7 +49,10 @@ def answer(view: View, question: str, name: str) -> str:
     Raises:
         HTTPException: if the name is unknown, or the daemon has no data yet.
     """
-    lines = _QUESTIONS[question](view, name)
+    named = view.named(name) if name else None
+    lines = subject_names.note_lines(named) + _QUESTIONS[question](
+        view, named.name if named else ""
+    )
     if problem := health.why_not_ready(view):
         lines.insert(0, line(f"Warning: qlop is not ready, so this may be outdated: {problem}"))
     text = _LONG_WORD.sub(_HIDDEN, view.local(plain(lines)))

@@ -175,7 +175,10 @@ async def _form_in(request: web.Request) -> page_orders.Form:
 
 
 def _guest_in(view: View, query: Mapping[str, str]) -> SubjectStatus | None:
-    return view.status.guest_named(query.get("name", "")) if view.status is not None else None
+    status, name = view.status, query.get("name", "")
+    if status is None:
+        return None
+    return status.guest_named(name) or status.guest_named(view.named(name).name)
 
 
 def _overview(_: View, situation: Situation, query: Mapping[str, str]) -> Fields:

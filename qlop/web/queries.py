@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from aiohttp import web
 
 from qlop.model.active_orders import fold, in_force
+from qlop.model.guest_names import AmbiguousNameError
 from qlop.model.ids import ServiceName
 from qlop.ports import PortError
 from qlop.render import (
@@ -19,7 +20,6 @@ from qlop.render import (
 )
 from qlop.render.formats import line
 from qlop.render.formats.json_value import Plain, json_value
-from qlop.render.formats.line import Line
 from qlop.render.formats.time_zone import in_zone
 from qlop.render.load_tests import report as load_report
 from qlop.render.page import fleet
@@ -48,6 +48,7 @@ class Queries:
             web.get("/metrics", self._metrics),
             web.get("/status", self._status),
             web.get("/time-zone", self._time_zone),
+            web.get("/names/{name}", self._name),
             web.get("/backups", self._backups),
             web.get("/plan", self._plan),
             web.get("/explain/{name}", self._explain),
@@ -69,6 +70,13 @@ class Queries:
     async def _time_zone(self, request: web.Request) -> web.Response:
         zone = self.control.view().zone
         return document_answer(request, {"zone": zone}, [line.line(zone or "unknown")])
+
+    async def _name(self, request: web.Request) -> web.Response:
+        try:
+            found = self.control.view().named(request.match_info["name"])
+        except AmbiguousNameError as error:
+            return document_answer(request, {"error": str(error)}, [line.line(str(error))])
+        return document_answer(request, json_value(found), [line.line(found.name)])
 
     async def _healthz(self, _: web.Request) -> web.Response:
         return _verdict(health.why_not_alive(self.control.view()))
@@ -106,12 +114,13 @@ class Queries:
         view = self.control.view()
         if view.source is None or view.plan is None:
             return text_answer("no plan yet", 503)
-        name = request.match_info["name"]
+        named = view.named(request.match_info["name"])
+        name = named.name
         found = explain.explain(name, given=view.source, plan=view.plan, records=view.records())
         if not found:
             hint = subject_names.hint(name, subject_names.known_names(view.source, view.plan))
             return text_answer(f"no guest, service or VMID {line.printable(name)}; {hint}\n", 404)
-        lines: list[Line] = []
+        lines = subject_names.note_lines(named)
         for explanation in found:
             lines += [*explain.explanation_lines(explanation, now=view.now), line.line()]
         documents: list[Plain] = list(map(explain.explanation_document, found))
@@ -151,8 +160,9 @@ class Queries:
         return orders_answer(request, active, book=view.order_book())
 
     async def _history(self, request: web.Request) -> web.Response:
-        name = request.match_info.get("name")
-        view = self.control.view()
+        view, typed = self.control.view(), request.match_info.get("name")
+        named = view.named(typed) if typed is not None else None
+        name = named.name if named is not None else None
         actions = history.entries(view.records(), name)
         try:
             orders = view.orders()
@@ -160,7 +170,7 @@ class Queries:
             orders = ()
         entries = history.with_orders(actions, orders, name)
         documents: list[Plain] = [*history.history_document(entries)]
-        lines = history.history_lines(entries, now=view.now)
+        lines = subject_names.note_lines(named) + history.history_lines(entries, now=view.now)
         return document_answer(request, documents, lines)
 
     async def _commit(self, request: web.Request) -> web.Response:
@@ -173,7 +183,8 @@ class Queries:
         return document_answer(request, document, commit_report.report_lines(found))
 
     async def _load_test(self, request: web.Request) -> web.Response:
-        view, name = self.control.view(), ServiceName(request.match_info["name"])
+        view = self.control.view()
+        name = ServiceName(view.named(request.match_info["name"]).name)
         if view.source is None or view.plan is None:
             return text_answer("The daemon has made no plan yet. See `qlop status`.\n", 503)
         service = view.source.desired.services.get(name)

@@ -8,8 +8,10 @@ from functools import partial
 from aiohttp import web
 from pydantic import SecretStr
 
+from qlop.model.guest_names import AmbiguousNameError
 from qlop.ports import PortError
 from qlop.render.formats import line
+from qlop.render.formats.line import printable
 from qlop.settings.values import Address
 from qlop.web import (
     access,
@@ -140,6 +142,8 @@ def _guard(find_caller: page.FindCaller) -> Callable[..., Awaitable[web.StreamRe
                 response = await handler(request)
             except web.HTTPException as error:
                 response = error
+            except AmbiguousNameError as error:
+                response = text_answer(f"{printable(str(error))}\n", 409)
         response.headers.update(_HEADERS)
         if isinstance(response, web.HTTPException):
             raise response

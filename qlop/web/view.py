@@ -9,6 +9,7 @@ from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.dump_status import DumpRequest, DumpStatus, DumpTask
 from qlop.model.event import Event
 from qlop.model.fleet.report import FleetStatus
+from qlop.model.guest_names import Named, resolve
 from qlop.model.history.records import JournalRecord
 from qlop.model.local_time import with_local_times
 from qlop.model.observed.reading import Known, Unknown
@@ -57,6 +58,14 @@ class View:
     def zone(self) -> str | None:
         """Return the time zone of the site, None before valid manifests were read."""
         return self.status.zone if self.status and self.status.revision is not None else None
+
+    def named(self, text: str) -> Named:
+        """Return the guest or service that a person means.
+
+        Raises:
+            AmbiguousNameError: if the text fits several.
+        """
+        return resolve(text, self.source, self.plan)
 
     def local(self, text: str) -> str:
         """Return a message with its times in the time zone of the site."""

@@ -4,8 +4,8 @@ import contextlib
 import getpass
 import os
 import socket
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Annotated
@@ -14,7 +14,7 @@ import typer
 
 from qlop import paths
 from qlop.audit_trail.writer import Trail
-from qlop.cli.support import daemon_client, options, terminal, typed_time
+from qlop.cli.support import daemon_client, options, terminal, typed_name, typed_time
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.journal import order_json
 from qlop.journal.orderbook import SqliteOrderBook
@@ -208,6 +208,8 @@ class State:
     fuses: Sequence[Mapping[str, Plain]]
     windows: Sequence[Mapping[str, Plain]]
     """The cluster's named windows, and when they are open."""
+    name_of: Callable[[str], str] = str
+    """Returns the name in the manifests for a name that a person has typed."""
 
 
 def read_state(given: OrderOptions) -> State:
@@ -217,14 +219,17 @@ def read_state(given: OrderOptions) -> State:
         SettingsError: if no daemon runs and the settings are invalid.
         PortError: if no daemon runs and the cluster can't be read.
     """
-    answer = daemon_client.ask(options.socket_of(given.config, given.overrides), "status")
+    daemon = options.socket_of(given.config, given.overrides)
+    answer = daemon_client.ask(daemon, "status")
     if isinstance(answer, DaemonReply):
-        return parse_state(answer.document)
+        state = parse_state(answer.document)
+        return replace(state, name_of=lambda text: typed_name.by_daemon(daemon, text) or text)
     from qlop.cli.support import read_cluster
     from qlop.render.status import status_document
 
     result, _ = read_cluster.read(options.settings_of(given.config, given.overrides))
-    return parse_state(status_document(result.status))
+    state = parse_state(status_document(result.status))
+    return replace(state, name_of=lambda text: typed_name.found_in(result, text).name)
 
 
 def parse_state(document: Plain) -> State:

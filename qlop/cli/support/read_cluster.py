@@ -69,7 +69,15 @@ def read_complete(settings: Settings) -> tuple[PlanInput, ObserverCache]:
     Raises:
         CommandError: if the cluster could not be read completely, or the manifests have errors.
     """
-    result, cache = read(settings)
+    return complete(*read(settings))
+
+
+def complete(result: CycleResult, cache: ObserverCache) -> tuple[PlanInput, ObserverCache]:
+    """Return the state of the whole cluster in the result of ``read``.
+
+    Raises:
+        CommandError: if the cluster could not be read completely, or the manifests have errors.
+    """
     if problem := problem_of(result):
         raise CommandError(problem)
     assert result.source is not None, "problem_of has checked that the cluster was read"

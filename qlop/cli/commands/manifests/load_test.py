@@ -9,7 +9,7 @@ import typer
 from pydantic import BaseModel
 
 from qlop.cli.commands.state.status import show_reply
-from qlop.cli.support import daemon_client, options, order_options, terminal
+from qlop.cli.support import daemon_client, options, order_options, terminal, typed_name
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.cli.support.order_options import EndOptions, OrderOptions
 from qlop.cli.support.terminal import CommandError
@@ -47,6 +47,7 @@ def load_test(
     The daemon runs the test, and continues after Ctrl-C. The exit code is 0 only if the test has passed.
     """
     socket = options.socket_of(given.config, given.overrides)
+    name = typed_name.by_daemon(socket, name) or name
     reply, report = _ask(socket, name)
     if not last:
         order = RunLoadTest(

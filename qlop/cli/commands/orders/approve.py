@@ -69,7 +69,10 @@ def approve(
         since, until = _opening(state.windows, window)
     approvals = []
     for name in ids:
-        action = _waiting_action(state.awaiting_approval, name)
+        is_known = any(matches(request, name) for request in state.awaiting_approval)
+        action = _waiting_action(
+            state.awaiting_approval, name if is_known else state.name_of(name)
+        )
         head = order_options.head(given, default=APPROVED_FOR)
         head["at"], head["until"] = now, until
         approvals.append(Approve(**head, action=action, since=since))

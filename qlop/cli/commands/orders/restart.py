@@ -28,7 +28,8 @@ def restart(
 
     The order is valid for one restart, within ten minutes.
     """
-    running = order_options.read_state(given).running
+    state = order_options.read_state(given)
+    name, running = state.name_of(name), state.running
     if name not in running:
         raise CommandError(
             f"{name} is not a running guest that qlop manages",

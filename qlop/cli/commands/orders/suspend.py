@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, order_options
+from qlop.cli.support import options, order_options, typed_name
 from qlop.cli.support.order_options import EndOptions, OrderOptions, State
 from qlop.cli.support.terminal import CommandError
 from qlop.model.order_head import REVOKED_FOR
@@ -53,6 +53,8 @@ def suspend(
 def resume(which: Suspension = None, *, given: OrderOptions, as_json: options.Json = False) -> int:
     """End a suspension now. The name can be omitted if there is only one."""
     active = order_options.active_orders(given).suspensions
+    if which and not any(which in {order.id, order.scope.name} for order in active):
+        which = typed_name.if_possible(which, given.config, given.overrides)
     chosen = [order for order in active if which in {None, order.id, order.scope.name}]
     if not chosen or (which is None and len(chosen) > 1):
         raise CommandError(f"which suspension? {which or ''}".rstrip(), _in_force(active))
@@ -114,6 +116,7 @@ def scope_of(state: State, *, name: str | None, service: str | None, node: str |
     Raises:
         typer.BadParameter: unless they choose exactly one guest, service or node that exists.
     """
+    name, service = name and state.name_of(name), service and state.name_of(service)
     subject = parse_subject(name) if name is not None else None
     if subject is not None:
         name = subject.name if subject.kind is SubjectKind.GUEST else None

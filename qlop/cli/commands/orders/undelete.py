@@ -26,9 +26,10 @@ def undelete(
 
     This is valid for a week by default. Restore the manifests within that time.
     """
-    orphans = order_options.read_state(given).orphans
+    state = order_options.read_state(given)
+    orphans = state.orphans
     orders: list[Undelete] = []
-    for name in names:
+    for name in map(state.name_of, names):
         if name not in orphans:
             listed = ", ".join(sorted(orphans)) or "none"
             raise CommandError(

@@ -7,7 +7,7 @@ from typing import Annotated, TypeVar
 
 import typer
 
-from qlop.cli.support import options, order_options, read_cluster, terminal
+from qlop.cli.support import options, order_options, read_cluster, terminal, typed_name
 from qlop.cli.support.order_options import EndOptions, OrderOptions
 from qlop.cli.support.ownership import run_adoption
 from qlop.cli.support.ownership.run_adoption import MarkOrder
@@ -72,9 +72,11 @@ def adopt(
     if not names and not everything:
         raise typer.BadParameter("name the guests, or use --all")
     settings = options.settings_of(given.config, given.overrides)
-    source, cache = read_cluster.read_complete(settings)
+    seen, cache = read_cluster.read(settings)
+    source, _ = read_cluster.complete(seen, cache)
     previews = adopt_guest.adoption_previews(source)
-    chosen, unknown = choose(previews.values(), [] if everything else names or [])
+    names = [] if everything else _resolved(seen, previews.values(), names or [])
+    chosen, unknown = choose(previews.values(), names)
     if unknown:
         listed = ", ".join(previews) or "none"
         raise CommandError(
@@ -110,8 +112,10 @@ def release(
 ) -> int:
     """Stop managing guests. They keep running, unchanged."""
     settings = options.settings_of(given.config, given.overrides)
-    source, cache = read_cluster.read_complete(settings)
-    chosen, unknown = choose(managed_guests(source), names)
+    seen, cache = read_cluster.read(settings)
+    source, _ = read_cluster.complete(seen, cache)
+    managed = managed_guests(source)
+    chosen, unknown = choose(managed, _resolved(seen, managed, names))
     if unknown:
         raise CommandError(f"no managed guest has the name {', '.join(unknown)}")
     replaced = [f"{guest.name} ({guest.vmid})" for guest in chosen if guest.has_other_vmid]
@@ -176,6 +180,16 @@ def await_marks(
     waiting = [name for vmid, name in names.items() if vmid not in result.done]
     terminal.show_on_stderr(outcome_lines(verb[1], finished, waiting, result.last))
     return vmids - result.done
+
+
+def _resolved(seen: CycleResult, guests: Iterable[Guest], names: Sequence[str]) -> list[str]:
+    """Return ``names`` in the form that ``choose`` knows. A removed guest is known by its VMID."""
+    by_vmid: dict[VmId | None, str] = {guest.vmid: str(guest.vmid) for guest in guests}
+    found = (typed_name.found_in(seen, name) for name in names)
+    return [
+        typed if typed in by_vmid.values() else by_vmid.get(one.vmid, one.name)
+        for typed, one in zip(names, found, strict=True)
+    ]
 
 
 def choose(guests: Iterable[Guest], names: Sequence[str]) -> tuple[list[Guest], list[str]]:

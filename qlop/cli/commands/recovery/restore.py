@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, order_options, read_cluster, terminal
+from qlop.cli.support import options, order_options, read_cluster, terminal, typed_name
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.recovery import chosen_backup, restore_orders
 from qlop.cli.support.terminal import CommandError
@@ -66,7 +66,9 @@ def restore(
     """
     if swap and undo:
         raise typer.BadParameter("use --swap or --undo, not both")
-    settings, guest = options.settings_of(given.config, given.overrides), GuestName(name)
+    settings = options.settings_of(given.config, given.overrides)
+    name = typed_name.if_possible(name, given.config, given.overrides)
+    guest = GuestName(name)
     head = order_options.head(given, default=ORDERED_FOR)
     if undo:
         seen, _ = read_cluster.read(settings)

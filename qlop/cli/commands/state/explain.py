@@ -6,7 +6,7 @@ from typing import Annotated
 import typer
 
 from qlop.cli.commands.state.status import show_reply
-from qlop.cli.support import daemon_client, options, terminal
+from qlop.cli.support import daemon_client, options, terminal, typed_name
 from qlop.render.formats.line import line
 
 Name = Annotated[str, typer.Argument(help="A guest, a service, or a VMID.")]
@@ -40,6 +40,7 @@ def _explain_now(
     result, records = read_cluster.read_with_journal(options.settings_of(config, overrides))
     if result.plan is None or result.source is None:
         raise CommandError(result.status.stalled or "no plan could be made")
+    name = typed_name.found_in(result, name).name
     found = rendering.explain(name, given=result.source, plan=result.plan, records=records)
     if not found:
         known = subject_names.known_names(result.source, result.plan)

@@ -6,7 +6,7 @@ from typing import Annotated
 import typer
 
 from qlop.cli.commands.state.status import show_reply
-from qlop.cli.support import daemon_client, options, terminal
+from qlop.cli.support import daemon_client, options, terminal, typed_name
 
 Name = Annotated[
     str | None, typer.Argument(help="A guest or a service. [default: all]", show_default=False)
@@ -29,6 +29,7 @@ def history(
     from qlop.journal.orderbook import SqliteOrderBook
     from qlop.render import history as rendering
 
+    name = name and typed_name.if_possible(name, config, overrides)
     book = SqliteOrderBook(options.orders_of(config, overrides))
     actions = rendering.entries(sqlite.read(options.journal_of(config, overrides)), name)
     entries = rendering.with_orders(actions, book.records(), name)

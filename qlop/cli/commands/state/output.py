@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, terminal
+from qlop.cli.support import options, terminal, typed_name
 from qlop.cli.support.terminal import CommandError
 from qlop.journal import run_output
 from qlop.model.local_time import utc_seconds_text
@@ -23,6 +23,7 @@ def output(
     overrides: options.Overrides = None,
 ) -> int:
     """Show the output of a playbook, script or update in a guest, and list its other runs."""
+    guest = typed_name.if_possible(guest, config, overrides)
     folder = run_output.folder_of(options.journal_of(config, overrides)) / Path(guest).name
     try:
         files = run_output.listed(folder)

@@ -4,7 +4,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, terminal
+from qlop.cli.support import options, terminal, typed_name
 from qlop.cli.support.terminal import CommandError
 
 
@@ -33,6 +33,7 @@ def access(
     result, _ = read_cluster.read(settings)
     if (problem := problem_of(result)) or result.source is None:
         raise CommandError(problem)
+    name = typed_name.found_in(result, name).name
     status = next((one for one in result.status.access if one.service == name), None)
     if status is None:
         for one in result.status.objects:

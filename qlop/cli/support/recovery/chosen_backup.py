@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import read_cluster, terminal, typed_time
+from qlop.cli.support import read_cluster, terminal, typed_name, typed_time
 from qlop.cli.support.recovery import restore_orders
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
@@ -65,6 +65,7 @@ def guests_called(settings: Settings, name: str) -> tuple[CycleResult, list[Desi
         CommandError: if no manifest has this name, or the cluster could not be read.
     """
     seen, _ = read_cluster.read(settings)
+    name = typed_name.found_in(seen, name).name
     names = [GuestName(name)]
     if seen.source is not None and name not in seen.source.desired.guests:
         guests = seen.source.desired.guests.values()

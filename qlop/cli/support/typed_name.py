@@ -1,0 +1,67 @@
+"""Find the guests that the arguments of commands name. ``model/guest_names.py`` has the rules."""
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from qlop.cli.support import daemon_client, options, terminal
+from qlop.cli.support.daemon_client import DaemonReply
+from qlop.cli.support.terminal import CommandError
+
+if TYPE_CHECKING:
+    from qlop.controller.cycle import CycleResult
+    from qlop.model.guest_names import Named
+
+
+def found_in(seen: "CycleResult", text: str) -> "Named":
+    """Return the guest or service that ``text`` names in a cluster that was read.
+
+    Raises:
+        CommandError: if it fits several.
+    """
+    from qlop.model import guest_names
+
+    try:
+        found = guest_names.resolve(text, seen.source, seen.plan)
+    except guest_names.AmbiguousNameError as error:
+        raise CommandError(str(error)) from None
+    if found.note:
+        terminal.show_note(found.note)
+    return found
+
+
+def by_daemon(socket: Path, text: str) -> str | None:
+    """Return the name in the manifests for ``text``, None if no daemon runs.
+
+    Raises:
+        CommandError: if it fits several guests.
+    """
+    match daemon_client.ask(socket, "names", text):
+        case None:
+            return None
+        case DaemonReply(document={"error": str() as error}):
+            raise CommandError(error)
+        case DaemonReply(document={"name": str() as name, "note": str() as note}):
+            if note:
+                terminal.show_note(note)
+            return name
+        case _:
+            return text  # The request that follows reports why the daemon does not answer.
+
+
+def if_possible(text: str, config: Path | None, overrides: list[str] | None) -> str:
+    """Return the name in the manifests, for a command that also works without the cluster.
+
+    Raises:
+        CommandError: if it fits several guests.
+    """
+    if (name := by_daemon(options.socket_of(config, overrides), text)) is not None:
+        return name
+    from qlop.cli.settings.settings_file import SettingsError
+    from qlop.cli.support import read_cluster
+    from qlop.ports import PortError
+
+    try:
+        seen, _ = read_cluster.read(options.settings_of(config, overrides))
+    except (SettingsError, PortError):
+        return text
+    return found_in(seen, text).name

@@ -1,0 +1,125 @@
+"""Find the guest that a person means.
+
+A name in the manifests always means that guest or service. Any other text must fit exactly one
+guest: its VMID, or its name in PVE or in the manifests in any letter case.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from qlop.model.ids import ReplicaId, VmId
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.verdict import Hold, held_in
+from qlop.model.subject import SubjectKind, parse_subject
+
+
+class AmbiguousNameError(ValueError):
+    """A name fits several guests. The message lists them."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Named:
+    """What a name means. For an unmanaged guest or an unknown name, ``name`` is the typed text."""
+
+    name: str
+    vmid: VmId | None = None
+    note: str = ""
+    """Tells the person of an unmanaged guest with this name."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Candidate:
+    name: str
+    vmid: VmId | None = None
+    other_names: frozenset[str] = frozenset()
+    is_managed: bool = True
+    is_replaced: bool = False
+    """A replaced guest, or a copy. Both may have the name in PVE of the guest in use."""
+
+    def text(self) -> str:
+        if not self.is_managed:
+            return f"unmanaged guest {self.vmid} ({self.name})"
+        return self.name if self.vmid is None else f"{self.name} ({self.vmid})"
+
+
+def resolve(text: str, source: PlanInput | None, plan: Plan | None) -> Named:
+    """Return the guest or service that ``text`` names, also as part of ``KIND/NAME``.
+
+    Raises:
+        AmbiguousNameError: if it fits several.
+    """
+    if source is None or plan is None:
+        return Named(name=text)
+    subject = parse_subject(text)
+    if subject is None:
+        return _resolve(text, [*_candidates(source, plan)])
+    if subject.kind in {SubjectKind.NODE, SubjectKind.POOL}:
+        return Named(name=text)
+    first, slash, rest = subject.name.partition("/")
+    found = _resolve(first, [*_candidates(source, plan)])
+    return replace(found, name=f"{subject.kind.value}/{found.name}{slash}{rest}")
+
+
+def _resolve(text: str, candidates: Sequence[_Candidate]) -> Named:
+    folded = text.casefold()
+    fitting = [
+        one for one in candidates if folded in map(str.casefold, (one.name, *one.other_names))
+    ]
+    if exact := [one for one in fitting if one.is_managed and one.name == text]:
+        others = ", ".join(one.text() for one in fitting if not one.is_managed)
+        note = f"{text} is the name in the manifests. It does not mean the {others}."
+        return Named(name=text, vmid=exact[0].vmid, note=note if others else "")
+    in_use = [one for one in fitting if not one.is_replaced]
+    by_vmid = [one for one in candidates if str(one.vmid) == text]
+    match by_vmid or (in_use if any(one.is_managed for one in in_use) else fitting):
+        case []:
+            return Named(name=text)
+        case [one] if one.is_managed:
+            return Named(name=one.name, vmid=one.vmid)
+        case [one]:
+            name = text if by_vmid else one.name
+            return Named(name=name, note=f"qlop does not manage guest {one.vmid} ({one.name}).")
+        case several:
+            listed = ", ".join(one.text() for one in several)
+            raise AmbiguousNameError(
+                f"{text} fits several guests: {listed}. Write the name in the manifests, or the VMID."
+            )
+
+
+def _candidates(source: PlanInput, plan: Plan) -> Iterator[_Candidate]:
+    """Yield all guests, and the services that are not called like their guest."""
+    unmanaged = {one.vmid for one in plan.unmanaged}
+    replicas = {(want.service, want.index) for want in source.desired.guests.values()}
+    taken: set[VmId | None] = set()
+    for name in sorted({*plan.verdicts, *source.desired.guests}):
+        want, verdict = source.desired.guests.get(name), plan.verdicts.get(name)
+        vmid = verdict.vmid if verdict is not None else None
+        held = held_in(verdict.verdict) if verdict is not None else None
+        names = set[object]()
+        if want is not None:
+            names = {want.options.get("name"), want.options.get("hostname")}
+            names.add(f"{want.service}-{want.index}")
+            if gone := source.history.vanished.get((want.service, want.index)):
+                # Another guest may have the VMID of a missing one.
+                vmid = None if gone.guest.vmid in source.observed.guests else gone.guest.vmid
+        if vmid in unmanaged and not (held is not None and held.reason is Hold.ADOPTION):
+            vmid = None
+        guest = source.observed.guests.get(vmid) if vmid is not None else None
+        if guest is not None:
+            names.add(guest.name)
+        is_replaced = want is None and ("@" in name or _replica_of(guest) in replicas)
+        taken.add(vmid)
+        known = frozenset(one for one in names if one and isinstance(one, str))
+        yield _Candidate(name=name, vmid=vmid, other_names=known, is_replaced=is_replaced)
+    for service in sorted(source.desired.services.keys() - source.desired.guests.keys()):
+        yield _Candidate(name=service)
+    for vmid, guest in sorted(source.observed.guests.items()):
+        if vmid not in taken:
+            yield _Candidate(name=guest.name, vmid=vmid, is_managed=False)
+
+
+def _replica_of(guest: ObservedGuest | None) -> ReplicaId | None:
+    mark = guest.config.value.mark if guest and isinstance(guest.config, Known) else None
+    return (mark.service, mark.index) if mark is not None else None
