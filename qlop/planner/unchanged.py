@@ -55,6 +55,7 @@ def _is_same(before: Observed, now: Observed) -> bool:
         and now.guest_runs == before.guest_runs
         and now.pruned == before.pruned
         and now.replication == before.replication
+        and now.token_rights == before.token_rights
         and now.load_balancers == before.load_balancers
         and now.backup_contents == before.backup_contents
         and _objects(now) == _objects(before)

@@ -85,6 +85,7 @@ def every_call() -> Iterator[PveCall]:
     yield read_calls.user_tasks(NODE, "qlop@pve!daemon")
     yield from _firewall_calls()
     yield read_calls.node_bridges(NODE)
+    yield read_calls.backup_size(NODE, "nas:backup/vzdump-qemu-110-2026_03_02-01_00_00.vma.zst")
     yield read_calls.replication_jobs()
     yield read_calls.replication_states(NODE)
     yield object_calls.listing(SubjectKind.POOL)

@@ -22,6 +22,7 @@ from qlop.controller.cycle import CycleResult
 from qlop.journal import compact
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import JournalRecord
+from qlop.model.ids import GuestName
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.orders import Adopt, Claim, Drain, Rename, RenameCluster
 from qlop.model.plan.verdict import Held
@@ -103,6 +104,7 @@ class StoryRun:
             "sim": self._sim,
             "try": self._try,
             "hand": self._hand,
+            "as_root": self._as_root,
             "write": self._write,
             "replace": self._replace,
             "delete": self._delete,
@@ -279,6 +281,19 @@ class StoryRun:
             self._invariants.broken.append(
                 f"a change by hand was refused: {call_text(call)}: {error}"
             )
+
+    async def _as_root(self, name: str) -> None:
+        """Run the command for root that the hold of a guest shows."""
+        assert self._last is not None
+        assert self._last.plan is not None
+        verdict = self._last.plan.verdicts[GuestName(name)].verdict
+        assert isinstance(verdict, Held), f"{name} is not held"
+        found = re.search(r"as root on (\S+): `(.+)`", verdict.remedy)
+        assert found is not None, f"no command for root in: {verdict.remedy}"
+        for position, command in enumerate(found[2].split(" && ")):
+            await asyncio.sleep(60 if position else 0)  # qlop sees the state between two commands.
+            self._script.line("> root", command)
+            await self._sim(f"root {found[1]} {command}")
 
     async def _write(self, texts: dict[str, str]) -> None:
         for path, text in texts.items():

@@ -21,6 +21,7 @@ STEPS = frozenset(
     {
         "sim",
         "hand",
+        "as_root",
         "write",
         "replace",
         "delete",

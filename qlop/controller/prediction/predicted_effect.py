@@ -366,13 +366,17 @@ def _restored(observed: Observed, action: RestoreGuest) -> ObservedGuest | None:
         return None
     raw = _raw(action.kind, content.value.config)
     for slot, disk in content.value.config.disks.items():
-        if content.value.kind is GuestKind.VM and slot in content.value.left_out:
+        if (content.value.kind is GuestKind.VM and slot in content.value.left_out) or (
+            content.value.kind is GuestKind.CONTAINER and disk.storage is None
+        ):
             del raw[slot]
         elif disk.storage is not None and not disk.is_cdrom:
             storage = action.storage or disk.storage
             volume = f"{storage}:vm-{action.vmid}-{_volume_tail(slot, disk.volume)}"
             raw[slot] = disk_text(volume, disk.size_bytes, disk.properties)
-    return _new_guest(action, action.node, None, raw | dict(action.params))
+    raw.pop("lxc", None)
+    given = _allocated(action.kind, action.vmid, action.params, None)
+    return _new_guest(action, action.node, None, raw | given)
 
 
 def _new_guest(

@@ -20,6 +20,7 @@ from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.node_offers import Site
 from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.replication import ReplicationJobs
+from qlop.model.observed.token_rights import TokenRights
 from qlop.model.observed.usage import Usage
 from qlop.model.observed.verification import Verification
 from qlop.model.observed.vmid_uses import VmidUses
@@ -150,6 +151,8 @@ class BackupContent:
     kind: GuestKind
     config: GuestConfig
     node: NodeName | None = None
+    data_bytes: int = 0
+    """The disks in the backup have at least this much data. 0 if unknown."""
 
     @property
     def left_out(self) -> tuple[str, ...]:
@@ -231,6 +234,8 @@ class Observed:
     """The backups that PVE would delete, for each question that was asked."""
     replication: Known[ReplicationJobs] | Unknown | None = None
     """The replication jobs of all guests. None if not read."""
+    token_rights: TokenRights | None = None
+    """None if not read, or unreadable."""
 
     def is_online(self, name: NodeName) -> bool:
         """Return whether a node exists and is online."""

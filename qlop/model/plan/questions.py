@@ -57,6 +57,8 @@ class Questions:
     """Read which backups PVE would delete."""
     replication: bool = False
     """Read the replication jobs of all guests."""
+    token_rights: bool = False
+    """Read the privileges of the API token."""
 
     def joined(self, other: "Questions") -> "Questions":
         """Return the questions of both."""
@@ -81,6 +83,7 @@ class Questions:
             archives=self.archives or other.archives,
             previews=self.previews | other.previews,
             replication=self.replication or other.replication,
+            token_rights=self.token_rights or other.token_rights,
         )
 
     def is_answered_by(self, other: "Questions") -> bool:
@@ -106,6 +109,7 @@ class Questions:
             and self.archives <= other.archives
             and self.previews <= other.previews
             and self.replication <= other.replication
+            and self.token_rights <= other.token_rights
         )
 
 

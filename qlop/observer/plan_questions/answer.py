@@ -20,6 +20,7 @@ from qlop.observer.plan_questions.migrations import MigrationReader
 from qlop.observer.plan_questions.node_limits import NodeLimitReader
 from qlop.observer.plan_questions.node_offers import SiteReader
 from qlop.observer.plan_questions.replication import ReplicationReader
+from qlop.observer.plan_questions.token_rights import TokenRightsReader
 from qlop.observer.plan_questions.vmid_uses import VmidUseReader
 from qlop.ports import GuestLogins, PveApi
 from qlop.pve.software.run_records import RunReader
@@ -43,6 +44,7 @@ class AnswerReader:
         self._backup_contents = BackupContentReader(api)
         self._guest_files = GuestFileReader(api)
         self._replication = ReplicationReader(api)
+        self._token_rights = TokenRightsReader(api)
 
     def forget_files(self, vmid: VmId) -> None:
         """Read the files of a guest again in the next observation."""
@@ -100,6 +102,7 @@ class AnswerReader:
         await self.balancers.read_due(now, asked.load_balancers)
         await self._migrations.read_balancer(wanted=asked.balancer)
         await self._replication.read_due(now, online, wanted=asked.replication)
+        await self._token_rights.read_due(now, wanted=asked.token_rights)
         if asked.node_limits:
             await self._node_limits.read_due(now, overview)
         if asked.past_of:
@@ -128,4 +131,5 @@ class AnswerReader:
             pruned=self._archives.pruned,
             backup_contents=self._backup_contents.found,
             replication=self._replication.found,
+            token_rights=self._token_rights.found,
         )

@@ -54,8 +54,17 @@ class BackupContentReader:
             parse = partial(parse_backup_content.parse_backup_config, kind)
             reading = await api_reads.ask(self._api, call, parse, TIMEOUT_S)
             if isinstance(reading, Known):
-                node = None if store.shared else store.node
-                return Known(BackupContent(kind=kind, config=reading.value, node=node))
+                call = read_calls.backup_size(store.node, volume)
+                size = await api_reads.ask(
+                    self._api, call, parse_backup_content.parse_data_bytes, TIMEOUT_S
+                )
+                content = BackupContent(
+                    kind=kind,
+                    config=reading.value,
+                    node=None if store.shared else store.node,
+                    data_bytes=size.value if isinstance(size, Known) else 0,
+                )
+                return Known(content)
             if isinstance(reading, Unknown):
                 reasons.append(reading.reason)
         return Unknown("; ".join(reasons) or f"no node has the storage {storage}")

@@ -9,6 +9,7 @@ from qlop.model.ids import NodeName, PoolId, ServiceName, StorageId
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.node_offers import Site
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.observed.token_rights import TokenRights
 from qlop.model.plan.questions import Questions
 from qlop.model.subject import SubjectKind
 from qlop.planner.ownership.ownership import Ownership
@@ -42,6 +43,7 @@ class Capacity:
         self.was_used = False
         """Whether the plan depends on free memory or space."""
         self._needs_site = False
+        self._needs_rights = False
         self._files: set[str] = set()
         self._services: defaultdict[NodeName, Counter[ServiceName]] = defaultdict(Counter)
         self._apart = _apart(desired)
@@ -71,9 +73,16 @@ class Capacity:
             self._files.add(file)
         return self._observed.site
 
+    def token_rights(self) -> TokenRights | None:
+        """Return the privileges of the token, None if they were not read. They are then read."""
+        self._needs_rights = True
+        return self._observed.token_rights
+
     def questions(self) -> Questions:
         """Return what must be read before the plan is carried out."""
-        return Questions(site=self._needs_site, files=frozenset(self._files))
+        return Questions(
+            site=self._needs_site, files=frozenset(self._files), token_rights=self._needs_rights
+        )
 
     def add_guest(self, node: NodeName, service: ServiceName, memory_bytes: int) -> None:
         """Reserve the memory of a guest that will be on ``node``."""

@@ -6,8 +6,10 @@ from dataclasses import dataclass, field
 
 from qlop.model.guest.device import is_cloud_init_drive, is_local_path, nic_text
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue
+from qlop.model.guest.option import base_of
 from qlop.model.ids import VmId
 from qlop.model.observed.state import GuestConfig
+from qlop.planner.creation import root_restore
 
 _DEVICES = re.compile(r"(?:hostpci|usb|virtiofs|parallel|dev)\d+")
 """Devices and directories of the node, which the original may be using."""
@@ -31,6 +33,7 @@ class Closing:
     set: Mapping[str, str] = field(default_factory=dict)
     delete: tuple[str, ...] = ()
     refusal: str = ""
+    remedy: str = ""
 
 
 def closed_nic(kind: GuestKind, nic: Nic, mac: str, bridge: str) -> str:
@@ -41,9 +44,12 @@ def closed_nic(kind: GuestKind, nic: Nic, mac: str, bridge: str) -> str:
 
 def closing(kind: GuestKind, vmid: VmId, have: GuestConfig, bridge: str) -> Closing:
     """Return the write that still separates a copy from everything else, before it may start."""
-    for key in _ROOT_ONLY:
-        if have.options.get(key):
-            return Closing(refusal=f"the backup contains {key}, which only root can remove")
+    if keys := sorted(key for key, value in have.options.items() if _needs_root(key, value)):
+        tool = "qm" if kind is GuestKind.VM else "pct"
+        return Closing(
+            refusal=f"the backup contains {', '.join(keys)}, which only root can remove",
+            remedy=f"As root on its node: `{tool} set {vmid} --delete {','.join(keys)}`.",
+        )
     written = {
         slot: closed_nic(kind, nic, nic.mac, bridge)
         for slot, nic in have.nics.items()
@@ -59,6 +65,14 @@ def uses_node(key: str, value: OptionValue) -> bool:
     """Return whether an option gives a guest a device, a directory or a program of its node."""
     is_node_port = _NODE_SERIAL.fullmatch(key) is not None and value != "socket"
     return is_node_port or key in _ROOT_ONLY or _DEVICES.fullmatch(key) is not None
+
+
+def _needs_root(key: str, value: OptionValue) -> bool:
+    """Return whether a copy must lose an option, and a token can't delete it."""
+    is_mapped = base_of(key) in {"hostpci", "usb", "virtiofs"}
+    if is_mapped:
+        return root_restore.is_raw_device(key, value)
+    return bool(value) and uses_node(key, value)
 
 
 def _is_closed(kind: GuestKind, nic: Nic, bridge: str) -> bool:

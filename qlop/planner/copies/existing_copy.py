@@ -14,7 +14,7 @@ from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.history.restore_tests import CopyChecked, CopyRun, TestResult
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.local_time import utc_text
-from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.orders import DeleteCopy as DeletionOrder
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
@@ -23,6 +23,7 @@ from qlop.planner.builder.proposal import Proposal, precondition_of
 from qlop.planner.config.config_diff import change_of
 from qlop.planner.copies import closed, recoveries, restore_copy, result, try_commit
 from qlop.planner.copies.wanted import WantedCopy
+from qlop.planner.creation import root_restore
 from qlop.planner.ownership import addresses
 from qlop.planner.ownership.ownership import config_of, mark_of
 from qlop.planner.preconditions import availability
@@ -71,12 +72,12 @@ def next_step(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
         return Proposal(held=NO_NETWORK)
     have = config_of(guest)
     change = closed.closing(guest.kind, guest.vmid, have, network.bridge)
+    if change != closed.Closing() and guest.power is not Power.STOPPED:
+        why = "it is running and no longer separated from other guests"
+        return Proposal(steps=(_removal(copy, why),))
     if change.refusal:
-        return _judged(builder, copy, TestResult.NOT_VERIFIED, change.refusal)
+        return _judged(builder, copy, TestResult.NOT_VERIFIED, change.refusal, change.remedy)
     if change.set or change.delete:
-        if guest.power is not Power.STOPPED:
-            why = "it is running and no longer separated from other guests"
-            return Proposal(steps=(_removal(copy, why),))
         return Proposal(steps=(_closing(copy, change),))
     runner = restore_copy.runner_of(builder, network)
     if isinstance(runner, Held):
@@ -158,7 +159,10 @@ def _checked(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
     end = _end_of_boot(builder, started)
     message = health.message if health is not None else "it was not checked yet"
     if end <= builder.source.now:
-        return _judged(builder, copy, result.without_success(health), message)
+        if lacking := _lacking(builder, copy):
+            message += f", but a copy lacks a part of the guest ({lacking})"
+        found = TestResult.NOT_VERIFIED if lacking else result.without_success(health)
+        return _judged(builder, copy, found, message)
     builder.replan_at(end)
     return Proposal(
         held=Held(
@@ -170,11 +174,22 @@ def _checked(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
     )
 
 
+def _lacking(builder: PlanBuilder, copy: ExistingCopy) -> str:
+    """Return what the original gets from its node. Without it, a good backup may fail a check."""
+    original = builder.ownership.owned.get((original_service(copy.replica[0]), copy.replica[1]))
+    if original is None:
+        return ""
+    content = BackupContent(kind=original.kind, config=config_of(original))
+    return "; ".join(root_restore.dropped(content))
+
+
 def _end_of_boot(builder: PlanBuilder, started: datetime | None) -> datetime:
     return (started or builder.source.now) + BOOT_MAX
 
 
-def _judged(builder: PlanBuilder, copy: ExistingCopy, found: TestResult, message: str) -> Proposal:
+def _judged(
+    builder: PlanBuilder, copy: ExistingCopy, found: TestResult, message: str, remedy: str = ""
+) -> Proposal:
     """Note the result of the checks once. The next plan continues with it."""
     if copy.run is None or copy.run.checked is None:
         builder.journal_notes.append(
@@ -191,7 +206,9 @@ def _judged(builder: PlanBuilder, copy: ExistingCopy, found: TestResult, message
     if found is TestResult.PASSED:
         return Proposal(note="a copy on the test network; its checks succeeded")
     return Proposal(
-        held=Held(reason=Hold.VERIFYING, message=f"The copy does not work: {message}.")
+        held=Held(
+            reason=Hold.VERIFYING, message=f"The copy does not work: {message}.", remedy=remedy
+        )
     )
 
 

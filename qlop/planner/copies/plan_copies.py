@@ -115,7 +115,7 @@ def _missing(
     step = restore_copy.restore(builder, wanted, network)
     if not isinstance(step, Held):
         return Proposal(steps=(step,))
-    if result.is_overdue(builder, wanted):
+    if step.reason is Hold.DENIED or result.is_overdue(builder, wanted):
         result.note_unable(builder, wanted, TestResult.NOT_VERIFIED, step.message)
     return Proposal(held=step)
 

@@ -22,7 +22,7 @@ from qlop.planner.builder.capacity import queue_of, storage_on
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.copies import closed
 from qlop.planner.copies.wanted import WantedCopy
-from qlop.planner.creation import backup_content
+from qlop.planner.creation import backup_content, restored_disks, root_restore
 from qlop.planner.existence import interrupted_creation
 
 TAG = "qlop-copy"
@@ -54,6 +54,13 @@ def restore(
             reason=Hold.IDENTITY_MISMATCH,
             message="The container has no network interface, so a copy would have no hardware id.",
             remedy="Restore it by hand to test its backup.",
+        )
+    if why := root_restore.refused(content, builder.capacity.token_rights):
+        return Held(
+            reason=Hold.DENIED,
+            message=f"No copy is made, because only root can restore this backup: {'; '.join(why)}.",
+            remedy="Give the token what it lacks. For a device of the node, use a resource mapping"
+            " of PVE, and make a new backup. Or restore the backup by hand to test it.",
         )
     held = _capacity_hold(builder, runner, content, network)
     if held is not None:
@@ -125,9 +132,18 @@ def _capacity_hold(
             message=f"The backup is on {content.node}, and copies run on {runner.node}.",
             remedy="Write backups to a shared storage.",
         )
-    disks = [disk for disk in content.config.disks.values() if not disk.is_cdrom]
-    needed = sum(disk.size_bytes or 0 for disk in disks if disk.storage is not None)
-    return room_hold(builder, runner.node, network, needed, _memory(content))
+    observed = builder.source.observed
+    storage = storage_on(observed, network.storage, runner.node)
+    kind = "images" if content.kind is GuestKind.VM else "rootdir"
+    if storage is not None and kind not in storage.content:
+        return Held(
+            reason=Hold.NO_STORAGE,
+            message=f"Storage {network.storage} (testNetwork.storage) does not allow {kind}.",
+            remedy=f"Add the content type {kind} to it in PVE, or choose another storage.",
+        )
+    layout = restored_disks.layout(content, network.storage)
+    needed = restored_disks.bytes_needed(observed, layout, runner.node)
+    return room_hold(builder, runner.node, network, sum(needed.values()), _memory(content))
 
 
 def room_hold(
@@ -225,6 +241,7 @@ def _action(
         "protection": "0",
         "tags": TAG,
         **networks,
+        **restored_disks.layout(content, network.storage).mounts,
     }
     if is_vm:
         params["smbios1"] = _smbios(content, uuid)

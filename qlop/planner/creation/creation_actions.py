@@ -48,7 +48,7 @@ from qlop.planner.config import (
     password,
     root_only,
 )
-from qlop.planner.creation import restored_options
+from qlop.planner.creation import restored_disks, restored_options, root_restore
 from qlop.planner.placement import choose_node, find_template
 
 
@@ -67,6 +67,8 @@ class CreationRequest:
     """Why the guest is created; empty if it is simply missing."""
     over_remains: bool = False
     """The VMID has the empty VM of an interrupted restore."""
+    last_node: NodeName | None = None
+    """Where a missing guest was last seen."""
 
 
 def propose_creation(request: CreationRequest, node: NodeName) -> Proposal:
@@ -92,9 +94,12 @@ def refusal(request: CreationRequest, node: NodeName) -> choose_node.Refusal:
         if isinstance(found, str):
             return Hold.NO_TEMPLATE, found
     if isinstance(guest.source, BackupSource):
-        elsewhere = _restored(request, guest.source).content.node
-        if elsewhere not in {None, node}:
-            return Hold.NO_TEMPLATE, f"does not have the backup, which is on {elsewhere}"
+        content = _restored(request, guest.source).content
+        if content.node not in {None, node}:
+            return Hold.NO_TEMPLATE, f"does not have the backup, which is on {content.node}"
+        home = _node_with_devices(request, guest.source)
+        if home not in {None, node}:
+            return Hold.NO_NODE, f"does not have its devices and directories, which are on {home}"
     missing = node_check.file_refusal(guest, node, request.capacity) or node_check.refusal(
         guest, node, request.capacity
     )
@@ -112,6 +117,18 @@ def refusal(request: CreationRequest, node: NodeName) -> choose_node.Refusal:
                 f"has {free / GIB:.1f}GiB left on {name}, {needed / GIB:.1f}GiB are needed",
             )
     return None
+
+
+def _node_with_devices(request: CreationRequest, source: BackupSource) -> NodeName | None:
+    """Return the node whose devices or directories a restored guest uses, if it is available."""
+    content = _restored(request, source).content
+    replaced = request.observed.guests.get(source.replaces) if source.replaces else None
+    home = replaced.node if replaced is not None else request.last_node
+    if home is None or content.node not in {None, home} or not root_restore.is_tied(content):
+        return None
+    is_allowed = choose_node.is_allowed(request.guest, home)
+    is_usable = not choose_node.unavailable(home, request.observed, request.capacity)
+    return home if is_allowed and is_usable else None
 
 
 def memory_needed(guest: DesiredGuest) -> int:
@@ -224,6 +241,7 @@ def _clone(request: CreationRequest, node: NodeName, source: CloneSource) -> Pro
 
 def _restore(request: CreationRequest, node: NodeName, source: BackupSource) -> Proposal:
     restored = _restored(request, source)
+    layout = restored_disks.layout(restored.content, source.storage, request.guest.disks)
     description = {"description": _description(request)}
     action = RestoreGuest(
         subject=request.guest.name,
@@ -231,11 +249,14 @@ def _restore(request: CreationRequest, node: NodeName, source: BackupSource) -> 
         kind=request.guest.kind,
         node=node,
         volume=source.volume,
-        params={**restored_options.options(restored), **description},
-        storage=source.storage or restored_options.container_storage(restored.content),
+        params={**restored_options.options(restored), **layout.mounts, **description},
+        storage=layout.storage,
         over_remains=request.over_remains,
     )
-    storages = restored_options.bytes_needed(request.observed, source, restored.content, node)
+    held = root_restore.hold(action, restored, request.observed, request.capacity.token_rights)
+    if held is not None:
+        return Proposal(held=held)
+    storages = set(layout.targets.values())
     return _with_following(
         request, node, action, storages=storages, following=(), have=restored.content.config
     )
@@ -377,7 +398,9 @@ def _bytes_needed(request: CreationRequest, node: NodeName) -> Mapping[StorageId
     guest, source = request.guest, request.guest.source
     if isinstance(source, BackupSource):
         content = _restored(request, source).content
-        return restored_options.bytes_needed(request.observed, source, content, node)
+        layout = restored_disks.layout(content, source.storage, guest.disks)
+        before = (request.last_node or node) if source.identity is Identity.SAME else None
+        return restored_disks.bytes_needed(request.observed, layout, node, returns_from=before)
     needed: Counter[StorageId] = Counter()
     cloned_slots: frozenset[str] = frozenset()
     if isinstance(source, CloneSource):

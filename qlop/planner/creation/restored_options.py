@@ -1,20 +1,18 @@
-"""Return the options and the space that a guest needs when it is restored from a backup.
+"""Return the options that a guest needs when it is restored from a backup.
 
 PVE writes these options in place of those in the backup, before the guest can start.
 """
 
-from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from qlop.model.desired.state import BackupSource, DesiredGuest, Identity
+from qlop.model.desired.state import DesiredGuest, Identity
 from qlop.model.guest.device import nic_text
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import render_properties
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID, derived_mac, derived_uuid
-from qlop.model.ids import ClusterName, NodeName, StorageId, VmId
-from qlop.model.observed.state import BackupContent, Observed
-from qlop.planner.builder.capacity import THIN_PLUGINS, storage_on
+from qlop.model.ids import ClusterName, VmId
+from qlop.model.observed.state import BackupContent
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,39 +57,6 @@ def options(restored: RestoredGuest) -> Mapping[str, str]:
         found[key] = str(restored.guest.options.get(key, restored.guest.name))
         found |= _networks(restored)
     return found
-
-
-def container_storage(content: BackupContent) -> StorageId | None:
-    """Return the storage of a container's root disk, None for a VM.
-
-    PVE restores a container to ``local`` if the call names no storage (``create_vm`` in
-    PVE/API2/LXC.pm).
-    """
-    root = content.config.disks.get("rootfs")
-    return root.storage if root is not None else None
-
-
-def bytes_needed(
-    observed: Observed, source: BackupSource, content: BackupContent, node: NodeName
-) -> Mapping[StorageId, int]:
-    """Return the space that a restore needs on each storage.
-
-    A missing guest had its data on the same storage before. So for this guest, a storage that
-    allocates space only for data counts as large enough.
-    """
-    needed: Counter[StorageId] = Counter()
-    common = source.storage or container_storage(content)
-    for slot, disk in content.config.disks.items():
-        storage = common or disk.storage
-        if disk.is_cdrom or disk.storage is None or storage is None:
-            continue
-        if content.kind is GuestKind.VM and slot in content.left_out:
-            continue
-        seen = storage_on(observed, storage, node)
-        is_thin = seen is not None and seen.plugin in THIN_PLUGINS
-        fits = source.identity is Identity.SAME and is_thin
-        needed[storage] += 0 if fits else (disk.size_bytes or 0)
-    return needed
 
 
 def _uuid(restored: RestoredGuest) -> str:

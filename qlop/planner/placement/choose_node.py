@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 
-from qlop.model.desired.state import DesiredCluster, DesiredGuest
+from qlop.model.desired.state import BackupSource, DesiredCluster, DesiredGuest, Identity
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import Observed
 from qlop.model.plan.verdict import Held, Hold
@@ -140,7 +140,21 @@ def _held(guest: DesiredGuest, refusals: dict[NodeName, tuple[Hold, str]]) -> He
     return Held(
         reason=reason,
         message=f"No node can run {guest.name}: {detail or 'no node is allowed'}.",
-        remedy=_REMEDIES[reason],
+        remedy=_remedy(guest, reason),
+    )
+
+
+def _remedy(guest: DesiredGuest, reason: Hold) -> str:
+    source = guest.source
+    if not isinstance(source, BackupSource) or reason not in {Hold.NO_CAPACITY, Hold.NO_STORAGE}:
+        return _REMEDIES[reason]
+    if source.identity is Identity.NEW:
+        return f"{_REMEDIES[reason]} source.backup.storage chooses the storage for all disks."
+    by_hand = " If you know that its data fits, restore the guest in PVE with the same VMID."
+    is_estimate = source.identity is Identity.SAME and reason is Hold.NO_CAPACITY
+    return (
+        "Free resources or bring the storage back. To put all disks on another storage, repeat"
+        f" `qlop restore` with `--storage STORAGE`.{by_hand if is_estimate else ''}"
     )
 
 

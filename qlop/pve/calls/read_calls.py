@@ -200,6 +200,12 @@ def replication_states(node: NodeName) -> PveCall:
     return _read("/nodes/{node}/replication", {"node": node})
 
 
+def backup_size(node: NodeName, volume: str) -> PveCall:
+    """Read the size and the format of a backup."""
+    at = {"node": node, "storage": volume.partition(":")[0], "volume": volume}
+    return _read("/nodes/{node}/storage/{storage}/content/{volume}", at)
+
+
 def backup_config(node: NodeName, volume: str) -> PveCall:
     """Read the guest configuration in a backup."""
     return _read("/nodes/{node}/vzdump/extractconfig", {"node": node}, volume=volume)

@@ -19,6 +19,13 @@ def disk(slot: str, volume: str, **properties: str) -> Disk:
     )
 
 
+def only_root(key: str) -> Closing:
+    return Closing(
+        refusal=f"the backup contains {key}, which only root can remove",
+        remedy=f"As root on its node: `qm set {VMID} --delete {key}`.",
+    )
+
+
 @pytest.mark.parametrize(
     ("have", "expected"),
     [
@@ -36,13 +43,20 @@ def disk(slot: str, volume: str, **properties: str) -> Disk:
             id="vlan-hides-it-from-the-runner",
         ),
         pytest.param(
-            b.config(disks=[OWN], options={"hostpci0": "0000:01:00.0", "usb1": "host=1-2"}),
+            b.config(
+                disks=[OWN], options={"hostpci0": {"mapping": "gpu"}, "usb1": {"host": "spice"}}
+            ),
             Closing(delete=("hostpci0", "usb1")),
-            id="devices-of-the-node",
+            id="mapped-devices",
+        ),
+        pytest.param(
+            b.config(disks=[OWN], options={"usb1": {"host": "1-2"}}),
+            only_root("usb1"),
+            id="device-of-the-node",
         ),
         pytest.param(
             b.config(disks=[OWN], options={"serial0": "socket", "serial1": "/dev/ttyS0"}),
-            Closing(delete=("serial1",)),
+            only_root("serial1"),
             id="serial-port-of-the-node",
         ),
         pytest.param(
@@ -67,7 +81,7 @@ def disk(slot: str, volume: str, **properties: str) -> Disk:
         ),
         pytest.param(
             b.config(disks=[OWN], options={"hookscript": "local:snippets/x.pl"}),
-            Closing(refusal="the backup contains hookscript, which only root can remove"),
+            only_root("hookscript"),
             id="program-that-runs-on-the-node",
         ),
     ],

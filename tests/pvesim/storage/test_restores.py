@@ -465,3 +465,36 @@ def test_token_cannot_restore_a_directory_of_the_node_as_mount_point(lab: Lab) -
         == "unable to restore CT 202 - restoring 'mp2' to bind mount is only possible for root"
     )
     assert _volumes(lab, 202) == []
+
+
+@pytest.mark.parametrize(
+    ("option", "ending"),
+    [
+        ("usb0=host=1-2", "only root can set 'usb0' config for real devices"),
+        ("hostpci0=0000:01:00.0", "only root can set 'hostpci0' config for non-mapped devices"),
+        ("scsi2=/dev/sdb,size=1G", "Content type 'images' is not available on storage 'local'"),
+        ("usb0=spice serial1=/dev/ttyS0 args=-x hookscript=local:snippets/x", "OK"),
+    ],
+)
+def test_token_restores_no_devices_of_the_node(lab: Lab, option: str, ending: str) -> None:
+    lab.later(60)
+    lab.by_hand(f"guest 101 set {option}")
+    lab.by_hand("backup 101 nas")
+
+    assert lab.exit_of(str(_restore(lab, 102).value())).endswith(ending)
+
+
+def test_only_root_restores_the_raw_lines_of_a_container(lab: Lab) -> None:
+    lab.later(60)
+    lab.by_hand("guest 201 set lxc.cap.drop=mknod")
+    lab.by_hand("backup 201 nas")
+
+    ending = lab.exit_of(str(_restore(lab, 202).value()))
+    restore = f"pct restore 203 {_archive(lab, 201)} --storage local-lvm"
+    lab.by_hand(f"root pve1 {restore} && pct set 203 --mp2 /srv,mp=/srv")
+    lab.later(60)
+
+    by_root = lab.get("/nodes/pve1/lxc/203/config")
+    assert ending == "WARNINGS: 1"
+    assert "lxc" not in lab.get("/nodes/pve1/lxc/202/config")
+    assert (by_root["lxc"], by_root["mp2"]) == ([["lxc.cap.drop", "mknod"]], "/srv,mp=/srv")

@@ -9,7 +9,7 @@
 import shlex
 from collections.abc import Callable, Mapping
 
-from pvesim.accidents import archive_commands, failures, guest_commands, isolation
+from pvesim.accidents import archive_commands, failures, guest_commands, isolation, root_commands
 from pvesim.cluster import Cluster
 from pvesim.core import task_workers
 from pvesim.core.access import Token
@@ -23,6 +23,7 @@ from pvesim.storage import volumes
 _HELP = (
     guest_commands.HELP
     + archive_commands.HELP
+    + root_commands.HELP
     + """\
 volume VOLID[@NODE] remove                       delete a volume from its storage
 volume VOLID[@NODE] write SIZE                   write data to a volume (900M): backups take longer
@@ -272,5 +273,6 @@ _COMMANDS: Mapping[str, Callable[[Cluster, list[str]], str]] = {
     "backup": archive_commands.backup,
     "archive": archive_commands.archive,
     "pbs": archive_commands.backup_server,
+    "root": root_commands.root,
     "wait": _wait,
 }

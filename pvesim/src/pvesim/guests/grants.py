@@ -84,6 +84,21 @@ def check_devices(
             _check_source(call, kind, value)
 
 
+def check_restored_devices(call: Call, config: Mapping[str, str]) -> None:
+    """Refuse the devices in the backup of a VM (``check_mapping_access``, ``PVE/QemuServer.pm``).
+
+    Serial ports, ``args`` and hook scripts are not checked.
+    """
+    for option in () if call.who.is_root else sorted(config):
+        kind, value = option.rstrip("0123456789"), config[option]
+        if kind == "hostpci":
+            _check_mapping(call, "pci", option, value)
+        elif kind == "usb" and drives.parse(value, "host").get("host", "").lower() != "spice":
+            _check_mapping(call, "usb", option, value)
+        elif kind in {"rng", "virtiofs"}:
+            _check_source(call, kind, value)
+
+
 def _check_mapping(call: Call, kind: str, option: str, value: str) -> None:
     device = drives.parse(value, "host")
     if device.get("host"):

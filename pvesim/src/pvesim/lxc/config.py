@@ -18,7 +18,10 @@ _REQUIRED = {"memory", "rootfs", "ostype"}
 def read(call: Call) -> Json:
     """Answer ``GET …/config``. It includes pending values unless ``current=1``."""
     guest = call.guest()
-    row = lxc_options.shown(qemu_config.selected(call, guest))
+    selected = qemu_config.selected(call, guest)
+    row = lxc_options.shown(selected)
+    raw: list[Json] = [[key, value] for key, value in selected.items() if key.startswith("lxc.")]
+    row |= {"lxc": raw} if raw else {}
     return {**row, "digest": guest.digest()}
 
 

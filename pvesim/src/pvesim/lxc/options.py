@@ -55,7 +55,7 @@ def shown(config: Mapping[str, str]) -> Row:
         if key == "description":
             if text := value.rstrip("\n"):
                 row[key] = text + "\n"
-        else:
+        elif not key.startswith("lxc."):
             row[key] = qemu_options.shown_value(key, value, integer_options())
     return row
 

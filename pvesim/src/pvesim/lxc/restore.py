@@ -91,6 +91,7 @@ def _restore(call: Call, task: Task, given: dict[str, str]) -> Worker:
         text = f"command '{_command(call, config)}' failed: {why}" if is_reading else why
         raise TaskError(f"unable to restore CT {vmid} - {text}") from error
     task.say("merging backed-up and given configuration..")
+    config = _without_raw_lines(call, task, config)
     _finish(call, task, guest, {**_merged(call, config, given), **mounts})
     if config.get("template") == "1":
         completion.turn_into_template(call, guest)
@@ -215,6 +216,16 @@ def _undo(call: Call, guest: Guest, before: list[Volume], *, is_changed: bool) -
         return
     guest.config.pop("lock", None)
     world.wrote(guest)
+
+
+def _without_raw_lines(call: Call, task: Task, config: dict[str, str]) -> dict[str, str]:
+    """Return the options of a backup without its ``lxc.*`` lines, unless root restores it."""
+    raw = [key for key in config if key.startswith("lxc.")]
+    if call.who.is_root or not raw:
+        return config
+    task.warn("skipping custom lxc options, restore manually as root:")
+    task.say("\n".join(["-" * 32, *(f"{key}: {config[key]}" for key in raw), "-" * 32]))
+    return {key: value for key, value in config.items() if key not in raw}
 
 
 def _merged(call: Call, config: dict[str, str], given: dict[str, str]) -> dict[str, str]:

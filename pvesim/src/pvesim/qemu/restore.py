@@ -87,7 +87,7 @@ def _restore(call: Call, task: Task, archive: Volume) -> Worker:
         _check(call, guest)
         yield 0.5
         _check_kind(world, archive)
-        _check_bridges(call, archive)
+        _check_rights(call, archive)
         is_reading = True
         firewall_file.write(world, vmid, archive.firewall)
         _describe(world, task, archive)
@@ -174,19 +174,26 @@ def _check(call: Call, guest: Guest) -> None:
         )
 
 
-def _check_bridges(call: Call, archive: Volume) -> None:
-    """Refuse bridges in the backup that are not replaced (``check_restore_permissions``)."""
+def _check_rights(call: Call, archive: Volume) -> None:
+    """Refuse bridges and devices that the call does not replace (``check_restore_permissions``)."""
+    config = {**parse(archive.config)[0], **qemu_options.given(call)}
     try:
-        grants.check_bridges(call, {**parse(archive.config)[0], **qemu_options.given(call)})
+        grants.check_bridges(call, config)
+        grants.check_restored_devices(call, config)
     except ApiError as error:
-        raise TaskError(f"403 {error}") from error
+        raise TaskError(f"403 {error}" if error.status == 403 else str(error)) from error
+
+
+def _storage_of(call: Call, file: str) -> str:
+    """Return the storage of a restored disk. A device of the node becomes a volume on ``local``."""
+    return call.get("storage") or ("local" if file.startswith("/") else file.partition(":")[0])
 
 
 def _check_storages(call: Call, config: dict[str, str]) -> None:
     """Refuse storages that don't allow disks, before the configuration is changed."""
     for key, value in config.items():
         if drives.is_drive(key) and not drives.is_cdrom(value):
-            name = call.get("storage") or drives.parse(value)["file"].partition(":")[0]
+            name = _storage_of(call, drives.parse(value)["file"])
             if "images" not in volumes.on_node(call.world, name, call.node).content:
                 raise TaskError(f"Content type 'images' is not available on storage '{name}'")
 
@@ -235,7 +242,7 @@ def _restore_disk(call: Call, task: Task, disk: Saved, value: str, made: list[Vo
     is_cloudinit = "cloudinit" in drive["file"]
     if drives.is_cdrom(value) and not is_cloudinit:
         return value
-    name = call.get("storage") or drive["file"].partition(":")[0]
+    name = _storage_of(call, drive["file"])
     storage = volumes.on_node(world, name, call.node)
     is_qcow2 = drive["file"].endswith(".qcow2") and storage.type != "btrfs"
     volume = volumes.allocate(
