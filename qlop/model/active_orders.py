@@ -14,6 +14,7 @@ from qlop.model.orders import (
     Acknowledge,
     Adopt,
     Approve,
+    BackUp,
     BreakGlass,
     CancelReturn,
     Claim,
@@ -62,6 +63,7 @@ class Orders:
     restore_tests: Mapping[tuple[ServiceName, int], MakeCopy] = field(default_factory=dict)
     load_tests: Mapping[ServiceName, RunLoadTest] = field(default_factory=dict)
     restarts: Mapping[tuple[ServiceName, int], Restart] = field(default_factory=dict)
+    backups: Mapping[tuple[ServiceName, int], BackUp] = field(default_factory=dict)
     claims: Mapping[VmId, Claim] = field(default_factory=dict)
     """A guest is in only one of ``adoptions``, ``releases`` and ``claims``: the latest counts."""
     not_ours: Mapping[VmId, NotOurs] = field(default_factory=dict)
@@ -89,6 +91,7 @@ class Orders:
             self.restore_tests.values(),
             self.load_tests.values(),
             self.restarts.values(),
+            self.backups.values(),
             self.claims.values(),
             self.not_ours.values(),
             self.renames,
@@ -155,6 +158,7 @@ def orders_of(orders: Iterable[Order]) -> Orders:
         restarts={
             (order.service, order.index): order for order in given if isinstance(order, Restart)
         },
+        backups={order.replica: order for order in given if isinstance(order, BackUp)},
         confirmed=next(
             (order for order in reversed(given) if isinstance(order, ConfirmMissing)), None
         ),

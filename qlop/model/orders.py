@@ -11,7 +11,17 @@ from enum import Enum
 
 from qlop.model.desired.tried_commit import TriedCommit
 from qlop.model.guest.guest_copy import Purpose, Recovery
-from qlop.model.ids import ActionId, ClusterName, GuestName, NodeName, OrderId, ServiceName, VmId
+from qlop.model.ids import (
+    ActionId,
+    ClusterName,
+    GuestName,
+    NodeName,
+    OrderId,
+    ReplicaId,
+    ServiceName,
+    StorageId,
+    VmId,
+)
 
 NO_END = datetime(9999, 12, 31, tzinfo=UTC)
 """The end of an order without a time limit. The order applies until somebody revokes it."""
@@ -38,6 +48,7 @@ class OrderKind(Enum):
     DELETE_COPY = "delete-copy"
     LOAD_TEST = "load-test"
     RESTART = "restart"
+    BACK_UP = "back-up"
     CLAIM = "claim"
     NOT_OURS = "not-ours"
     RENAME = "rename"
@@ -156,6 +167,13 @@ class ReplicaOrder(_Order):
 
     service: ServiceName
     index: int
+    name: GuestName | None = None
+    """The name of the guest, for messages."""
+
+    @property
+    def replica(self) -> ReplicaId:
+        """Return the service and the number of the guest."""
+        return self.service, self.index
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -255,6 +273,14 @@ class Restart(ReplicaOrder):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class BackUp(ReplicaOrder):
+    """Back up the guest ``vmid`` once, and delete no older backup."""
+
+    vmid: VmId
+    storage: StorageId
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Claim(ReplicaOrder):
     """Restore the owner mark of a guest, so that it belongs to this replica again.
 
@@ -351,6 +377,7 @@ Order = (
     | DeleteCopy
     | RunLoadTest
     | Restart
+    | BackUp
     | Adopt
     | Release
     | Claim
@@ -380,6 +407,7 @@ KINDS: Mapping[type[Order], OrderKind] = {
     DeleteCopy: OrderKind.DELETE_COPY,
     RunLoadTest: OrderKind.LOAD_TEST,
     Restart: OrderKind.RESTART,
+    BackUp: OrderKind.BACK_UP,
     Claim: OrderKind.CLAIM,
     NotOurs: OrderKind.NOT_OURS,
     Rename: OrderKind.RENAME,

@@ -11,6 +11,7 @@ from qlop.model.orders import (
     Acknowledge,
     Adopt,
     Approve,
+    BackUp,
     BreakGlass,
     CancelReturn,
     Claim,
@@ -51,9 +52,9 @@ def subject_of(order: Order) -> str:
         case Suspend(scope=scope) | BreakGlass(scope=scope):
             return scope.name or "cluster"
         case Undelete() | Adopt() | Release() | Recreate() | Restart() | Claim():
-            return f"{order.service}-{order.index}"
-        case Restore() | UndoRestore() | MakeCopy() | DeleteCopy():
-            return f"{order.service}-{order.index}"
+            return _guest(order)
+        case Restore() | UndoRestore() | MakeCopy() | DeleteCopy() | BackUp():
+            return _guest(order)
         case Drain() | CancelReturn():
             return order.node
         case RunLoadTest():
@@ -72,6 +73,10 @@ def subject_of(order: Order) -> str:
             return "cluster"
         case _ as never:
             assert_never(never)
+
+
+def _guest(order: ReplicaOrder) -> str:
+    return order.name or f"{order.service}-{order.index}"
 
 
 def names_of(order: Order) -> set[str]:
@@ -99,28 +104,30 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
             ]
             return f"acknowledge {fuse} ({'; '.join(filter(None, parts))})"
         case Undelete():
-            return f"undelete {order.service}-{order.index}"
+            return f"undelete {_guest(order)}"
         case Recreate():
-            return f"recreate {order.service}-{order.index}, empty"
+            return f"recreate {_guest(order)}, empty"
         case Restore(volume=volume):
-            return f"restore {order.service}-{order.index} from {volume}"
+            return f"restore {_guest(order)} from {volume}"
         case MakeCopy(purpose=purpose, volume=volume):
             commit = f", with commit {order.commit.id}" if order.commit is not None else ""
-            return f"{purpose.value} of {order.service}-{order.index} from {volume}{commit}"
+            return f"{purpose.value} of {_guest(order)} from {volume}{commit}"
         case DeleteCopy():
-            return f"delete the test copy of {order.service}-{order.index}"
+            return f"delete the test copy of {_guest(order)}"
         case RunLoadTest():
             return f"load test of {order.service}"
         case UndoRestore(previous=previous):
-            return f"return {order.service}-{order.index} to guest {previous}"
+            return f"return {_guest(order)} to guest {previous}"
         case Restart(reset=is_reset):
-            return f"{'reset' if is_reset else 'restart'} {order.service}-{order.index}"
+            return f"{'reset' if is_reset else 'restart'} {_guest(order)}"
+        case BackUp(storage=storage):
+            return f"back up {_guest(order)} to {storage}"
         case Adopt(vmid=vmid):
-            return f"adopt {vmid} as {order.service}-{order.index}"
+            return f"adopt {vmid} as {_guest(order)}"
         case Release(vmid=vmid):
-            return f"release {vmid}, {order.service}-{order.index}"
+            return f"release {vmid}, {_guest(order)}"
         case Claim(vmid=vmid):
-            return f"guest {vmid} is {order.service}-{order.index}"
+            return f"guest {vmid} is {_guest(order)}"
         case NotOurs(vmid=vmid):
             return f"guest {vmid} is not managed by qlop"
         case Rename(old=old, new=new, guests=guests):

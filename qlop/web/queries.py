@@ -23,7 +23,7 @@ from qlop.render.formats.json_value import Plain, json_value
 from qlop.render.formats.time_zone import in_zone
 from qlop.render.load_tests import report as load_report
 from qlop.render.page import fleet
-from qlop.render.recovery import backups, dumps, healing, restore_report
+from qlop.render.recovery import backups, dumps, healing, order_progress, restore_report
 from qlop.render.traffic import vpn, waf
 from qlop.web import (
     health,
@@ -57,6 +57,7 @@ class Queries:
             web.get("/dump-tasks/{number}", self._dump_task),
             web.get("/events", self._events),
             web.get("/orders", self._orders),
+            web.get("/orders/{id}", self._order),
             web.get("/history", self._history),
             web.get("/history/{name}", self._history),
             web.get("/commits/{id}", self._commit),
@@ -158,6 +159,22 @@ class Queries:
         except PortError as error:
             return text_answer(f"The orders of people can't be read: {error}", 503)
         return orders_answer(request, active, book=view.order_book())
+
+    async def _order(self, request: web.Request) -> web.Response:
+        view, wanted = self.control.view(), request.match_info["id"]
+        try:
+            orders = view.orders()
+        except PortError as error:
+            return text_answer(f"The orders of people can't be read: {error}", 503)
+        order = next((one for one in orders if one.id == wanted), None)
+        if not isinstance(order, order_progress.Followed):
+            return text_answer("No restore, restore test or backup has this id.\n", 404)
+        if view.status is None:
+            return text_answer(health.why_not_ready(view), 503)
+        found = order_progress.REVOKED
+        if order in fold(orders):
+            found = order_progress.progress(order, view.source, view.status, view.records)
+        return document_answer(request, json_value(found), [line.line(found.message)])
 
     async def _history(self, request: web.Request) -> web.Response:
         view, typed = self.control.view(), request.match_info.get("name")

@@ -25,6 +25,7 @@ from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.last_known import Deletion
 from qlop.model.orders import (
     NO_END,
+    BackUp,
     CancelReturn,
     ConfirmMissing,
     Drain,
@@ -156,6 +157,7 @@ RESTART = Restart(
     vmid=VmId(10001),
     reset=True,
 )
+BACK_UP = order_json.decode((OLD_0_2 / "backup_orders.jsonl").read_text("utf-8"))
 ORDERS: tuple[Order, ...] = (*ALL_ORDERS, APPROVE_LATER, *IDENTITIES, CONFIRM_MISSING)
 
 
@@ -193,6 +195,11 @@ def test_restores_of_0_2_are_read() -> None:
     assert tuple(map(order_json.decode, orders)) == restores.ORDERS
 
 
+def test_backup_order_of_0_2_is_read() -> None:
+    assert isinstance(BACK_UP, BackUp)
+    assert (BACK_UP.name, BACK_UP.vmid, BACK_UP.storage) == ("web", 10001, "nas")
+
+
 def test_probes_of_0_2_are_read() -> None:
     assert record_json.decode((OLD_0_2 / "access.jsonl").read_text("utf-8")) == PROBED
 
@@ -208,6 +215,6 @@ def test_old_files_have_every_kind_of_record_and_order() -> None:
     assert {type(one) for one in (*RECORDS, *NEW_IN_0_2, HOME, PROBED, *restores.RECORDS)} == set(
         JournalRecord.__args__
     )
-    assert {kind_of(one) for one in (*ORDERS, RESTART, *DRAINS, *restores.ORDERS)} == set(
+    assert {kind_of(one) for one in (*ORDERS, RESTART, BACK_UP, *DRAINS, *restores.ORDERS)} == set(
         OrderKind
     )

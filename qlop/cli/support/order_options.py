@@ -25,7 +25,7 @@ from qlop.model.order_head import Head
 from qlop.model.orders import Order, with_proven_user
 from qlop.ports import ErrorKind, PortError
 from qlop.render.formats.json_value import Plain, documents_in
-from qlop.render.formats.line import Span, Tone, line
+from qlop.render.formats.line import Line, Span, Tone, line
 from qlop.render.order import order_document, order_text
 from qlop.telemetry.clock import SystemIds
 from qlop.web import local_socket
@@ -141,10 +141,13 @@ def give(orders: Iterable[Order], given: OrderOptions, *, as_json: bool) -> int:
     if as_json:
         terminal.show_json([order_document(order) for order in recorded])
         return 0
-    terminal.show(
-        line("order ", Span(order.id, Tone.STRONG), f": {order_text(order)}") for order in recorded
-    )
+    terminal.show(confirmation(recorded))
     return 0
+
+
+def confirmation(orders: Iterable[Order]) -> list[Line]:
+    """Return a line for each order that was given."""
+    return [line("order ", Span(one.id, Tone.STRONG), f": {order_text(one)}") for one in orders]
 
 
 def deliver(orders: Iterable[Order], given: OrderOptions) -> tuple[Order, ...]:

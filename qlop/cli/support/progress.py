@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from typing import Self
 
 from rich.console import Console
@@ -11,7 +12,9 @@ from rich.progress import Progress as RichProgress
 from qlop.cli.support import terminal
 from qlop.controller.cycle import CycleResult
 from qlop.model.event import Event
+from qlop.model.local_time import utc_clock_text
 from qlop.render.event import event_line
+from qlop.render.formats.line import Span, Tone, line
 
 
 def _bars(count: str, console: Console, *, disable: bool = False) -> RichProgress:
@@ -34,6 +37,24 @@ def count_bar(title: str, total: int, console: Console) -> Iterator[Callable[[in
     bar = bars.add_task(title, total=total)
     with bars:
         yield lambda done: bars.update(bar, completed=done)
+
+
+@contextmanager
+def step_bar(console: Console) -> Iterator[Callable[[str], None]]:
+    """Show a bar with the running time. Yield a function that writes a line for a new step."""
+    bars, last = _bars("", console), ""
+    bars.add_task("waiting (Ctrl-C ends only the waiting)", total=None)
+
+    def show(step: str) -> None:
+        nonlocal last
+        if step != last:
+            terminal.write(
+                console, [line(Span(f"{utc_clock_text(datetime.now(UTC))}  ", Tone.DIM), step)]
+            )
+        last = step
+
+    with bars:
+        yield show
 
 
 class Progress:

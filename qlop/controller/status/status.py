@@ -22,6 +22,7 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import Usage
 from qlop.model.orders import (
     Approve,
+    BackUp,
     CancelReturn,
     ConfirmMissing,
     DeleteCopy,
@@ -146,7 +147,7 @@ def _is_used(order: Order, source: PlanInput) -> bool:
             return not any(
                 home.node == node and home.at <= at for home in history.drains.homes.values()
             )
-        case Restart():
+        case Restart() | BackUp():
             return order.id in history.restarted
         case ConfirmMissing():
             return not history.gap or order.id == history.former_confirmation

@@ -84,6 +84,26 @@ class Hold(Enum):
     AUDIT = "audit"
 
 
+TEMPORARY_HOLDS = frozenset(
+    {
+        Hold.AMBIGUOUS,
+        Hold.BACKOFF,
+        Hold.BUDGET,
+        Hold.CONFIG_UNREAD,
+        Hold.DEPENDENCY,
+        Hold.GUEST_UNREACHABLE,
+        Hold.HEALTH_UNKNOWN,
+        Hold.IN_FLIGHT,
+        Hold.LOCKED,
+        Hold.OBSERVATION_INCOMPLETE,
+        Hold.POWER_UNKNOWN,
+        Hold.ROLLOUT,
+        Hold.TASK_RUNNING,
+    }
+)
+"""Holds that often end within a minute, without a person."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Converged:
     """The subject matches its manifest."""

@@ -7,7 +7,7 @@ import typer
 from qlop.cli.support import options, order_options
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
-from qlop.model.ids import ServiceName, VmId
+from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.order_head import RESTART_WITHIN
 from qlop.model.orders import Restart
 
@@ -41,6 +41,7 @@ def restart(
         **order_options.head(given, default=RESTART_WITHIN),
         service=ServiceName(service),
         index=index,
+        name=GuestName(name),
         vmid=VmId(vmid),
         reset=reset,
     )

@@ -98,6 +98,7 @@ def adopt(
             vmid=preview.vmid,
             service=preview.service,
             index=preview.index,
+            name=preview.name,
         )
         for preview in fitting
     ]

@@ -58,6 +58,7 @@ def copy_guest(
                 **order_options.head(given, default=DELETED_WITHIN),
                 service=want.service,
                 index=want.index,
+                name=want.name,
             )
             for want in guests
         ]
@@ -73,7 +74,7 @@ def copy_guest(
         head = order_options.head(given, end)
         seen, backup = chosen_backup.read(settings, want.name, at)
         copy = restore_orders.make_copy(head, seen, want, backup, Purpose.TEST_COPY)
-        copies.append(replace(copy, commit=commits.get(want.name)))
+        copies.append(replace(copy, name=want.name, commit=commits.get(want.name)))
     return order_options.give(copies, given, as_json=as_json)
 
 

@@ -1,5 +1,6 @@
 """``qlop restore NAME``: restore a guest from a backup."""
 
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Annotated
 
@@ -7,7 +8,7 @@ import typer
 
 from qlop.cli.support import options, order_options, read_cluster, terminal, typed_name
 from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.recovery import chosen_backup, restore_orders
+from qlop.cli.support.recovery import chosen_backup, follow_order, restore_orders
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.model.desired.state import DesiredGuest
@@ -15,9 +16,9 @@ from qlop.model.guest.guest_copy import Purpose
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
-from qlop.model.orders import Order
 from qlop.render.formats.duration import age_text
 from qlop.render.formats.line import Span, Tone, line
+from qlop.render.recovery.order_progress import Followed
 
 ORDERED_FOR = timedelta(days=1)
 """If the restore fails for that long (no space, no node), it needs a new order."""
@@ -55,6 +56,7 @@ def restore(
     swap: Swap = False,
     undo: Undo = False,
     confirmed: Confirmed = False,
+    wait: follow_order.Wait = None,
     given: OrderOptions,
     as_json: options.Json = False,
 ) -> int:
@@ -74,9 +76,9 @@ def restore(
         seen, _ = read_cluster.read(settings)
         chosen_backup.check(seen, guest)
         want = restore_orders.wanted_guest(seen, guest)
-        order: Order = restore_orders.undo_restore(head, seen, want)
+        order: Followed = restore_orders.undo_restore(head, seen, want)
         _confirm(name, _undo_text(seen, want), confirmed=confirmed)
-        return order_options.give([order], given, as_json=as_json)
+        return follow_order.give([replace(order, name=guest)], given, wait=wait, as_json=as_json)
     seen, backup = chosen_backup.read(settings, guest, at)
     want = restore_orders.wanted_guest(seen, guest)
     if restore_orders.is_missing(seen, guest):
@@ -91,7 +93,7 @@ def restore(
             f" network. To see the result of the checks: `qlop status`. To replace {name} by its"
             f" backup: `qlop restore {name} --swap`."
         )
-    return order_options.give([order], given, as_json=as_json)
+    return follow_order.give([replace(order, name=guest)], given, wait=wait, as_json=as_json)
 
 
 def _loss_text(name: str, backup: ObservedBackup) -> str:

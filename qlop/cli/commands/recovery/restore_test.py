@@ -11,7 +11,7 @@ from qlop.cli.commands.state.status import show_reply
 from qlop.cli.support import daemon_client, options, order_options
 from qlop.cli.support.daemon_client import DaemonReply
 from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.recovery import chosen_backup, dump_tasks, restore_orders
+from qlop.cli.support.recovery import chosen_backup, dump_tasks, follow_order, restore_orders
 from qlop.model.dump_status import VerifyRequest
 from qlop.model.guest.guest_copy import Purpose, Recovery
 from qlop.render.recovery import restore_report
@@ -50,6 +50,7 @@ def restore_test(
     measure: Measure = None,
     dump: Dump = False,
     svg: Svg = None,
+    wait: follow_order.Wait = None,
     given: OrderOptions,
     as_json: options.Json = False,
 ) -> int:
@@ -70,8 +71,10 @@ def restore_test(
         seen, backup = chosen_backup.read(settings, want.name, at)
         head = order_options.head(given, default=ORDERED_FOR)
         order = restore_orders.make_copy(head, seen, want, backup, Purpose.RESTORE_TEST)
-        orders.append(replace(order, recoveries=tuple(measure) if measure else None))
-    return order_options.give(orders, given, as_json=as_json)
+        orders.append(
+            replace(order, name=want.name, recoveries=tuple(measure) if measure else None)
+        )
+    return follow_order.give(orders, given, wait=wait, as_json=as_json)
 
 
 def _test_dump(name: str, given: OrderOptions, *, as_json: bool) -> int:

@@ -3,13 +3,12 @@
 from collections.abc import Collection
 from datetime import timedelta
 from enum import Enum
-from typing import Final
 
 from qlop.controller.cycle import CycleResult
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.finding import Severity
 from qlop.model.ids import SubjectId
-from qlop.model.plan.verdict import Hold, held_in
+from qlop.model.plan.verdict import TEMPORARY_HOLDS, Hold, held_in
 from qlop.model.status import ObjectStatus, SubjectStatus
 from qlop.model.subject import IN_GUEST_KINDS, parse_subject
 
@@ -18,23 +17,6 @@ FAILURES_MAX = 3
 TIMEOUT = timedelta(seconds=90)
 """How long to wait for temporary holds while no action runs. A guest without health checks counts
 as ready after a minute (``readyAfter``), so this is longer."""
-_TEMPORARY: Final = frozenset(
-    {
-        Hold.AMBIGUOUS,
-        Hold.BACKOFF,
-        Hold.BUDGET,
-        Hold.CONFIG_UNREAD,
-        Hold.DEPENDENCY,
-        Hold.GUEST_UNREACHABLE,
-        Hold.HEALTH_UNKNOWN,
-        Hold.IN_FLIGHT,
-        Hold.LOCKED,
-        Hold.OBSERVATION_INCOMPLETE,
-        Hold.POWER_UNKNOWN,
-        Hold.ROLLOUT,
-        Hold.TASK_RUNNING,
-    }
-)
 
 
 class ApplyState(Enum):
@@ -68,7 +50,7 @@ def judge(result: CycleResult, *, quiet_for: timedelta) -> ApplyState:
         if not subject.is_ready and _acted_on(subject.name) not in failures
     ]
     holds = [held_in(subject.verdict) for subject in waiting]
-    if may_wait and any(held is None or held.reason in _TEMPORARY for held in holds):
+    if may_wait and any(held is None or held.reason in TEMPORARY_HOLDS for held in holds):
         return ApplyState.WORKING
     return ApplyState.FAILED if failures or None in holds else ApplyState.HELD
 
@@ -91,7 +73,7 @@ def may_continue(
     if any(_is_on_trial(subject) for subject in waiting):
         return True
     holds = [held for subject in waiting if (held := held_in(subject.verdict)) is not None]
-    return quiet_for < TIMEOUT and any(held.reason in _TEMPORARY for held in holds)
+    return quiet_for < TIMEOUT and any(held.reason in TEMPORARY_HOLDS for held in holds)
 
 
 def final_failures(result: CycleResult) -> dict[str, str]:

@@ -65,13 +65,23 @@ def guests_called(settings: Settings, name: str) -> tuple[CycleResult, list[Desi
         CommandError: if no manifest has this name, or the cluster could not be read.
     """
     seen, _ = read_cluster.read(settings)
-    name = typed_name.found_in(seen, name).name
-    names = [GuestName(name)]
-    if seen.source is not None and name not in seen.source.desired.guests:
-        guests = seen.source.desired.guests.values()
-        names = [want.name for want in guests if want.service == name] or names
-    check(seen, names[0])
-    return seen, [restore_orders.wanted_guest(seen, guest) for guest in names]
+    if problem := problem_of(seen):
+        raise CommandError(f"{name} can't be restored now: {problem}")
+    return seen, guests_in(seen, name)
+
+
+def guests_in(seen: CycleResult, typed: str) -> list[DesiredGuest]:
+    """Return the guest that a person names, or all guests of this service.
+
+    Raises:
+        CommandError: if no manifest has this name.
+    """
+    assert seen.source is not None, "the cluster was read"
+    name, desired = typed_name.found_in(seen, typed).name, seen.source.desired
+    guests = [want for want in desired.guests.values() if want.service == name]
+    if name in desired.guests or not guests:
+        return [restore_orders.wanted_guest(seen, GuestName(name))]
+    return guests
 
 
 def check(seen: CycleResult, guest: GuestName) -> None:

@@ -1,0 +1,101 @@
+"""``qlop backup NAME``: make a backup now."""
+
+from datetime import timedelta
+from typing import Annotated
+
+import typer
+
+from qlop.cli.support import options, order_options, read_cluster, terminal
+from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.support.recovery import chosen_backup, follow_order, restore_orders
+from qlop.cli.support.terminal import CommandError
+from qlop.controller.cycle import CycleResult
+from qlop.controller.prediction.preview import problem_of
+from qlop.model.desired.backup import BackupMode
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.ids import StorageId
+from qlop.model.observed.reading import Known
+from qlop.model.orders import BackUp
+from qlop.model.plan.questions import Questions
+
+ORDERED_FOR = timedelta(days=1)
+"""A backup that can't begin within this time needs a new order."""
+
+Name = Annotated[str, typer.Argument(help="A guest, or a service for all its guests.")]
+Storage = Annotated[
+    str,
+    typer.Option(
+        "--storage",
+        help="The storage for the backup. [default: `backup.storage` of the manifest]",
+        show_default=False,
+    ),
+]
+
+
+def backup(
+    name: Name,
+    *,
+    storage: Storage = "",
+    wait: follow_order.Wait = None,
+    given: OrderOptions,
+    as_json: options.Json = False,
+) -> int:
+    """Back up a guest now, for example before risky work.
+
+    The guest keeps running, and no older backup is deleted.
+    """
+    seen = read_cluster.read_more(
+        options.settings_of(given.config, given.overrides),
+        _check,
+        lambda _: Questions(archives=True),
+    )
+    _check(seen)
+    orders = [
+        BackUp(
+            **order_options.head(given, default=ORDERED_FOR),
+            service=want.service,
+            index=want.index,
+            name=want.name,
+            vmid=restore_orders.existing_guest(seen, want).vmid,
+            storage=_storage(seen, want, StorageId(storage)),
+        )
+        for want in chosen_backup.guests_in(seen, name)
+    ]
+    return follow_order.give(orders, given, wait=wait, as_json=as_json)
+
+
+def _check(seen: CycleResult) -> None:
+    if problem := problem_of(seen):
+        raise CommandError(f"No backup can be made now: {problem}")
+
+
+def _storage(seen: CycleResult, want: DesiredGuest, chosen: StorageId) -> StorageId:
+    """Return the storage for the backup of a guest.
+
+    Raises:
+        CommandError: if there is none, or if it can't take this backup.
+    """
+    assert seen.source is not None, "the cluster was read"
+    observed, policy = seen.source.observed, seen.source.desired.services[want.service].backup
+    node = restore_orders.existing_guest(seen, want).node
+    usable = sorted(
+        one.storage
+        for one in observed.storages.values()
+        if one.node == node and one.active and "backup" in one.content
+    )
+    remedy = f"choose one with --storage: {', '.join(usable) or 'none takes backups'}"
+    storage = chosen or (policy.storage if policy is not None else None)
+    if storage is None:
+        raise CommandError(f"The manifest of {want.name} has no storage for backups.", remedy)
+    if storage not in usable:
+        raise CommandError(f"Storage {storage} does not take backups on {node} now.", remedy)
+    if policy is not None and policy.encrypted:
+        encrypting = observed.archives.encrypting if observed.archives is not None else None
+        if not isinstance(encrypting, Known) or storage not in encrypting.value:
+            raise CommandError(
+                f"Backups of {want.name} must be encrypted. Storage {storage} is not known to do so.",
+                "choose a Proxmox Backup Server with an encryption key",
+            )
+    if policy is not None and policy.mode is not BackupMode.SNAPSHOT:
+        terminal.show_note(f"This backup uses mode snapshot, so {want.name} keeps running.")
+    return storage

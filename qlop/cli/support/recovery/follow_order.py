@@ -1,0 +1,185 @@
+"""Give orders, wait for them with a progress display, and say how they have ended."""
+
+import asyncio
+import sys
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Annotated, Final
+
+import typer
+from pydantic import TypeAdapter
+
+from qlop.cli.support import daemon_client, options, order_options, terminal
+from qlop.cli.support.applying import apply_state
+from qlop.cli.support.daemon_client import DaemonReply
+from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.support.progress import step_bar
+from qlop.cli.support.terminal import CommandError
+from qlop.controller.cycle import CycleResult
+from qlop.model.action.action import BackUpGuest, verb_of
+from qlop.model.guest.guest_copy import service_of_copy
+from qlop.model.ids import OrderId
+from qlop.model.orders import BackUp, MakeCopy
+from qlop.model.plan.plan import Plan, PlannedAction
+from qlop.render.formats.line import Span, Tone, line
+from qlop.render.order import order_document
+from qlop.render.recovery import order_progress
+from qlop.render.recovery.order_progress import Followed, OrderProgress, Stage
+from qlop.wiring import for_commands
+
+POLL_S: Final = 0.5
+HELD_S: Final = 3.0
+"""An order counts as held if it is still held after this time."""
+INTERRUPTED: Final = 130
+
+Wait = Annotated[
+    bool | None,
+    typer.Option(
+        "--wait/--no-wait",
+        help="Wait for the result. Exit codes: 0 done, 1 failed, 3 held. Without a daemon, this"
+        " command does the work. [default: wait on a terminal]",
+        show_default=False,
+    ),
+]
+
+_TONES: Final = {Stage.DONE: Tone.GOOD, Stage.HELD: Tone.WARN, Stage.FAILED: Tone.BAD}
+
+
+def give(
+    orders: Sequence[Followed], given: OrderOptions, *, wait: bool | None, as_json: bool
+) -> int:
+    """Give orders, wait for their results if that is wanted, and return the exit code."""
+    if wait is None:
+        wait = sys.stdin.isatty() and sys.stdout.isatty() and not as_json
+    if not wait:
+        return order_options.give(orders, given, as_json=as_json)
+    recorded = [one for one in order_options.deliver(orders, given) if isinstance(one, Followed)]
+    terminal.show_on_stderr(order_options.confirmation(recorded))
+    has_daemon = daemon_client.ask(options.socket_of(given.config, given.overrides), "time-zone")
+    try:
+        with step_bar(terminal.error_console()) as show:
+            results = _Results(recorded, show)
+            if has_daemon is not None:
+                _await_daemon(results, given)
+            else:
+                asyncio.run(_carry_out(results, given))
+    except KeyboardInterrupt:
+        by = "The daemon continues" if has_daemon else "The daemon or `qlop apply` continues"
+        revoke = "; ".join(f"qlop revoke {order.id}" for order in recorded)
+        terminal.show_note(f"Stopped waiting. The order stays. {by} it. To end it: `{revoke}`.")
+        return INTERRUPTED
+    return _report(results, as_json=as_json)
+
+
+class _Results:
+    """The orders that a command waits for, and the ends of those that have ended."""
+
+    def __init__(self, orders: Sequence[Followed], show: Callable[[str], None]) -> None:
+        self.orders = orders
+        self.ends: dict[OrderId, OrderProgress] = {}
+        self._show = show
+        self._last: dict[OrderId, tuple[OrderProgress, float]] = {}
+
+    @property
+    def open(self) -> list[Followed]:
+        return [order for order in self.orders if order.id not in self.ends]
+
+    def note(self, order: Followed, found: OrderProgress) -> None:
+        """Show the progress of an order. End the waiting if it has not moved for too long."""
+        now = time.monotonic()
+        before, since = self._last.get(order.id, (None, now))
+        if before is None or before.stage is not found.stage:
+            since = now
+        self._last[order.id] = found, since
+        limit = {Stage.HELD: HELD_S, Stage.UNSURE: apply_state.TIMEOUT.total_seconds()}
+        if found.stage in {Stage.DONE, Stage.FAILED}:
+            self.ends[order.id] = found
+        elif found.stage in limit and now - since > limit[found.stage]:
+            self.ends[order.id] = OrderProgress(
+                Stage.HELD,
+                found.message or "qlop has not begun. See `qlop status`.",
+                f"{found.remedy} The order stays. To end it: `qlop revoke {order.id}`.".lstrip(),
+            )
+        elif found.message and found.stage is not Stage.HELD and found != before:
+            self._show(found.message)
+
+
+def _await_daemon(results: _Results, given: OrderOptions) -> None:
+    socket, adapter = options.socket_of(given.config, given.overrides), TypeAdapter(OrderProgress)
+    while results.open:
+        time.sleep(POLL_S)
+        for order in results.open:
+            reply = daemon_client.ask(socket, "orders", order.id)
+            if isinstance(reply, DaemonReply):
+                results.note(order, adapter.validate_python(reply.document))
+            else:  # It may be restarting.
+                problem = (reply or daemon_client.NO_DAEMON).message
+                results.note(order, OrderProgress(Stage.UNSURE, problem))
+
+
+async def _carry_out(results: _Results, given: OrderOptions) -> None:
+    """Run cycles that change only the guests of the orders, until all have ended."""
+    settings, errors = options.settings_of(given.config, given.overrides), list[Exception]()
+    terminal.show_note("This command carries out the order, and changes no other guest.")
+    async with for_commands.read_write(settings, lambda _: None) as parts:
+
+        def allow(plan: Plan) -> Plan:
+            actions = (one for one in plan.on_guests if _is_for(one, results.orders))
+            return replace(plan, actions=tuple(actions))
+
+        def on_cycle(result: CycleResult, _: float) -> None:
+            for order in results.open:
+                found = order_progress.progress(order, result.source, result.status, parts.records)
+                if found == OrderProgress(Stage.WORKING, "") and not result.started:
+                    found = OrderProgress(
+                        Stage.UNSURE, "", "Other changes must come first: run `qlop apply`."
+                    )
+                results.note(order, found)
+            if not results.open:
+                parts.stop()
+
+        def on_error(error: Exception) -> None:
+            errors.append(error)
+            parts.stop()
+
+        parts.cycle_runner.allow = allow
+        await parts.run(on_cycle=on_cycle, on_error=on_error)
+    if errors:
+        raise errors[0]
+    if results.open:
+        raise CommandError("The order was not finished.", "run `qlop apply` to continue it")
+
+
+def _is_for(planned: PlannedAction, orders: Sequence[Followed]) -> bool:
+    """Return whether an action is part of one of the orders."""
+    for order in orders:
+        action, service = planned.action, order.service
+        if isinstance(order, BackUp):
+            is_part = isinstance(action, BackUpGuest) and action.due == order.id
+        else:
+            if isinstance(order, MakeCopy):
+                service = service_of_copy(order.purpose, service)
+            is_part = (planned.service, planned.index) == (service, order.index)
+            is_part = is_part and verb_of(action) not in order_progress.ROUTINE
+        if is_part:
+            return True
+    return False
+
+
+def _report(results: _Results, *, as_json: bool) -> int:
+    ends = [results.ends[order.id] for order in results.orders]
+    if as_json:
+        terminal.show_json(
+            [
+                {**order_document(order), "result": end.stage.value, "message": end.message}
+                for order, end in zip(results.orders, ends, strict=True)
+            ]
+        )
+    for end in () if as_json else ends:
+        terminal.show([line(Span(f"{end.stage.value}: ", _TONES[end.stage]), end.message)])
+        terminal.show([line(f"  {end.remedy}")] if end.remedy else [])
+    stages = {end.stage for end in ends}
+    if Stage.FAILED in stages:
+        return options.ERROR
+    return options.HELD if Stage.HELD in stages else options.CONVERGED

@@ -1,0 +1,155 @@
+"""An order is done only if its result works. Otherwise the progress says why not."""
+
+from dataclasses import replace
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from qlop.model.action.action import Verb
+from qlop.model.active_orders import fold
+from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_copy import Purpose
+from qlop.model.guest.health import AgentCheck, Condition, Health
+from qlop.model.history.records import (
+    EXPECTS_ORDER,
+    Failure,
+    Finished,
+    History,
+    JournalRecord,
+    Outcome,
+)
+from qlop.model.history.restore_tests import CopyChecked, CopyRun, RestoreTested, TestResult
+from qlop.model.ids import ActionId, GuestName, OrderId, ServiceName, VmId
+from qlop.model.order_head import Head
+from qlop.model.orders import BackUp, MakeCopy, Restore
+from qlop.model.plan.verdict import Act, Converged, Held, Hold
+from qlop.model.status import BEFORE_FIRST_CYCLE, SubjectStatus
+from qlop.render.recovery.order_progress import Followed, OrderProgress, Stage, progress
+from tests import builders as b
+from tests.render.worlds import INTENDED
+
+HEAD = Head(id=OrderId("o1"), at=b.NOW, by="ani", reason="", until=b.NOW + timedelta(days=1))
+SWAP = Restore(**HEAD, service=b.WEB, index=1, volume="nas:a", replaces=VmId(9))
+BACKUP = BackUp(**HEAD, service=b.WEB, index=1, vmid=b.WEB_VMID, storage=b.NAS)
+TEST = MakeCopy(
+    **HEAD,
+    service=b.WEB,
+    index=1,
+    purpose=Purpose.RESTORE_TEST,
+    volume="nas:a",
+    taken_at=b.NOW,
+    kept_until=b.NOW,
+)
+GUEST = SubjectStatus(
+    name=GuestName("web"),
+    service=b.WEB,
+    vmid=b.WEB_VMID,
+    node=b.PVE1,
+    power=Power.RUNNING,
+    verdict=Converged(),
+)
+
+
+def found(
+    order: Followed,
+    guest: SubjectStatus = GUEST,
+    history: History | None = None,
+    records: tuple[JournalRecord, ...] = (),
+    **status: Any,
+) -> OrderProgress:
+    desired = b.desired(b.desired_guest())
+    if guest.health is not None:
+        service = replace(desired.services[b.WEB], checks=(AgentCheck(),))
+        desired = replace(desired, services={b.WEB: service})
+    source = replace(b.plan_input(desired, b.observed(), history), orders=fold([order]))
+    seen = replace(BEFORE_FIRST_CYCLE, subjects=(guest,), **status)
+    return progress(order, source, seen, lambda: records)
+
+
+def health(condition: Condition) -> Health:
+    return Health(condition=condition, since=b.NOW)
+
+
+def held(reason: Hold) -> dict[str, object]:
+    return {"vmid": 9, "verdict": Held(reason=reason, message="why")}
+
+
+@pytest.mark.parametrize(
+    ("changes", "stage"),
+    [
+        ({}, Stage.DONE),
+        ({"verdict": Act(actions=(ActionId(f"web/{Verb.BACK_UP.value}/1"),))}, Stage.DONE),
+        ({"verdict": Act(actions=(ActionId("web/configure/1"),))}, Stage.WORKING),
+        ({"vmid": 9}, Stage.UNSURE),
+        ({"power": Power.STOPPED}, Stage.UNSURE),
+        (held(Hold.NO_STORAGE), Stage.HELD),
+        (held(Hold.BUDGET), Stage.UNSURE),
+        (held(Hold.TASK_RUNNING), Stage.WORKING),
+    ],
+)
+def test_swap_is_done_when_the_new_guest_runs(changes: dict[str, Any], stage: Stage) -> None:
+    assert found(SWAP, replace(GUEST, **changes)).stage is stage
+
+
+def test_restored_guest_must_pass_its_health_checks() -> None:
+    sick = replace(GUEST, health=health(Condition.UNHEALTHY))
+
+    assert found(SWAP, replace(GUEST, health=health(Condition.HEALTHY))).stage is Stage.DONE
+    assert found(SWAP, sick).stage is Stage.WORKING
+    assert found(SWAP, sick, unhealthy=frozenset({sick.name})).stage is Stage.FAILED
+
+
+def test_failure_since_the_order_is_its_result() -> None:
+    def after(delay: int) -> OrderProgress:
+        failure = Failure(count=1, at=b.NOW + timedelta(seconds=delay), error="", message="full")
+        history = History(failures={ActionId("web/restore/1"): failure})
+        return found(SWAP, replace(GUEST, vmid=VmId(9)), history)
+
+    assert after(1).message == "The restore of web has failed: full"
+    assert after(-1).stage is Stage.UNSURE
+
+
+def test_order_that_can_not_proceed_says_why() -> None:
+    assert found(BACKUP, stalled="no quorum") == OrderProgress(Stage.UNSURE, "no quorum")
+    assert found(BACKUP, acting=False).stage is Stage.HELD
+    assert found(replace(BACKUP, index=2)).stage is Stage.HELD
+    assert found(replace(BACKUP, until=b.NOW)).stage is Stage.FAILED
+    assert found(replace(BACKUP, vmid=VmId(9))).stage is Stage.FAILED
+
+
+@pytest.mark.parametrize(
+    ("outcome", "stage"), [(Outcome.SUCCEEDED, Stage.DONE), (Outcome.FAILED, Stage.FAILED)]
+)
+def test_backup_ends_as_its_action_does(outcome: Outcome, stage: Stage) -> None:
+    intended = replace(INTENDED, service=b.WEB, expects={EXPECTS_ORDER: BACKUP.id})
+    finished = Finished(
+        at=b.NOW, action=intended.action, attempt=intended.attempt, outcome=outcome
+    )
+    history = History(restarted=frozenset({BACKUP.id}))
+
+    assert found(BACKUP, history=history, records=(intended, finished)).stage is stage
+
+
+@pytest.mark.parametrize("result", TestResult)
+def test_copy_is_done_only_if_its_checks_have_passed(result: TestResult) -> None:
+    about: dict[str, Any] = {
+        "at": b.NOW,
+        "index": 1,
+        "vmid": 9900,
+        "name": "web",
+        "result": result,
+    }
+    times: dict[str, Any] = {"backup": "nas:a", "taken_at": b.NOW, "begun_at": b.NOW}
+    tested = RestoreTested(**about, **times, service=b.WEB, run="o1")
+    checked = CopyChecked(**about, service=b.WEB)
+    run = CopyRun(**times, run="o1", vmid=VmId(9900), node=b.PVE1, checked=checked)
+    history = History(
+        restore_tests={(b.WEB, 1): (tested,)}, copies={(ServiceName("test-copy/web"), 1): run}
+    )
+    copy = replace(TEST, purpose=Purpose.TEST_COPY)
+    stage = Stage.DONE if result is TestResult.PASSED else Stage.FAILED
+
+    assert found(TEST, history=history).stage is stage
+    assert found(copy, history=replace(history, restore_tests={})).stage is stage
+    assert found(replace(TEST, id=OrderId("o2")), history=history).stage is Stage.UNSURE
