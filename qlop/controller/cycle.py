@@ -118,6 +118,8 @@ class CycleRunner:
     """Returns the part of a plan that may be carried out. Some commands carry out only a part."""
     guest_tasks: Callable[[], tuple[ObservedTask, ...]] = tuple
     """Returns qlop's own work in guests. The planner waits for it, like for tasks of PVE."""
+    dumps: Callable[[], Mapping[tuple[str, str], tuple[datetime, ...]] | None] = lambda: None
+    """Returns when the stored dumps were taken."""
     checks_journal: bool = True
     """Whether it still has to be checked that the journal has all actions of qlop."""
     source_findings: Callable[[], tuple[Finding, ...]] = tuple
@@ -244,6 +246,7 @@ class CycleRunner:
             caller=self.caller,
             machine=self.machine,
             has_node_ssh=self.has_node_ssh,
+            dumps=self.dumps(),
             placements=self.placements,
             checks_journal=self.checks_journal and executor is not None,
             runs_load_tests=self.load_tests is not None,

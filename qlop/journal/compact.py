@@ -38,6 +38,7 @@ from qlop.model.history.records import (
     Tombstone,
     TombstoneCleared,
 )
+from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.trial import TrialRole, is_visible
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, ServiceName, VmId
@@ -123,6 +124,11 @@ def _outdated_notices(
             isinstance(record, AccessProbed)
             and record.at < keep_after
             and history.access_proofs.get(record.service) is not record
+        )
+        or (
+            isinstance(record, RetentionApproved)
+            and record.at < keep_after
+            and all(history.retentions[key] is not record for key in record.keys)
         )
         or (isinstance(record, StepDue | Recovered) and record.at < keep_after)
     )

@@ -34,10 +34,11 @@ from qlop.model.history.records import (
     TombstoneCleared,
 )
 from qlop.model.history.restore_tests import CopyChecked, RestoreTested
+from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat
 
-FORMAT = 5
+FORMAT = 6
 """The newest format. It changes with each new kind of record that an older qlop would misread."""
 
 _KINDS: Mapping[type[JournalRecord], tuple[str, int]] = {
@@ -59,6 +60,7 @@ _KINDS: Mapping[type[JournalRecord], tuple[str, int]] = {
     CommitActive: ("commit-active", 5),
     CommitDone: ("commit-done", 5),
     Home: ("home", 5),
+    RetentionApproved: ("retention-approved", 6),
 }
 """The name of each kind in the journal, and the oldest format that supports it."""
 

@@ -20,6 +20,7 @@ class SubjectKind(Enum):
     NODE = "node"
     POOL = "pool"
     BACKUP_JOB = "backup-job"
+    RETENTION = "retention"
     ACCESS = "access"
     FILE = "file"
     ROUTE = "route"

@@ -25,6 +25,7 @@ from qlop.model.history.records import (
     TombstoneCleared,
 )
 from qlop.model.history.restore_tests import CopyChecked, RestoreTested
+from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, ServiceName, Upid
@@ -49,6 +50,7 @@ _NOTICE_NAMES: Mapping[type[Notice], str] = {
     StepDue: "step-due",
     Recovered: "recovered",
     Home: "home",
+    RetentionApproved: "retention-approved",
 }
 """The names of notices in JSON."""
 
@@ -107,7 +109,7 @@ def entries(records: Iterable[JournalRecord], name: str | None = None) -> tuple[
                         if isinstance(record, Dispatched)
                         else replace(attempt, finished=record)
                     )
-            case GuestsSeen() | Heartbeat():
+            case GuestsSeen() | Heartbeat() | RetentionApproved(approval=None):
                 pass  # These record no change.
             case CommitActive() | CommitDone():
                 if name is None or (
@@ -160,7 +162,7 @@ def commit_record_text(record: CommitRecord) -> str:
     return f"{commit_text(record.commit)} is in force"
 
 
-def notice_text(notice: Notice) -> str:  # noqa: C901 - one case for each notice
+def notice_text(notice: Notice) -> str:  # noqa: C901, PLR0912 - one case for each notice
     """Return a notice of the journal as a sentence."""
     match notice:
         case Tombstone(name=name, vmid=vmid):
@@ -197,6 +199,8 @@ def notice_text(notice: Notice) -> str:  # noqa: C901 - one case for each notice
                 if notice.awaits_ha
                 else f"{name} was on {node} before the drain"
             )
+        case RetentionApproved(name=about, policy=policy):
+            return f"{about} is {policy.keep.pve_text()} at '{policy.cron}', as approved"
         case Recovered(subject=name, was_restarted=was_restarted):
             return f"{name} is healthy again{', after a restart' if was_restarted else ''}"
         case _ as never:

@@ -96,6 +96,7 @@ def read_write_components(
             parts.cycle_runner.load_tests = _load_tests(parts, api, recorded)
             parts.dumps = _dumps(settings, parts, api)
             parts.cycle_runner.guest_tasks = parts.dumps.guest_tasks
+            parts.cycle_runner.dumps = parts.dumps.stored
             yield parts
 
 

@@ -9,9 +9,11 @@ from qlop.journal import record_json
 from qlop.journal.json_values import RecordError
 from qlop.model.action.action import Verb
 from qlop.model.desired.commit import Commit
+from qlop.model.desired.retention import Retention, RetentionPolicy
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.records import JournalRecord, Outcome
-from qlop.model.ids import ServiceName
+from qlop.model.history.retention import RetentionApproved
+from qlop.model.ids import ObjectId, ServiceName
 from tests.executor.planned import GUEST_VERBS
 from tests.journal.records import (
     at,
@@ -36,6 +38,13 @@ RECORDS: tuple[JournalRecord, ...] = (
     tombstone_cleared(4),
     sighting(5),
     object_intended(6),
+    RetentionApproved(
+        at=at(6),
+        service=ServiceName("simrs"),
+        name=ObjectId("retention/simrs/backups"),
+        keys=("backup/10001",),
+        policy=RetentionPolicy(keep=Retention(daily=3), cron="30 2 * * *", place="nas"),
+    ),
     CommitActive(at=at(7), commit=COMMIT, services=(ServiceName("simrs"),)),
     CommitDone(at=at(8), commit=COMMIT),
 )
@@ -70,7 +79,7 @@ def test_record_has_all_fields_that_an_older_qlop_reads() -> None:
 def test_each_record_has_the_oldest_format_that_supports_it() -> None:
     formats = [json.loads(record_json.encode(entry))["format"] for entry in RECORDS]
 
-    assert formats == [1, 1, 1, 1, 1, 2, 2, 3, 4, 5, 5]
+    assert formats == [1, 1, 1, 1, 1, 2, 2, 3, 4, 6, 5, 5]
 
 
 @pytest.mark.parametrize(
@@ -117,7 +126,7 @@ def test_unknown_fields_are_ignored() -> None:
 @pytest.mark.parametrize(
     ("change", "complaint"),
     [
-        pytest.param({"format": 6}, "format 6 is newer than this qlop reads (5)", id="newer"),
+        pytest.param({"format": 7}, "format 7 is newer than this qlop reads (6)", id="newer"),
         pytest.param({"format": True}, "invalid format number: True", id="invalid-format"),
         pytest.param({"record": "regretted"}, "unknown kind of record", id="unknown-kind"),
         pytest.param({"verb": "explode"}, "verb is invalid", id="unknown-verb"),

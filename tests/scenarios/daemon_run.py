@@ -29,6 +29,7 @@ from qlop.model.history.records import (
     JournalRecord,
     Notice,
 )
+from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId
 from qlop.model.observed.own_machine import OwnMachine
@@ -237,7 +238,8 @@ class DaemonRun:
 
     def _note(self, notice: Notice) -> None:
         self._store(notice)
-        self._environment.transcript.line("  notes", notice_text(notice))
+        if not isinstance(notice, RetentionApproved) or notice.approval is not None:
+            self._environment.transcript.line("  notes", notice_text(notice))
 
     def _verb_of(self, record: ActionRecord) -> str:
         if isinstance(record, Intended):

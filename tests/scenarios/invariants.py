@@ -190,11 +190,18 @@ class Invariants:
             notes = [one.notes for one in volumes if one.volid == call.at["volume"]]
             if any("[qlop/v1 " not in text for text in notes):
                 self._report(f"{what}: somebody else made this backup")
+        elif call.route == "/cluster/backup/{id}" and self._has_other_job(str(call.at["id"])):
+            pass  # Its service was renamed.
         elif Prune.DESTROY not in {
             (prune := desired.cluster.policy.prune).mode,
             *prune.services.values(),
         }:
             self._report(f"{what}: the policy does not say prune: destroy")
+
+    def _has_other_job(self, name: str) -> bool:
+        """Return whether another job backs up all guests of a job."""
+        guests = {key: {*job.get("vmid", "").split(",")} for key, job in self._world.jobs.items()}
+        return any(key != name and guests[name] <= listed for key, listed in guests.items())
 
     def _report(self, text: str) -> None:
         self.broken.append(text)

@@ -5,10 +5,10 @@ task on it, and holds its changes.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field
-from datetime import timedelta
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, NoReturn, assert_never
@@ -32,6 +32,7 @@ from qlop.dumps.job import (
     VerifyDump,
 )
 from qlop.dumps.take import missing_bytes
+from qlop.model.desired.database_dump import DesiredDump
 from qlop.model.dump_status import (
     DumpRequest,
     DumpStatus,
@@ -41,6 +42,7 @@ from qlop.model.dump_status import (
     VerifyRequest,
 )
 from qlop.model.event import Event, EventKind
+from qlop.model.history.retention import Kept, approved_policy
 from qlop.model.ids import CycleId, GuestName, Upid
 from qlop.model.local_time import local_text
 from qlop.model.observed.state import ObservedGuest, ObservedTask
@@ -133,6 +135,25 @@ class DumpRunner:
         """Return the guests that are busy with dumps, as tasks that the planner waits for."""
         return tuple(self._busy.values())
 
+    def stored(self) -> Mapping[tuple[str, str], tuple[datetime, ...]]:
+        """Return when the dumps of each server were taken, if they were read."""
+        return {
+            (name, state.dump.retention.place): tuple(
+                dump.began_at for dump in state.archive.dumps
+            )
+            for name, state in self._states.items()
+            if state.archive is not None and not state.unread
+        }
+
+    def _approved(self, dump: DesiredDump) -> DesiredDump:
+        """Return a dump with the schedule and the retention that were approved last."""
+        source = self.source()
+        assert source is not None, "without a plan there are no dumps"
+        key = Kept.DUMP.of(dump.name)
+        approved = approved_policy(source.history.retentions, key, dump.retention)
+        keep = approved.keep.at_least(dump.keep)
+        return replace(dump, keep=keep, schedule=approved.follow(dump.schedule))
+
     def statuses(self) -> tuple[DumpStatus, ...]:
         """Return the status of the dumps of each server."""
         return tuple(
@@ -199,7 +220,7 @@ class DumpRunner:
         if state.archive is None or state.unread or state.read_at is None:
             is_recent = state.read_at is not None and now - state.read_at < SHORT_PAUSE
             return None if is_recent else partial(self._job, state, ())
-        wanted = due.due(state.dump, state.archive.dumps, now)
+        wanted = due.due(self._approved(state.dump), state.archive.dumps, now)
         waits = state.retry_at is not None and now < state.retry_at and wanted is state.failed
         if wanted is not Due.NOTHING and not waits:
             state.wanted = wanted
@@ -294,7 +315,7 @@ class DumpRunner:
 
         job = Job(
             cluster=source.desired.cluster.name,
-            dump=state.dump,
+            dump=self._approved(state.dump),
             access=self.access.of(state.dump.name),
             steps=tuple(steps),
         )

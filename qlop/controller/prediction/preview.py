@@ -60,6 +60,7 @@ async def planned(
         caller=source.caller,
         machine=source.machine,
         has_node_ssh=source.has_node_ssh,
+        dumps=lambda: source.dumps,
         placements=source.placements,
         failure_check=FailureCheck(source, seen.status.node_failures),
         last=replace(seen, source=source),

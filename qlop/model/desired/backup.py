@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from enum import Enum
 
-from qlop.model.desired.retention import Retention
+from qlop.model.desired.retention import Retention, RetentionPolicy
 from qlop.model.desired.schedule import Schedule
 from qlop.model.ids import StorageId
 
@@ -36,3 +36,8 @@ class BackupPolicy:
     restore_time_max: timedelta | None = None
     encrypted: bool = False
     """Only a storage that encrypts backups may be used."""
+
+    @property
+    def retention(self) -> RetentionPolicy:
+        """Return all that decides how long a backup is kept."""
+        return RetentionPolicy(keep=self.keep, cron=self.schedule.cron.text, place=self.storage)

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from enum import Enum
 
-from qlop.model.desired.retention import Retention
+from qlop.model.desired.retention import Retention, RetentionPolicy
 from qlop.model.desired.schedule import Schedule
 from qlop.model.finding import Origin
 from qlop.model.ids import GuestName
@@ -57,3 +57,10 @@ class DesiredDump:
     test_on: GuestName
     max_data_loss: timedelta
     origin: Origin
+
+    @property
+    def retention(self) -> RetentionPolicy:
+        """Return all that decides how long a dump is kept."""
+        host = f"{self.to.host}:" if isinstance(self.to, RemoteFolder) else ""
+        place = f"{host}{self.to.path}"
+        return RetentionPolicy(keep=self.keep, cron=self.schedule.cron.text, place=place)

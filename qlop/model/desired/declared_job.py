@@ -2,11 +2,18 @@
 
 from collections.abc import Iterable
 
-from qlop.model.desired.schedule import pve_calendar_event
+from qlop.model.desired.retention import Retention, RetentionPolicy, parse_retention
+from qlop.model.desired.schedule import cron_line, pve_calendar_event
 from qlop.model.desired.state import DesiredService
 from qlop.model.ids import ClusterName, VmId
 from qlop.model.observed import archive, backup_job
-from qlop.model.observed.cluster_object import DesiredObject
+from qlop.model.observed.cluster_object import DesiredObject, ObservedObject
+
+LOCK_WAIT_MINUTES = 7 * 24 * 60
+"""PVE starts all jobs at once, and each waits for the others on its node. By default a job fails
+after three hours (``getlock`` in PVE/VZDump.pm)."""
+
+_DAILY = RetentionPolicy(keep=Retention(), cron="0 0 * * *")
 
 
 def declared_job(
@@ -25,8 +32,20 @@ def declared_job(
         backup_job.ENABLED: "1",
         backup_job.REPEAT_MISSED: "1",
         backup_job.COMPRESS: "zstd",
+        backup_job.LOCK_WAIT: str(LOCK_WAIT_MINUTES),
         backup_job.NOTES: archive.notes_template(cluster),
     }
     return DesiredObject(
         subject=backup_job.job_of(service.name), options=options, origin=service.origin
+    )
+
+
+def policy_of_job(job: ObservedObject, like: RetentionPolicy = _DAILY) -> RetentionPolicy:
+    """Return the policy of a job. A schedule that qlop can't read counts as that of ``like``."""
+    event = job.options.get(backup_job.SCHEDULE, "")
+    is_same = event == pve_calendar_event(like.schedule("UTC").cron)
+    return RetentionPolicy(
+        keep=parse_retention(job.options.get(backup_job.PRUNE, "")),
+        cron=like.cron if is_same else cron_line(event) or like.cron,
+        place=job.options.get(backup_job.STORAGE, ""),
     )

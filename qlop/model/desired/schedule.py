@@ -21,6 +21,11 @@ PAUSE_DAYS = 800
 
 _TIME_ON_DAYS = re.compile(r"(?:(?P<days>\S+)\s+)?(?P<time>\d{1,2}:\d{2})")
 _NAMED = {"hourly": "0 * * * *", "daily": "0 0 * * *"}
+_NAMED_EVENTS = {"hourly": "*:00", "daily": "0:00"}
+_EVENT = re.compile(
+    r"(?:(?P<weekday>[a-z][a-z,-]*) )?(?:(?P<month>[\d,*]+)-(?P<day>[\d,*]+) )?"
+    r"(?P<hour>[\d,*/-]+):(?P<minute>[\d,*/-]+)"
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,6 +93,18 @@ def pve_calendar_event(cron: Cron) -> str:
     hours = _listed(cron.hours, range(24))
     clock = f"{hours}:{','.join(f'{minute:02}' for minute in cron.minutes)}"
     return " ".join(part for part in (weekdays, date, clock) if part)
+
+
+def cron_line(event: str) -> str | None:
+    """Return the cron line for the schedule of a job in PVE, None if it has an unusual form."""
+    found = _EVENT.fullmatch(_NAMED_EVENTS.get(event, event).replace("..", "-"))
+    if found is None:
+        return None
+    line = " ".join(found[part] or "*" for part in ("minute", "hour", "day", "month", "weekday"))
+    try:
+        return None if parse_cron(line).either_day else line
+    except ValueError:
+        return None
 
 
 def _listed(numbers: Iterable[int], all_numbers: range) -> str:

@@ -58,6 +58,8 @@ class Disruption(Enum):
     """A migration with an interruption."""
     DISCONNECT = "disconnect"
     """A change of the configuration after which users may lose the connection."""
+    SHORTEN = "shorten"
+    """A retention that deletes backups, snapshots or dumps sooner."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

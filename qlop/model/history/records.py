@@ -21,6 +21,7 @@ from qlop.model.history.healing import HealingCase, Recovered, StepDue
 from qlop.model.history.interrupted_creation import InterruptedCreation
 from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.restore_tests import CopyChecked, CopyRun, RestoreTested
+from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.trial import Changed, Trial, TrialJudged, TrialRole
 from qlop.model.history.uptime import Heartbeat, Run
 from qlop.model.ids import (
@@ -223,6 +224,7 @@ Notice = (
     | RestoreTested
     | LoadTested
     | Home
+    | RetentionApproved
 )
 """Records of decisions about guests, without an action."""
 
@@ -385,6 +387,8 @@ class History:
     access_proofs: Mapping[ServiceName, AccessProbed] = field(default_factory=dict)
     protected_backups: Mapping[ReplicaId, frozenset[str]] = field(default_factory=dict)
     """The backups that qlop has protected against deletion."""
+    retentions: Mapping[str, RetentionApproved] = field(default_factory=dict)
+    """The retention that may delete backups, snapshots and dumps, by ``Kept.of``."""
     copies: Mapping[ReplicaId, CopyRun] = field(default_factory=dict)
     """The latest copy of each guest for each purpose, by the service name of the copy."""
     load_tests: Mapping[ServiceName, tuple[LoadTested, ...]] = field(default_factory=dict)

@@ -14,7 +14,7 @@ OTHER = "id:"
 
 SCHEDULE, STORAGE, MODE, VMIDS = "schedule", "storage", "mode", "vmid"
 PRUNE, ENABLED, REPEAT_MISSED = "prune-backups", "enabled", "repeat-missed"
-NOTES, COMPRESS = "notes-template", "compress"
+NOTES, COMPRESS, LOCK_WAIT = "notes-template", "compress", "lockwait"
 
 KEEP_ALL = "keep-all=1"
 
@@ -39,6 +39,11 @@ def pve_id(job: Subject) -> str:
 def vmids_text(vmids: Iterable[VmId]) -> str:
     """Return the option of a job that lists its guests."""
     return ",".join(str(vmid) for vmid in sorted(vmids))
+
+
+def backs_up(job: ObservedObject | None, vmid: VmId) -> bool:
+    """Return whether a job is enabled and lists a guest."""
+    return job is not None and job.options.get(ENABLED) == "1" and vmid in vmids_in(job)
 
 
 def vmids_in(job: ObservedObject | None) -> frozenset[VmId]:

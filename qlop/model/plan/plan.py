@@ -69,6 +69,8 @@ class PlanInput:
     reads: ManifestReads = SINGLE_READ
     has_node_ssh: bool = False
     """Whether qlop can switch the maintenance mode of PVE HA."""
+    dumps: Mapping[tuple[str, str], tuple[datetime, ...]] | None = None
+    """When the stored dumps were taken, by name and place. Only the daemon reads them."""
 
     @property
     def cluster_now(self) -> datetime:
@@ -202,6 +204,8 @@ class PlannedObject:
     after: tuple[ActionId, ...] = ()
     impact: Impact = Impact.NONE
     queues: tuple[str, ...] = ()
+    shortens: frozenset[VmId] = frozenset()
+    """The guests whose backups would be deleted sooner. The fuse counts them."""
 
     def disconnected(self, observed: Observed) -> list[ObservedGuest]:
         """Return the guests whose users may be cut off by firewall rules. The fuse counts them."""

@@ -107,6 +107,7 @@ class ArchiveReader:
         found, self._reading = self._reading.result(), None
         if found != self.found:
             self.found, self.pruned = found, {}
+        self.pruned = {one: got for one, got in self.pruned.items() if isinstance(got, Known)}
         self._read_at = now
 
     async def _read_previews(self, asked: frozenset[PruneRequest], overview: Overview) -> None:

@@ -40,9 +40,10 @@ from qlop.planner.audit.identity import check_duplicates, only_marks
 from qlop.planner.audit.managed_guests import known_config
 from qlop.planner.audit.node_limits import check_node_limits
 from qlop.planner.audit.objects import check_objects
-from qlop.planner.audit.orders import check_orders
+from qlop.planner.audit.orders import check_fuse, check_orders
 from qlop.planner.audit.replacements import check_replacements, is_predecessor
 from qlop.planner.audit.restores import overwrites_nothing
+from qlop.planner.audit.retention import check_retentions
 from qlop.planner.audit.runs import check_runs
 
 Name = TypeVar("Name", GuestName, ObjectId)
@@ -65,7 +66,11 @@ def checked(source: PlanInput, plan: Plan) -> Plan:
 def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
     """Return the violations of safety rules in ``plan``."""
     if not plan.actions and plan.load_tests.measurement is None:
-        return ()
+        return (
+            (*check_retentions(source, plan), *check_fuse(source, plan))
+            if plan.journal_notes
+            else ()
+        )
     return (
         *_check_evidence(source, plan),
         *_check_new_vmids(source, plan),
@@ -92,6 +97,8 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_drains(source, plan),
         *_check_order(plan),
         *check_orders(source, plan),
+        *check_retentions(source, plan),
+        *check_fuse(source, plan),
     )
 
 

@@ -7,13 +7,14 @@ from qlop.model.active_orders import in_force
 from qlop.model.desired.site_policy import Prune
 from qlop.model.finding import Finding
 from qlop.model.ids import ClusterName
+from qlop.model.observed.backup_job import ENABLED, VMIDS
 from qlop.model.observed.cluster_object import COMMENT, ObservedObject, is_ours
 from qlop.model.observed.reading import Known
 from qlop.model.orders import RenameCluster
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
 from qlop.model.subject import Subject, SubjectKind
 from qlop.planner.audit.access import check_access
-from qlop.planner.audit.backup_jobs import check_job
+from qlop.planner.audit.backup_jobs import check_job, has_successor
 from qlop.planner.audit.finding import broken, refused
 
 
@@ -46,11 +47,17 @@ def check_objects(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         if planned.action.about.kind is SubjectKind.BACKUP_JOB:
             yield from check_job(source, planned, names)
         if isinstance(planned.action, RemoveObject):
-            yield from _check_removal(source, planned, is_declared=subject in declared)
-        elif subject not in declared:
+            yield from _check_removal(source, planned, names, is_declared=subject in declared)
+        elif subject not in declared and not _changes_only_guests(planned):
             yield refused(planned, "unwanted", "adds or edits an object that no manifest declares")
         elif not _keeps_mark(planned, names):
             yield refused(planned, "unsigned", "leaves the object without an owner mark")
+
+
+def _changes_only_guests(planned: PlannedObject) -> bool:
+    """Return whether an action changes only which guests a job backs up."""
+    is_job = planned.action.about.kind is SubjectKind.BACKUP_JOB and planned.found is not None
+    return is_job and planned.action.options.keys() <= {VMIDS, ENABLED, COMMENT}
 
 
 def _keeps_mark(planned: PlannedObject, names: set[ClusterName]) -> bool:
@@ -62,11 +69,11 @@ def _keeps_mark(planned: PlannedObject, names: set[ClusterName]) -> bool:
 
 
 def _check_removal(
-    source: PlanInput, planned: PlannedObject, *, is_declared: bool
+    source: PlanInput, planned: PlannedObject, names: set[ClusterName], *, is_declared: bool
 ) -> Iterator[Finding]:
     policy, name = source.desired.cluster.policy.prune, planned.action.about.name
     is_allowed = policy.mode is Prune.DESTROY and source.reads.is_steady(policy.settle)
-    if is_declared or not is_allowed:
+    if is_declared or not (is_allowed or has_successor(source, planned, names)):
         yield refused(planned, "prune", "removes an object that must be kept")
     is_pool = planned.action.about.kind is SubjectKind.POOL
     if is_pool and any(guest.pool == name for guest in source.observed.guests.values()):

@@ -31,6 +31,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.finding import Finding
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.run import RunKind
+from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
@@ -65,10 +66,11 @@ def check_orders(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             is_allowed = _is_allowed(source, orders, planned, marked)
         if not is_allowed:
             yield refused(planned, "consent", "lacks a required approval or maintenance window")
-    yield from _check_fuse(source, orders, plan)
 
 
-def _check_fuse(source: PlanInput, orders: Orders, plan: Plan) -> Iterator[Finding]:
+def check_fuse(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield a finding if the plan affects more guests than the fuse allows."""
+    orders = in_force(source.orders, source.now)
     fuse, total = source.desired.cluster.policy.fuse, len(managed_guests(source))
     acknowledged = {action for order in orders.acknowledged for action in order.actions}
     disrupted: dict[Disruption, set[VmId]] = {}
@@ -84,6 +86,13 @@ def _check_fuse(source: PlanInput, orders: Orders, plan: Plan) -> Iterator[Findi
             for guest in cut.disconnected(source.observed)
             if not any(one.covers(GuestName(guest.name), service, (guest.node,)) for one in scopes)
         )
+        disrupted.setdefault(Disruption.SHORTEN, set()).update(cut.shortens)
+    for note in _shorter_retentions(plan):
+        if note.approval not in acknowledged:
+            owners = (key.partition("/")[2] for key in note.keys if not key.startswith("dump/"))
+            disrupted.setdefault(Disruption.SHORTEN, set()).update(
+                VmId(int(one)) for one in owners
+            )
     rest = {vmid for kind, vmids in disrupted.items() if kind not in fuse.kinds for vmid in vmids}
     if len(rest) > max(fuse.guests, int(fuse.share * total)) or any(
         len(disrupted.get(kind, ())) > limit.of(total) for kind, limit in fuse.kinds.items()
@@ -92,6 +101,12 @@ def _check_fuse(source: PlanInput, orders: Orders, plan: Plan) -> Iterator[Findi
         yield broken(
             "fuse", f"{number} of {total} guests would be interrupted, more than the fuse allows"
         )
+
+
+def _shorter_retentions(plan: Plan) -> list[RetentionApproved]:
+    return [
+        one for one in plan.journal_notes if isinstance(one, RetentionApproved) and one.approval
+    ]
 
 
 def _is_allowed(

@@ -26,8 +26,10 @@ from qlop.model.ids import (
     ObjectId,
     ReplicaId,
     ServiceName,
+    StorageId,
     VmId,
 )
+from qlop.model.observed.archive import PruneRequest
 from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.state import ObservedGuest
@@ -45,7 +47,7 @@ from qlop.model.plan.plan import (
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Act, Converged, Held, SubjectVerdict, Verdict
-from qlop.planner.builder import backoff, backup_index
+from qlop.planner.builder import backoff, backup_index, job_index, prune_right
 from qlop.planner.builder.capacity import Capacity
 from qlop.planner.builder.maintenance_windows import is_open, next_change
 from qlop.planner.builder.proposal import Proposal, in_sequence, replica_of
@@ -176,7 +178,8 @@ class PlanBuilder:
         return starts | {name: max(at, starts.get(name, at)) for name, at in moves.items()}
 
     @cached_property
-    def _shut_down(self) -> Mapping[str, datetime]:
+    def shut_down(self) -> Mapping[str, datetime]:
+        """Return when qlop last shut down each guest, by name."""
         return _last_times(self.source, frozenset({Verb.SHUTDOWN.value}))
 
     @cached_property
@@ -200,6 +203,31 @@ class PlanBuilder:
     def other_backup_jobs(self) -> tuple[ObservedObject, ...]:
         """Return the enabled backup jobs that don't belong to a service."""
         return backup_index.other_jobs(self.source.observed)
+
+    @cached_property
+    def replicas(self) -> Mapping[VmId, ReplicaId]:
+        """Return the replica of each managed guest, whether it is in use or not."""
+        return ownership.replicas(self.ownership)
+
+    @cached_property
+    def own_jobs(self) -> Mapping[ObjectId, ObservedObject]:
+        """Return the backup jobs that qlop manages."""
+        return job_index.own_jobs(self.source.observed, self.cluster_names)
+
+    @cached_property
+    def jobs_by_guest(self) -> Mapping[VmId, tuple[ObservedObject, ...]]:
+        """Return the managed jobs that list each guest, those of declared services first."""
+        return job_index.by_guest(self.own_jobs.values(), self.source.desired)
+
+    @cached_property
+    def prune_previews(self) -> Mapping[StorageId, PruneRequest]:
+        """Return the previews that show whether each backup server deletes backups."""
+        return prune_right.previews(self.source.observed, self.replicas, self.cluster_names)
+
+    @cached_property
+    def approved_retentions(self) -> list[PlannedObject]:
+        """Return the shorter retentions in ``journal_notes``, for the fuse. Rules add to them."""
+        return []
 
     @cached_property
     def nodes_backing_up(self) -> frozenset[NodeName]:
@@ -237,7 +265,7 @@ class PlanBuilder:
 
         If it runs now, somebody started it by hand.
         """
-        stopped, started = self._shut_down.get(subject), self.last_starts.get(subject)
+        stopped, started = self.shut_down.get(subject), self.last_starts.get(subject)
         return stopped is not None and (started is None or started < stopped)
 
     @cached_property

@@ -1,16 +1,21 @@
 """Make the backups of a guest, and delete old ones, where PVE's jobs are not possible.
 
-Only backups that qlop made are deleted, and never the newest usable one.
+Only backups that qlop made are deleted, and never the newest usable one. Schedule and retention
+are those that were approved last (``own_retention``).
 """
 
+from collections.abc import Mapping
+from dataclasses import replace
 from datetime import datetime
 
 from qlop.model.action.action import BackUpGuest, DeleteBackup, OlderBackups
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.backup import BackupMode, BackupPolicy
-from qlop.model.desired.retention import kept
+from qlop.model.desired.retention import Retention, kept
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.impact import Impact
+from qlop.model.history.retention import Kept, approved_policy
+from qlop.model.ids import StorageId
 from qlop.model.local_time import local_text
 from qlop.model.observed import archive
 from qlop.model.observed.archive import Archive
@@ -22,7 +27,7 @@ from qlop.model.subject import SubjectKind
 from qlop.planner.builder import schedule_times
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of
-from qlop.planner.facets import backup_jobs
+from qlop.planner.facets import backup_jobs, job_retention
 from qlop.planner.lost_answers import SKEW
 
 ATTEMPTS_MAX = 3
@@ -38,10 +43,12 @@ def plan_backups(
     if policy is None or not backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid):
         return Proposal()
     held = backup_jobs.hold(builder, service)
-    listed = backup_jobs.archives_of(builder.source.observed, guest.vmid, policy.storage)
+    listed = job_retention.archives_of(builder.source.observed, guest.vmid, policy.storage)
     if held is not None or not isinstance(listed, Known):
         return Proposal(held=held)  # `qlop backups` shows storages that do not answer.
-    now = builder.source.cluster_now
+    now, retentions = builder.source.cluster_now, builder.source.history.retentions
+    approved = approved_policy(retentions, Kept.BACKUP.of(guest.vmid), policy.retention)
+    policy = replace(policy, schedule=approved.follow(policy.schedule))
     following = schedule_times.next_due(policy.schedule, now)
     if following is not None:
         builder.replan_at(following - builder.source.cluster_ahead)
@@ -52,7 +59,10 @@ def plan_backups(
         if is_node_busy(builder, guest):
             return Proposal()
         return _backup(builder, want, guest, have, policy, due)
-    return Proposal(steps=_deletions(builder, want, guest, have, policy, listed.value))
+    if refusal := backup_jobs.prune_hold(builder, policy):
+        is_refused = refusal.reason is Hold.DENIED
+        return Proposal(warnings=(f"{refusal.message} {refusal.remedy}",) if is_refused else ())
+    return Proposal(steps=_deletions(builder, want, guest, have, policy, approved.keep))
 
 
 def is_node_busy(builder: PlanBuilder, guest: ObservedGuest) -> bool:
@@ -88,7 +98,19 @@ def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
         notes=archive.notes_template(builder.source.desired.cluster.name),
         due=f"{due:%Y-%m-%dT%H:%MZ}",
     )
-    name, history = action_id(action), builder.source.history
+    at = local_text(due, policy.schedule.zone)
+    step = ProposedAction(
+        action=action,
+        reason=f"there is no backup since {at} ({policy.schedule.text})",
+        impact=Impact.DOWNTIME if policy.mode is BackupMode.STOP else Impact.HOT,
+        precondition=precondition_of(have),
+    )
+    return attempt(builder, step)
+
+
+def attempt(builder: PlanBuilder, backup: ProposedAction) -> Proposal:
+    """Return a scheduled backup, unless it was made or has failed too often."""
+    name, history = action_id(backup.action), builder.source.history
     if name in history.repetitions:
         return Proposal()  # It was made. If somebody has deleted it, the next one follows on time.
     failure = history.failures.get(name)
@@ -100,14 +122,22 @@ def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
                 remedy="Look at the task in PVE. The next attempt is at the next scheduled time.",
             )
         )
-    at = local_text(due, policy.schedule.zone)
-    step = ProposedAction(
-        action=action,
-        reason=f"there is no backup since {at} ({policy.schedule.text})",
-        impact=Impact.DOWNTIME if policy.mode is BackupMode.STOP else Impact.HOT,
-        precondition=precondition_of(have),
-    )
-    return Proposal(steps=(step,))
+    return Proposal(steps=(backup,))
+
+
+def deletable(
+    builder: PlanBuilder, guest: ObservedGuest, storage: StorageId
+) -> Mapping[datetime, Archive] | None:
+    """Return the backups to which qlop applies a retention, None if they can't be listed."""
+    listed = job_retention.archives_of(builder.source.observed, guest.vmid, storage)
+    if not isinstance(listed, Known):
+        return None
+    names = builder.cluster_names
+    return {
+        backup.taken_at: backup
+        for backup in listed.value
+        if backup.is_usable and not backup.is_protected and archive.is_made_by_qlop(backup, names)
+    }
 
 
 def _deletions(  # noqa: PLR0917 - the parameters of every rule, and two more
@@ -116,16 +146,11 @@ def _deletions(  # noqa: PLR0917 - the parameters of every rule, and two more
     guest: ObservedGuest,
     have: GuestConfig,
     policy: BackupPolicy,
-    backups: tuple[Archive, ...],
+    approved: Retention,
 ) -> tuple[ProposedAction, ...]:
-    """Return the deletion of the backups that the retention does not keep."""
-    names = builder.cluster_names
-    own = {
-        backup.taken_at: backup
-        for backup in backups
-        if backup.is_usable and not backup.is_protected and archive.is_made_by_qlop(backup, names)
-    }
-    keep = kept(own.keys(), policy.keep, policy.schedule.zone) | {max(own, default=None)}
+    """Return the deletion of the backups that neither the manifest nor ``approved`` keeps."""
+    own, zone = deletable(builder, guest, policy.storage) or {}, policy.schedule.zone
+    keep = kept(own, policy.keep, zone) | kept(own, approved, zone) | {max(own, default=None)}
     return tuple(
         ProposedAction(
             action=DeleteBackup(

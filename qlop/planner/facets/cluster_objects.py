@@ -9,24 +9,24 @@ from collections.abc import Mapping
 from datetime import timedelta
 
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
-from qlop.model.action.action_id import action_id, approval_key
+from qlop.model.action.action_id import action_id
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Inflight, ObjectIntended
+from qlop.model.history.retention import Kept
 from qlop.model.ids import ObjectId, ServiceName
-from qlop.model.observed.backup_job import job_of
+from qlop.model.observed.backup_job import job_of, pve_id
 from qlop.model.observed.cluster_object import DesiredObject, ObservedObject, is_ours, with_mark
 from qlop.model.observed.firewall import access_of
 from qlop.model.observed.reading import Known
-from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Change, PlannedObject
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.subject import Subject, SubjectKind
-from qlop.planner.builder import approvals
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.facets import backup_jobs
+from qlop.planner.facets import backup_jobs, own_retention, undeclared_job
+from qlop.planner.retention import consent
 
 Objects = Mapping[ObjectId, ObservedObject]
 
@@ -47,6 +47,7 @@ def plan_objects(builder: PlanBuilder) -> None:
     for kind in sorted(kinds, key=lambda kind: kind.value):
         of_kind = {name: want for name, want in wanted.items() if want.subject.kind is kind}
         _plan_kind(builder, kind, of_kind)
+    own_retention.plan_retentions(builder)
 
 
 def declared(desired: Desired) -> tuple[ObjectId, ...]:
@@ -138,21 +139,31 @@ def _plan_job(
     have: ObservedObject | None,
     options: Mapping[str, str],
 ) -> None:
-    """Add or correct a backup job. A person is asked before it deletes backups of others."""
+    """Add or correct a backup job. A person is asked before it deletes backups sooner."""
     name, service = (
         want.subject.object_id,
         builder.source.desired.services[ServiceName(want.subject.name)],
     )
     held = backup_jobs.hold(builder, service)
-    step = held or backup_jobs.next_step(builder, options, have, builder.cluster_names)
-    if isinstance(step, Held):
-        builder.set_object_verdict(name, step)
-        return
+    step = held or backup_jobs.next_step(builder, service, options, have)
     lacking = builder.source.observed.objects[want.subject.kind].lacking
+    if isinstance(step, Held):
+        # The job continues as it is, so old guests have to leave it.
+        if held and have and not lacking and (change := undeclared_job.next_change(builder, have)):
+            _propose(builder, *change, have)
+        else:
+            builder.set_object_verdict(name, step)
+        return
     if step.options and lacking:
         builder.set_object_verdict(name, _no_rights(want, step.options, lacking))
-    elif step.warning and have is not None:
-        _ask(builder, EditObject(about=want.subject, options=step.options), step.warning, have)
+    elif step.affected and have is not None and service.backup is not None:
+        edit = _planned(builder, EditObject(about=want.subject, options=step.options), "", have)
+        wanted = service.backup.retention
+        planned = consent.as_data_loss(builder, edit, Kept.BACKUP, wanted, step.affected)
+        if held := consent.hold(builder, planned, Kept.BACKUP, step.until_then):
+            builder.set_object_verdict(name, held)
+        else:
+            builder.add_object_action(planned)
     else:
         _plan_write(builder, want, have, step.options, backup_jobs.note(builder, service))
 
@@ -167,20 +178,13 @@ def _no_rights(want: DesiredObject, options: Mapping[str, str], lacking: str) ->
     )
 
 
-def _ask(builder: PlanBuilder, edit: EditObject, reason: str, have: ObservedObject) -> None:
-    """Propose a change that deletes data, if a person has approved it. Otherwise ask for that."""
-    planned = _planned(builder, edit, reason, have, Impact.DATA_LOSS)
-    request = Held(
-        reason=Hold.APPROVAL,
-        message=f"Waiting for an approval: {reason}. Until then, all backups are kept.",
-        remedy=f"To delete them: `qlop approve {approval_id(approval_key(edit))}`. To keep"
-        " them, protect them in PVE, or change backup.keep.",
-        repeats_request=True,
+def _outdated(job: ObservedObject, why: str, lacking: str) -> Held:
+    return Held(
+        reason=Hold.DENIED,
+        message=f"{why}. Its job can delete good backups of old guests, and the token lacks"
+        f" {lacking} to correct it.",
+        remedy=f"Delete job {pve_id(job.subject)} in PVE: Datacenter > Backup.",
     )
-    if held := approvals.require(builder, planned, f"to change {edit.about}: {reason}", request):
-        builder.set_object_verdict(edit.subject, held)
-    else:
-        builder.add_object_action(planned)
 
 
 def _plan_removal(builder: PlanBuilder, have: ObservedObject, objects: Objects) -> None:
@@ -188,7 +192,13 @@ def _plan_removal(builder: PlanBuilder, have: ObservedObject, objects: Objects) 
     removal = RemoveObject(about=have.subject)
     why = f"{have.subject} is no longer in the Cluster document"
     if have.subject.kind is SubjectKind.BACKUP_JOB:
-        why = f"Service {have.subject.name} no longer declares backups"
+        why = undeclared_job.why(builder, have)
+        if change := undeclared_job.next_change(builder, have):
+            if lacking := builder.source.observed.objects[have.subject.kind].lacking:
+                builder.set_object_verdict(removal.subject, _outdated(have, why, lacking))
+            else:
+                _propose(builder, *change, have)
+            return
     held = _removal_hold(builder, removal, objects, why)
     if held is not None:
         builder.set_object_verdict(have.subject.object_id, held)
@@ -201,7 +211,7 @@ def _removal_hold(
 ) -> Held | None:
     policy = builder.source.desired.cluster.policy.prune
     if removal.about.kind is SubjectKind.BACKUP_JOB:
-        held = backup_jobs.removal_hold(builder, objects[removal.subject], why)
+        held = undeclared_job.removal_hold(builder, objects[removal.subject], why)
         if held is not None:
             return held
     if policy.mode is not Prune.DESTROY:
@@ -256,7 +266,7 @@ def _content(builder: PlanBuilder, subject: Subject, objects: Objects) -> str:
 def _propose(
     builder: PlanBuilder, action: ObjectAction, reason: str, have: ObservedObject | None
 ) -> None:
-    builder.add_object_action(_planned(builder, action, reason, have, Impact.NONE))
+    builder.add_object_action(_planned(builder, action, reason, have))
 
 
 def _planned(
@@ -264,7 +274,6 @@ def _planned(
     action: ObjectAction,
     reason: str,
     have: ObservedObject | None,
-    impact: Impact,
 ) -> PlannedObject:
     old = have.options if have is not None else {}
     parents = [
@@ -279,11 +288,10 @@ def _planned(
         reason=reason,
         found=have,
         changes=tuple(
-            Change(field=key, old=old.get(key, ""), new=value, impact=impact)
+            Change(field=key, old=old.get(key, ""), new=value, impact=Impact.NONE)
             for key, value in action.options.items()
         ),
         after=tuple(parents),
-        impact=impact,
     )
 
 

@@ -1,17 +1,19 @@
 """Take snapshots on a schedule, and delete old ones.
 
 Only snapshots with such a name and qlop's mark are deleted. After a pause of qlop one snapshot is
-taken, not one for each missed time.
+taken, not one for each missed time. Schedule and retention are those that were approved last
+(``own_retention``).
 """
 
 from datetime import datetime
 
-from qlop.model.desired.retention import kept
+from qlop.model.desired.retention import Retention, RetentionPolicy, kept
 from qlop.model.desired.schedule import Schedule
 from qlop.model.desired.scheduled_snapshot import AGE_MAX, is_scheduled, snapshot_name
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
+from qlop.model.history.retention import Kept, approved_policy
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import ProposedAction
@@ -33,6 +35,10 @@ def plan_scheduled(
     if interrupted is not None:
         return Proposal(warnings=(_interrupted_text(guest, interrupted),))
     now, ahead = builder.source.cluster_now, builder.source.cluster_ahead
+    wanted = RetentionPolicy(keep=want.snapshots.retain, cron=schedule.cron.text)
+    key = Kept.SNAPSHOT.of(guest.vmid)
+    approved = approved_policy(builder.source.history.retentions, key, wanted)
+    schedule = approved.follow(schedule)
     following = schedule_times.next_due(schedule, now)
     if following is not None:
         builder.replan_at(following - ahead)
@@ -43,7 +49,8 @@ def plan_scheduled(
             guest, have, builder.source.observed, builder.capacity, memory=False
         )
     is_taken = due is not None and not why
-    steps = () if ahead else _deletions(want, guest, have, own, now, is_taken=is_taken)
+    old = _deletions(want, guest, have, own, now, approved=approved.keep, is_taken=is_taken)
+    steps = () if ahead else old
     if due is not None and is_taken:
         name = snapshot_name(due, schedule.zone)
         reason = f"scheduled ({schedule.text})"
@@ -77,6 +84,7 @@ def _deletions(
     own: list[ObservedSnapshot],
     now: datetime,
     *,
+    approved: Retention,
     is_taken: bool,
 ) -> tuple[ProposedAction, ...]:
     """Return the deletion of scheduled snapshots that are too many or too old.
@@ -86,7 +94,8 @@ def _deletions(
     assert want.snapshots.schedule is not None, "there are scheduled snapshots"
     zone = want.snapshots.schedule.zone
     times = {found.taken_at for found in own if found.taken_at is not None}
-    keep = kept(times | ({now} if is_taken else set()), want.snapshots.retain, zone)
+    times |= {now} if is_taken else set()
+    keep = kept(times, want.snapshots.retain, zone) | kept(times, approved, zone)
     return tuple(
         snapshots.deletion_step(
             want,

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from qlop.model.action.action import nodes_of
 from qlop.model.desired.site_policy import Disruption, Fuse, Prune
 from qlop.model.history.records import Tombstone
+from qlop.model.history.retention import RetentionApproved
 from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
 from qlop.model.orders import ScopeKind
 from qlop.model.plan.plan import PlannedAction, PlannedObject, TrippedFuse
@@ -20,6 +21,7 @@ _WORDS: Mapping[Disruption, str] = {
     Disruption.REBOOT: "reboot",
     Disruption.MOVE: "move with an interruption",
     Disruption.DISCONNECT: "disconnect",
+    Disruption.SHORTEN: "delete older backups of",
 }
 _NOT_COUNTED = frozenset(
     {
@@ -47,7 +49,7 @@ def planned_disruptions(builder: PlanBuilder) -> frozenset[ActionId]:
         for chain in builder.actions.values()
         for planned in chain
         if planned.disruption is not None
-    ) | {planned.id for planned in _firewall_cuts(builder)}
+    ) | {planned.id for planned in _on_objects(builder)}
 
 
 def trip(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> None:
@@ -57,7 +59,7 @@ def trip(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> None:
     could be carried out in parts.
     """
     tombstones = [note for note in builder.journal_notes if isinstance(note, Tombstone)]
-    cuts = _firewall_cuts(builder)
+    cuts = _on_objects(builder)
     if not (builder.actions or tombstones or cuts):
         return
     tripped = [
@@ -76,7 +78,11 @@ def trip(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> None:
         + ".",
     )
     builder.journal_notes = [
-        note for note in builder.journal_notes if not isinstance(note, Tombstone)
+        note
+        for note in builder.journal_notes
+        if not (
+            isinstance(note, Tombstone) or (isinstance(note, RetentionApproved) and note.approval)
+        )
     ]
     for subject in (*builder.actions, *(tombstone.name for tombstone in tombstones)):
         builder.hold(subject, held)
@@ -84,9 +90,11 @@ def trip(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> None:
         builder.set_object_verdict(planned.action.subject, held)
 
 
-def _firewall_cuts(builder: PlanBuilder) -> list[PlannedObject]:
-    observed = builder.source.observed
-    return [one for one in builder.object_actions.values() if one.disconnected(observed)]
+def _on_objects(builder: PlanBuilder) -> list[PlannedObject]:
+    """Return the firewall rules that disconnect guests, and the shorter retentions."""
+    observed, planned = builder.source.observed, builder.object_actions.values()
+    found = [one for one in planned if one.shortens or one.disconnected(observed)]
+    return [*found, *builder.approved_retentions]
 
 
 def _disruption_fuse(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> TrippedFuse | None:
@@ -133,7 +141,9 @@ def _disrupted_guests(
             order.scope.covers(subject, planned.service, nodes) for order in orders.emergencies
         ):
             disrupted.setdefault(planned.disruption, set()).add(planned.action.vmid)
-    for cut in (one for one in _firewall_cuts(builder) if one.id not in acknowledged):
+    for cut in (one for one in _on_objects(builder) if one.id not in acknowledged):
+        for vmid in cut.shortens:  # An emergency never allows data loss.
+            disrupted.setdefault(Disruption.SHORTEN, set()).add(vmid)
         for guest in cut.disconnected(builder.source.observed):
             place = GuestName(guest.name), ServiceName(cut.action.about.name), (guest.node,)
             if not any(order.scope.covers(*place) for order in orders.emergencies):

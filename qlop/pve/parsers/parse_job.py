@@ -11,6 +11,7 @@ _TEXTS = (
     backup_job.MODE,
     backup_job.NOTES,
     backup_job.COMPRESS,
+    backup_job.LOCK_WAIT,
     COMMENT,
 )
 

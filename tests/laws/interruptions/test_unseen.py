@@ -12,6 +12,7 @@ from qlop.model.action.action import Verb
 from qlop.model.history.access_proof import AccessProbed
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
+from qlop.model.history.retention import RetentionApproved
 from qlop.model.ids import ActionId, GuestName, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import Plan, PlanInput
@@ -85,7 +86,7 @@ def _records(
 
 def _written(plan: Plan) -> Iterator[str | int]:
     for one in plan.journal_notes:
-        assert not isinstance(one, AccessProbed)
+        assert not isinstance(one, AccessProbed | RetentionApproved)
         yield one.subject if hasattr(one, "subject") else one.vmid
     for judged in plan.trial_results:
         yield judged.subject

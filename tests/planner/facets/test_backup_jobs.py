@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import timedelta
 
 import pytest
 
@@ -13,9 +13,9 @@ from qlop.model.desired.backup import BackupPolicy
 from qlop.model.desired.retention import Retention
 from qlop.model.desired.schedule import parse_schedule
 from qlop.model.desired.site_policy import Policy, Prune, Pruning
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, OrderId, PoolId, StorageId, VmId
-from qlop.model.observed.archive import Archive, Archives, PruneRequest, by_guest
+from qlop.model.observed.archive import Archive, Archives, by_guest
 from qlop.model.observed.cluster_object import ObservedObject, ObservedObjects
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.reading import Known, Unknown
@@ -26,8 +26,6 @@ from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.subject import Subject, SubjectKind
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
-from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.facets.backup_jobs import wanted_jobs
 from tests import builders as b
 
 JOB = Subject(SubjectKind.BACKUP_JOB, "web")
@@ -41,6 +39,7 @@ OPTIONS = {
     "enabled": "1",
     "repeat-missed": "1",
     "compress": "zstd",
+    "lockwait": "10080",
     "notes-template": "{{guestname}} [qlop/v1 testland]",
     "comment": "[qlop/v1 testland backup-job/web]",
 }
@@ -53,7 +52,6 @@ STORE = ObservedStorage(
     content=frozenset({"backup"}),
     plugin="nfs",
 )
-ASKED = PruneRequest(storage=b.NAS, vmid=b.WEB_VMID, kind=GuestKind.VM, keep=KEEP)
 
 
 def archive(number: int, notes: str = "") -> Archive:
@@ -78,14 +76,13 @@ def source(
     policy: BackupPolicy | None = DAILY,
     guests: tuple[ObservedGuest, ...] = (b.guest(),),
     archives: tuple[Archive, ...] = (),
-    deleted: tuple[Archive, ...] | None = (),
     store: ObservedStorage | None = STORE,
     encrypting: frozenset[StorageId] = frozenset(),
     zones: Mapping[NodeName, str] | None = None,
     lacking: str = "",
     prune: Prune = Prune.NEVER,
 ) -> PlanInput:
-    """A service with backups, the jobs in PVE, and the backups that the retention deletes."""
+    """A service with backups, the jobs in PVE, and the backups."""
     desired = b.desired(b.desired_guest(), policy=Policy(prune=Pruning(mode=prune)))
     services = {name: replace(found, backup=policy) for name, found in desired.services.items()}
     found = {
@@ -106,9 +103,6 @@ def source(
             encrypting=Known(encrypting),
             zones=zones or {},
         ),
-        pruned={}
-        if deleted is None
-        else {ASKED: Known(tuple(backup.volume for backup in deleted))},
     )
     return b.plan_input(replace(desired, services=services), observed)
 
@@ -132,11 +126,11 @@ def held(plan_input: PlanInput) -> Held:
 def test_new_job_deletes_nothing() -> None:
     options = {**OPTIONS, "prune-backups": "keep-all=1"}
 
-    assert planned(source(deleted=None)) == (AddObject(about=JOB, options=options),)
+    assert planned(source()) == (AddObject(about=JOB, options=options),)
 
 
 def test_job_as_declared_is_converged() -> None:
-    plan = plan_of(source(OPTIONS, deleted=None))
+    plan = plan_of(source(OPTIONS))
 
     assert plan.actions == ()
     assert plan.object_verdicts[JOB.object_id].verdict == Converged()
@@ -164,14 +158,12 @@ KEEPS_ALL = {**OPTIONS, "prune-backups": "keep-all=1"}
 APPLY = EditObject(about=JOB, options={"prune-backups": KEEP})
 
 
-def test_retention_of_own_backups_needs_no_approval() -> None:
-    plan_input = source(KEEPS_ALL, archives=(OWN, PROTECTED), deleted=None)
-
-    assert planned(plan_input) == (APPLY,)
+def test_protected_backups_need_no_approval() -> None:
+    assert planned(source(KEEPS_ALL, archives=(PROTECTED,))) == (APPLY,)
 
 
 def test_retention_of_backups_made_by_others_needs_an_approval() -> None:
-    plan_input = source(KEEPS_ALL, archives=(OWN, FOREIGN, archive(4)), deleted=(OWN, FOREIGN))
+    plan_input = source(KEEPS_ALL, archives=(OWN, FOREIGN, archive(4)))
     plan = plan_of(plan_input)
     approval = Approve(
         id=OrderId("a"),
@@ -184,14 +176,14 @@ def test_retention_of_backups_made_by_others_needs_an_approval() -> None:
 
     assert plan.actions == ()
     assert held(plan_input).reason is Hold.APPROVAL
-    assert "2 backups that qlop did not make. PVE deletes 2 now" in held(plan_input).message
+    assert "applies to 3 backups (2 not made by qlop)" in held(plan_input).message
     assert [waiting.action for waiting in plan.awaiting_approval] == [APPLY]
     approved = replace(plan_input, orders=Orders(approvals={approval.action: approval}))
     assert planned(approved) == (APPLY,)
 
 
 def test_retention_of_the_last_backups_of_a_missing_guest_needs_an_approval() -> None:
-    plan_input = source(KEEPS_ALL, guests=(), archives=(OWN, FOREIGN), deleted=(FOREIGN,))
+    plan_input = source(KEEPS_ALL, guests=(), archives=(OWN, FOREIGN))
 
     assert planned(plan_input) == ()
     assert held(plan_input).reason is Hold.APPROVAL
@@ -203,12 +195,30 @@ def test_backups_of_a_container_with_the_same_vmid_are_not_affected() -> None:
     assert planned(source(KEEPS_ALL, archives=(of_container,))) == (APPLY,)
 
 
-def test_retention_waits_for_the_preview_of_pve() -> None:
-    plan_input = source(KEEPS_ALL, archives=(FOREIGN,), deleted=None)
+def test_retention_waits_for_the_list_of_backups() -> None:
+    plan_input = source(KEEPS_ALL)
+    plan_input = replace(plan_input, observed=replace(plan_input.observed, archives=None))
 
     assert planned(plan_input) == ()
     assert held(plan_input).reason is Hold.OBSERVATION_INCOMPLETE
-    assert plan_of(plan_input).questions.previews == {ASKED}
+
+
+@pytest.mark.parametrize(
+    ("lock_wait", "lacking", "expected"),
+    [
+        pytest.param({}, "", [{"lockwait": "10080"}], id="job-of-an-older-version"),
+        pytest.param({}, "Sys.Modify on /", [], id="token-may-not-add-it"),
+        pytest.param({"lockwait": "600"}, "", [], id="set-by-a-person"),
+    ],
+)
+def test_job_waits_a_week_for_the_other_jobs_of_its_node(
+    lock_wait: dict[str, str], lacking: str, expected: list[dict[str, str]]
+) -> None:
+    job = {key: value for key, value in OPTIONS.items() if key != "lockwait"} | lock_wait
+    plan = plan_of(source(job, archives=(OWN, FOREIGN), lacking=lacking))
+
+    assert [planned.action.options for planned in plan.on_objects] == expected
+    assert not isinstance(plan.object_verdicts[JOB.object_id].verdict, Held)
 
 
 def test_guest_with_backups_of_others_joins_the_job_without_their_deletion() -> None:
@@ -235,34 +245,6 @@ def test_guest_that_was_not_seen_stays_in_the_job(
 
     assert "".join(action.options.get("vmid", "") for action in actions) == expected
     assert not any(isinstance(action, RemoveObject) for action in actions)
-
-
-OLD = VmId(10001)
-STOPPED_AT = b.NOW - timedelta(days=3)
-
-
-@pytest.mark.parametrize(
-    ("power", "taken_at", "vmids"),
-    [
-        (Power.STOPPED, b.NOW - timedelta(days=2), "10000"),
-        (Power.STOPPED, b.NOW - timedelta(days=4), "10000,10001"),
-        (Power.RUNNING, b.NOW - timedelta(days=2), "10000,10001"),
-    ],
-    ids=["backup-after-its-end", "backup-before-its-end", "started-again"],
-)
-def test_removed_guest_is_backed_up_once_more(
-    power: Power, taken_at: datetime, vmids: str
-) -> None:
-    """More backups would push out the older ones."""
-    old = b.guest(OLD, name="web-2", power=power, config=b.config(b.mark(index=2, vmid=OLD)))
-    backup = replace(archive(1, "web-2 [qlop/v1 testland]"), vmid=OLD, taken_at=taken_at)
-    plan_input = source(OPTIONS, guests=(b.guest(), old), archives=(backup,))
-    stopped = b.tombstone(OLD, index=2, at=STOPPED_AT)
-    history = replace(plan_input.history, tombstones={OLD: stopped})
-
-    (job,) = wanted_jobs(PlanBuilder(replace(plan_input, history=history))).values()
-
-    assert job.options["vmid"] == vmids
 
 
 @pytest.mark.parametrize(

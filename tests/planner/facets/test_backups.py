@@ -17,6 +17,7 @@ from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from tests import builders as b
 from tests.planner.facets.test_backup_jobs import DAILY, OPTIONS, archive, source
+from tests.planner.retention.approved import approved
 from tests.planner.test_existing_guest import task
 
 NO_JOBS = "Sys.Modify on /"
@@ -33,7 +34,7 @@ def plan_of(plan_input: PlanInput) -> Plan:
 
 def steps(*archives: Archive, history: History | None = None) -> list[str]:
     plan_input = source(archives=archives, lacking=NO_JOBS, policy=POLICY)
-    plan = plan_of(replace(plan_input, history=history or History()))
+    plan = plan_of(replace(plan_input, history=history or approved(POLICY.retention)))
     found = []
     for planned in plan.on_guests:
         assert isinstance(planned.action, BackUpGuest | DeleteBackup)

@@ -6,15 +6,17 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
-from qlop.model.desired.retention import Retention
+from qlop.model.desired.retention import Retention, RetentionPolicy
 from qlop.model.desired.schedule import parse_schedule
 from qlop.model.desired.state import Snapshots
+from qlop.model.history.retention import Kept
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
 from tests import builders as b
+from tests.planner.retention.approved import approved
 
 DAILY = Snapshots(schedule=parse_schedule("02:30"), retain=Retention(last=3))
 LATE = "qlop-auto-20261124-0800"
@@ -35,7 +37,9 @@ def taken(days: int, *, ours: bool = True, name: str = "", stage: str = "") -> O
 
 def source(*snapshots: ObservedSnapshot, want: Snapshots = DAILY) -> PlanInput:
     guest = b.guest(snapshots=Known(snapshots))
-    return b.plan_input(b.desired(b.desired_guest(snapshots=want)), b.observed(guest))
+    cron = want.schedule.cron.text if want.schedule else "30 2 * * *"
+    history = approved(RetentionPolicy(keep=want.retain, cron=cron), Kept.SNAPSHOT)
+    return b.plan_input(b.desired(b.desired_guest(snapshots=want)), b.observed(guest), history)
 
 
 def plan_of(plan_input: PlanInput) -> Plan:

@@ -50,6 +50,7 @@ from qlop.model.history.records import (
     TombstoneCleared,
 )
 from qlop.model.history.restore_tests import CopyChecked, RestoreTested
+from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat, Run, with_beat
 from qlop.model.ids import ActionId, GuestName, ReplicaId, Upid, VmId
@@ -125,6 +126,10 @@ class HistoryFold:
                 self._copies.note(record)
             case AccessProbed():
                 self._objects.access_proofs[record.service] = record
+            case RetentionApproved():
+                self._objects.retentions |= dict.fromkeys(record.keys, record)
+                if record.approval is not None:
+                    self._outcomes.tried[record.approval] = self._written_at
             case TrialJudged():
                 self._trials.judge(record)
             case StepDue() | Recovered():
@@ -184,6 +189,7 @@ class HistoryFold:
                 objects_in_flight=dict(self._objects.in_flight),
                 security_groups=frozenset(self._objects.security_groups),
                 access_proofs=dict(self._objects.access_proofs),
+                retentions=dict(self._objects.retentions),
                 protected_backups=dict(self._protected),
                 copies=dict(self._copies.copies),
                 load_tests=dict(self._copies.load_tests),

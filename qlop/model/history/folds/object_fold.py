@@ -5,6 +5,7 @@ from dataclasses import replace
 from qlop.model.action.action import Verb
 from qlop.model.history.access_proof import AccessProbed
 from qlop.model.history.records import Dispatched, Finished, Inflight, ObjectIntended, Outcome
+from qlop.model.history.retention import RetentionApproved
 from qlop.model.ids import ObjectId, ServiceName
 from qlop.model.observed.firewall import service_of
 
@@ -16,6 +17,7 @@ class ObjectFold:
         self.in_flight: dict[ObjectId, Inflight[ObjectIntended]] = {}
         self.security_groups: set[ServiceName] = set()
         self.access_proofs: dict[ServiceName, AccessProbed] = {}
+        self.retentions: dict[str, RetentionApproved] = {}
 
     def intend(self, record: ObjectIntended) -> None:
         """Add an action that is about to be sent."""
