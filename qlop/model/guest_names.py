@@ -91,7 +91,9 @@ def _resolve(text: str, candidates: Sequence[_Candidate]) -> Named:
 def _candidates(source: PlanInput, plan: Plan) -> Iterator[_Candidate]:
     """Yield all guests, and the services that are not called like their guest."""
     unmanaged = {one.vmid for one in plan.unmanaged}
-    replicas = {(want.service, want.index) for want in source.desired.guests.values()}
+    replicas: dict[ReplicaId | None, str] = {
+        (want.service, want.index): want.name for want in source.desired.guests.values()
+    }
     taken: set[VmId | None] = set()
     for name in sorted({*plan.verdicts, *source.desired.guests}):
         want, verdict = source.desired.guests.get(name), plan.verdicts.get(name)
@@ -116,7 +118,12 @@ def _candidates(source: PlanInput, plan: Plan) -> Iterator[_Candidate]:
     for service in sorted(source.desired.services.keys() - source.desired.guests.keys()):
         yield _Candidate(name=service)
     for vmid, guest in sorted(source.observed.guests.items()):
-        if vmid not in taken:
+        if vmid in taken:
+            continue
+        if vmid not in unmanaged and (own := replicas.get(_replica_of(guest))):
+            # A missing guest has replaced this one, which has no verdict of its own.
+            yield _Candidate(name=own, vmid=vmid, is_replaced=True)
+        else:
             yield _Candidate(name=guest.name, vmid=vmid, is_managed=False)
 
 

@@ -15,6 +15,7 @@ from tests import builders as b
 WANTED = b.desired(
     b.desired_guest("db", options={"name": "DB-Server"}), b.desired_guest("lab", name="lab-1")
 )
+REPLICA = ServiceName("db"), 1
 DB = b.guest(10000, name="DB-Server", config=b.config(b.mark("db")))
 
 
@@ -65,12 +66,16 @@ def test_name_in_pve_means_the_guest_in_use_after_a_replacement() -> None:
     new = b.guest(10001, name="DB-Server", config=b.config(b.mark("db", 1, 10001, generation=1)))
 
     assert named("DB-Server", old, new).name == "db"
+    known = KnownGuest(
+        vmid=new.vmid, kind=new.kind, name="db", node=new.node, replica=REPLICA, generation=1
+    )
+    history = History(vanished={REPLICA: VanishedGuest(guest=known, since=b.NOW)})
+    assert named("DB-Server", old, history=history).name == "db"
 
 
 def test_missing_guest_keeps_its_name_but_not_a_vmid_that_another_guest_has() -> None:
-    replica = ServiceName("db"), 1
-    known = KnownGuest(vmid=VmId(10000), kind=DB.kind, name="db", node=DB.node, replica=replica)
-    history = History(vanished={replica: VanishedGuest(guest=known, since=b.NOW)})
+    known = KnownGuest(vmid=VmId(10000), kind=DB.kind, name="db", node=DB.node, replica=REPLICA)
+    history = History(vanished={REPLICA: VanishedGuest(guest=known, since=b.NOW)})
     other = unmanaged(10000, "mail")
 
     assert named("10000", history=history).name == "db"

@@ -97,6 +97,8 @@ def test_restored_guest_must_pass_its_health_checks() -> None:
 
     assert found(SWAP, replace(GUEST, health=health(Condition.HEALTHY))).stage is Stage.DONE
     assert found(SWAP, sick).stage is Stage.WORKING
+    starting = replace(GUEST, health=health(Condition.UNKNOWN))
+    assert found(SWAP, starting, unhealthy=frozenset({sick.name})).stage is Stage.WORKING
     assert found(SWAP, sick, unhealthy=frozenset({sick.name})).stage is Stage.FAILED
 
 

@@ -28,9 +28,7 @@ Records = Callable[[], Sequence[JournalRecord]]
 ROUTINE: Final = frozenset({Verb.BACK_UP, Verb.DELETE_BACKUP, Verb.PROTECT_BACKUP})
 """Actions on a guest that are no part of its restore."""
 
-_ENDING: Final = frozenset(
-    {Hold.AMBIGUOUS, Hold.IN_FLIGHT, Hold.LOAD_BALANCER, Hold.TASK_RUNNING, Hold.VERIFYING}
-)
+_ENDING: Final = frozenset({Hold.AMBIGUOUS, Hold.LOAD_BALANCER, Hold.TASK_RUNNING, Hold.VERIFYING})
 """Holds that end without a person, but may take long."""
 
 
@@ -62,7 +60,7 @@ def progress(
 ) -> OrderProgress:
     """Return the progress of an order that was not revoked."""
     if source is None or status.stalled or order not in source.orders:
-        return OrderProgress(Stage.UNSURE, status.stalled or "qlop has not read the order yet.")
+        return OrderProgress(Stage.UNSURE, status.stalled)
     guests = source.desired.guests.values()
     want = next((one for one in guests if (one.service, one.index) == order.replica), None)
     if want is None:
@@ -139,18 +137,19 @@ def _restore(
         return _failure(order, want.name, source) or _unfinished(guest)
     where = f"{want.name} is guest {guest.vmid} on {guest.node}"
     health = guest.health if want.power is Power.RUNNING else None
-    if health is not None and guest.name in status.unhealthy:
+    if health is not None and guest.is_unhealthy and guest.name in status.unhealthy:
         return OrderProgress(
             Stage.FAILED,
             f"{where}, but it is not healthy: {health.message}",
             f"See `qlop explain {want.name}`.",
         )
-    is_checked = want.power is Power.RUNNING and source.desired.services[want.service].checks
-    if is_checked and (health is None or health.condition is not Condition.HEALTHY):
-        is_starting = health is not None and health.condition is Condition.UNHEALTHY
+    checks = source.desired.services[want.service].checks if want.power is Power.RUNNING else ()
+    if checks and (health is None or health.condition is not Condition.HEALTHY):
+        period = max(check.start_period for check in checks)
+        is_starting = health is not None and source.now <= health.since + period
         stage = Stage.WORKING if is_starting else Stage.UNSURE
         return OrderProgress(stage, f"{where}. Its health checks have not passed yet.")
-    state = "healthy" if is_checked else want.power.value
+    state = "healthy" if checks else want.power.value
     kept = f" Guest {old} is stopped and kept." if old is not None else ""
     held = held_in(guest.verdict) if guest.inflight is None else None
     rest = f"Other changes are held: {held.message}" if held is not None else ""
@@ -186,6 +185,8 @@ def _unfinished(guest: SubjectStatus | None) -> OrderProgress:
     held = held_in(guest.verdict)
     if held is None:
         return OrderProgress(Stage.UNSURE, "")
+    if held.reason is Hold.IN_FLIGHT:
+        return OrderProgress(Stage.WORKING, "")
     is_ending = held.reason in _ENDING or guest.has_backup_task
     stage = Stage.UNSURE if held.reason in TEMPORARY_HOLDS else Stage.HELD
     return OrderProgress(Stage.WORKING if is_ending else stage, held.message, held.remedy)

@@ -56,8 +56,8 @@ def backup(
             service=want.service,
             index=want.index,
             name=want.name,
-            vmid=restore_orders.existing_guest(seen, want).vmid,
             storage=_storage(seen, want, StorageId(storage)),
+            vmid=restore_orders.existing_guest(seen, want).vmid,
         )
         for want in chosen_backup.guests_in(seen, name)
     ]
@@ -76,6 +76,10 @@ def _storage(seen: CycleResult, want: DesiredGuest, chosen: StorageId) -> Storag
         CommandError: if there is none, or if it can't take this backup.
     """
     assert seen.source is not None, "the cluster was read"
+    if restore_orders.is_missing(seen, want.name):
+        raise CommandError(
+            f"{want.name} is missing.", f"to list its backups: qlop backups {want.name}"
+        )
     observed, policy = seen.source.observed, seen.source.desired.services[want.service].backup
     node = restore_orders.existing_guest(seen, want).node
     usable = sorted(
