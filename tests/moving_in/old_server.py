@@ -12,6 +12,8 @@ from qlop.settings.connections import GuestSshSettings
 from tests.e2e.served import wait_until
 
 OLD, NEW, SPARE = "10.10.20.5", "10.10.20.6", "10.10.20.7"
+SAME_ON_BOTH = ("/usr/[!b]*", "/etc/ssl", "/etc/alternatives", "/var/lib/pvesim*")
+"""To compare these files would take most of the time."""
 
 _APPLICATION = """\
 import os, socket

@@ -11,7 +11,7 @@ from qlop.cli.commands.moving_in.copy_server import CopyOptions, request_of
 from qlop.controller.moving_in import health, server_checks
 from qlop.controller.moving_in.failure import CopyError
 from qlop.controller.moving_in.machine import Address, Facts
-from qlop.controller.moving_in.server_record import Request, ServerRecord, Target
+from qlop.controller.moving_in.server_record import Database, Engine, Request, ServerRecord, Target
 from qlop.model.guest.health import GOOD, Answer, Reply, TcpCheck
 from tests.virtual_time import VirtualClock
 
@@ -57,6 +57,29 @@ def test_obstacle_is_named(old: dict[str, Any], new: dict[str, Any], reason: str
     (found,) = server_checks.obstacles(RECORD, replace(FACTS, **old), replace(FACTS, **new))
 
     assert reason in found
+
+
+def test_guest_may_not_share_the_files_of_a_database_with_the_source() -> None:
+    server = Database(
+        engine=Engine.MYSQL, unit="mysql.service", program="", folder="/db", outside=("/nas/t",)
+    )
+    both = replace(FACTS, mounts={"/nas": "nfs4"})
+
+    (found,) = server_checks.obstacles(replace(RECORD, databases=(server,)), both, both)
+
+    assert "mysql.service has data on /nas, a nfs4 mount in the guest" in found
+
+
+def test_each_file_system_that_is_not_copied_is_named() -> None:
+    mounts = {"/": "btrfs", "/a": "nfs4", "/b": "overlay", "/c": "xfs", "/run": "tmpfs"}
+    facts = replace(FACTS, mounts=mounts, fstab={"/c": "xfs", "/d": "ext4", "/srv/x": "ext4"})
+
+    assert [one.partition(".")[0] for one in server_checks.notes(RECORD, facts)] == [
+        "Not copied: /a (nfs4)",
+        "Not copied: /b (overlay)",
+        "Not copied: /d is in /etc/fstab, but is not mounted",
+        "Each subvolume and snapshot of btrfs is copied in full",
+    ]
 
 
 def test_later_run_may_not_reach_files_that_were_not_checked_for_data() -> None:

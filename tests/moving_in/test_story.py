@@ -20,30 +20,38 @@ from tests.e2e import served
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell
 from tests.moving_in import old_server
-from tests.moving_in.old_server import NEW, OLD, SPARE, Server, await_answer, is_active, psql
+from tests.moving_in.old_server import (
+    NEW,
+    OLD,
+    SAME_ON_BOTH,
+    SPARE,
+    Server,
+    await_answer,
+    is_active,
+    psql,
+)
 from tests.real_guests.real_site import real_site, vm
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(900)]  # boots machines
 
-SAME_ON_BOTH = ("/usr/[!b]*", "/etc/ssl", "/etc/alternatives", "/var/lib/pvesim*")
-"""To compare these files would take most of the time."""
 HEALTH = "[{http: {port: 80}, interval: 1s, failures: 2, startPeriod: 2s}]"
 AGENT_PACKAGE = b"Package: agent\nStatus: install ok installed\nVersion: 1\nArchitecture: all\n\n"
 BROKEN = f"/srv/simrs/broken-simrs-{OLD}"
 FAILED_SWITCH = """\
 Copy /, /usr from 10.10.20.5 into guest simrs.
 The switch stops these units: cron.service, simrs.service.
-The switch dumps and stops postgresql.service.
+The switch stops postgresql.service, and copies /srv/pg.
 The switch moves 10.10.20.5/24 to the guest. The source gets 10.10.20.7/24.
 Step: copy files
 Round 1: …
+Data of postgresql.service: …
 Step: add the spare address
 Step: stop the source
 Step: last round
 Last round: …
 Step: reboot the guest
 Step: copy databases
-Database simrs: 1000 rows, as on the source.
+Data of postgresql.service: …
 Step: start and check the guest
 Step: switch to the guest
 Guest simrs is in service at 10.10.20.5. Its health is being watched.

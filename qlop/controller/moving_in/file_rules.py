@@ -1,7 +1,7 @@
 """Decide which files of a server are copied, and which files of a guest count as data. Pure."""
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import PurePosixPath
 
 from qlop.controller.moving_in.server_record import ServerRecord
@@ -10,7 +10,7 @@ _LOCAL = frozenset({
     "ext2", "ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "jfs", "reiserfs", "vfat", "exfat", "ntfs",
     "ntfs3", "fuseblk",
 })  # fmt: skip
-_WITHOUT_DATA = frozenset({"tmpfs", "squashfs", "overlay", "nsfs", "rpc_pipefs", "fuse.lxcfs"})
+_VIRTUAL = frozenset({"tmpfs", "squashfs", "overlay", "nsfs", "rpc_pipefs", "fuse.lxcfs"})
 
 _NEVER = ("/dev", "/proc", "/sys", "/run", "/tmp", "/var/tmp", "/boot")  # noqa: S108 - not used
 _OF_THE_MACHINE = (
@@ -51,17 +51,47 @@ _NO_DATA = (
     *(f"- {name}" for name in (".bash*", ".profile", ".lesshst", ".viminfo", ".cache/", "authorized_keys")),
 )  # fmt: skip
 """Rules of rsync: the files that a new guest has. Every other file counts as data."""
+_NO_DATABASE = ("/dev", "/proc", "/sys", "/run", "/tmp", "/etc", "/usr", "/var/log")  # noqa: S108 - not used
+"""A database server also opens devices, settings and logs. They follow the rules for all files."""
 
 
 def local_mounts(mounts: Mapping[str, str], paths: Iterable[str]) -> tuple[str, ...]:
     """Return the file systems on disks that have a part of ``paths``."""
-    return tuple(one for one in _related(mounts, paths) if mounts[one] in _LOCAL or one == "/usr")
+    return tuple(one for one in related(mounts, paths) if mounts[one] in _LOCAL or one == "/usr")
 
 
 def foreign_mounts(mounts: Mapping[str, str], paths: Iterable[str]) -> tuple[str, ...]:
-    """Return the other file systems that may have data, such as NFS. They are never copied."""
-    known = _LOCAL | _WITHOUT_DATA
-    return tuple(one for one in _related(mounts, paths) if mounts[one] not in known)
+    """Return the other file systems that may have data, such as NFS. No round copies them."""
+    known = _LOCAL | _VIRTUAL
+    return tuple(one for one in related(mounts, paths) if mounts[one] not in known)
+
+
+def virtual_mounts(mounts: Mapping[str, str], paths: Collection[str]) -> tuple[str, ...]:
+    """Return the file systems inside ``paths`` that are in memory, or show files of another one."""
+    return tuple(
+        one
+        for one in related(mounts, paths)
+        if mounts[one] in _VIRTUAL and one != "/usr"
+        if not any(is_within(path, [one]) for path in paths)
+    )
+
+
+def related(mounts: Mapping[str, str], paths: Iterable[str]) -> tuple[str, ...]:
+    """Return the file systems above and inside ``paths``, without those of the system."""
+    found = {
+        one for path in paths for one in mounts if is_within(one, [path]) or is_within(path, [one])
+    }
+    return tuple(sorted(one for one in found - {"/"} if not is_within(one, _NEVER)))
+
+
+def database_files(folder: str, used: Iterable[str]) -> tuple[str, ...]:
+    """Return the files and folders with data that a database server uses outside its ``folder``."""
+    found: list[str] = []
+    for path in sorted(used):
+        is_system = is_within(path, _NO_DATABASE) and not is_within(path, ["/usr/local"])
+        if not (is_system or is_within(path, [folder, *found]) or is_within(folder, [path])):
+            found.append(path)
+    return tuple(found)
 
 
 def is_within(path: str, folders: Iterable[str]) -> bool:
@@ -69,10 +99,23 @@ def is_within(path: str, folders: Iterable[str]) -> bool:
     return any(PurePosixPath(path).is_relative_to(folder) for folder in folders)
 
 
-def copy_filters(record: ServerRecord, skipped: Iterable[str]) -> list[str]:
-    """Return the filters of rsync for a round. ``skipped`` are more folders to leave out."""
-    folders = (*skipped, *(one.folder for one in record.databases))
-    rules = (*_excluded(record, folders), *(_PACKAGES_STAY if record.request.is_whole else ()))
+def copy_filters(
+    record: ServerRecord, old: Mapping[str, str], new: Mapping[str, str]
+) -> list[str]:
+    """Return the filters of rsync for a round, for the mounts of the source and of the guest.
+
+    rsync enters every file system and subvolume that is not left out here.
+    """
+    paths = record.request.paths
+    foreign = [one for mounts in (old, new) for one in foreign_mounts(mounts, paths)]
+    virtual = [one for mounts in (old, new) for one in virtual_mounts(mounts, paths)]
+    snapshots = [f"{one.rstrip('/')}/.zfs" for one, kind in old.items() if kind == "zfs"]
+    rules = (
+        *_excluded(record, (*foreign, *snapshots, *record.database_paths)),
+        *(f"- {_literal(one)}/*" for one in virtual),
+        *(f"P {_literal(one)}" for one in related(new, paths)),  # A mount point can't be deleted.
+        *(_PACKAGES_STAY if record.request.is_whole else ()),
+    )
     return [f"--filter={rule}" for rule in rules]
 
 
@@ -81,13 +124,10 @@ def data_filters(record: ServerRecord, skipped: Iterable[str]) -> list[str]:
     return [f"--filter={rule}" for rule in (*_excluded(record, skipped), *_NO_DATA)]
 
 
-def _related(mounts: Mapping[str, str], paths: Iterable[str]) -> list[str]:
-    related = {
-        one for path in paths for one in mounts if is_within(one, [path]) or is_within(path, [one])
-    }
-    return sorted(one for one in related - {"/"} if not is_within(one, _NEVER))
-
-
 def _excluded(record: ServerRecord, folders: Iterable[str]) -> list[str]:
-    literal = (re.sub(r"[*?[]", r"[\g<0>]", folder) for folder in folders)
+    literal = map(_literal, folders)
     return [f"- {one}" for one in (*_NEVER, *_OF_THE_MACHINE, *literal, *record.request.excluded)]
+
+
+def _literal(path: str) -> str:
+    return re.sub(r"[*?[]", r"[\g<0>]", path)

@@ -1,16 +1,16 @@
-"""Run the functions of ``machine.sh`` on the source or in the guest."""
+"""Run the functions of ``machine.sh`` and ``databases.sh`` on the source or in the guest."""
 
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache
 from importlib import resources
 from ipaddress import IPv4Interface
 
+from qlop.controller.moving_in import file_rules
 from qlop.controller.moving_in.failure import CopyError
-from qlop.controller.moving_in.server_record import Database
-from qlop.model.desired.database_dump import DatabaseEngine
+from qlop.controller.moving_in.server_record import Database, Engine
 from qlop.ports import GuestShell
 
 TIMEOUT_S = 1800.0
@@ -41,6 +41,7 @@ class Facts:
     database_processes: tuple[str, ...]
     copy_id: str
     is_used: bool
+    fstab: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,13 +65,13 @@ class Machine:
         for text in await self.do("facts", *units):
             key, _, value = text.partition(" ")
             found[key].append(value)
-        mounts = (one.partition(" ") for one in found["mount"])
         return Facts(
             system="".join(found["system"]),
             reached_at="".join("".join(found["connection"]).split()[2:3]),
             macs=tuple(found["mac"]),
             addresses=tuple(_address(one.split()) for one in found["address"]),
-            mounts={_unescaped(path): kind for kind, _, path in mounts},
+            mounts=_mounts(found["mount"]),
+            fstab=_mounts(found["fstab"]),
             programs=frozenset(found["program"]),
             active=frozenset(found["active"]),
             database_processes=tuple(one.partition(" ")[0] for one in found["process"]),
@@ -78,22 +79,25 @@ class Machine:
             is_used=bool(found["used"]),
         )
 
-    async def databases(self) -> tuple[Database, ...]:
-        """Return the running database servers that qlop can dump."""
-        rows = sorted(text.split(" ", 3) for text in await self.do("databases"))
-        return tuple(
-            Database(engine=DatabaseEngine(engine), unit=unit, program=program, folder=folder)
-            for engine, unit, program, folder in rows
-        )
+    async def databases(self, facts: Facts) -> tuple[Database, ...]:
+        """Return the running database servers that have a unit of their own."""
+        found: list[tuple[str, list[str]]] = []
+        for text in await self.do("databases"):
+            if text.startswith("file "):
+                found[-1][1].append(text.removeprefix("file "))
+            else:
+                found.append((text, []))
+        return tuple(_database(text, files, facts) for text, files in sorted(found))
 
     async def claim(self, copy_id: str) -> None:
         """Mark the machine as a part of this copy, and store the script there."""
-        await self.do("claim", copy_id, _script())
+        await self.do("claim", copy_id, _script("machine.sh"))
 
 
 def command(function: str, *arguments: str) -> list[str]:
-    """Return the command that runs a function of the script."""
-    return ["sh", "-c", _script(), "qlop-copy", function, *arguments]
+    """Return the command that runs a function of the scripts."""
+    script = _script("databases.sh") + _script("machine.sh")
+    return ["sh", "-c", script, "qlop-copy", function, *arguments]
 
 
 def shortened(errors: str) -> str:
@@ -102,8 +106,25 @@ def shortened(errors: str) -> str:
 
 
 @cache
-def _script() -> str:
-    return resources.files("qlop.controller.moving_in").joinpath("machine.sh").read_text("utf-8")
+def _script(name: str) -> str:
+    return resources.files("qlop.controller.moving_in").joinpath(name).read_text("utf-8")
+
+
+def _database(text: str, files: Iterable[str], facts: Facts) -> Database:
+    engine, unit, program, folder = text.split(" ", 3)
+    outside = file_rules.database_files(folder, files)
+    return Database(
+        engine=Engine(engine),
+        unit=unit,
+        program=program,
+        folder=folder,
+        outside=outside,
+        mounts=file_rules.related(facts.mounts, (folder, *outside)),
+    )
+
+
+def _mounts(rows: Iterable[str]) -> dict[str, str]:
+    return {_unescaped(path): kind for kind, _, path in (one.partition(" ") for one in rows)}
 
 
 def _address(words: Sequence[str]) -> Address:

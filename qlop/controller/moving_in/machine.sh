@@ -22,10 +22,6 @@ save() {
     sync "${1%/*}"
 }
 
-as_postgres() {
-    runuser -u postgres -- "$@"
-}
-
 # ---- Reading ----
 
 facts() {
@@ -34,7 +30,8 @@ facts() {
     cat /sys/class/net/*/address | grep '[1-9a-f]' | sed 's/^/mac /'
     ip -o -4 address | sed 's/^[0-9]*:/address/'
     findmnt -rn -o FSTYPE,TARGET | sed 's/^/mount /'
-    for name in rsync zstd systemctl; do
+    findmnt --fstab -rn -o FSTYPE,TARGET | sed 's/^/fstab /'
+    for name in rsync systemctl pg_dump mariadb-dump; do
         if command -v $name > /dev/null; then echo "program $name"; fi
     done
     if arping -V 2>&1 | grep -q iputils; then echo "program arping"; fi
@@ -55,28 +52,6 @@ database_processes() {
             name[$1] = substr($2, 2, length($2) - 2); parent[$1] = $4
         }
         END { for (id in name) if (!(parent[id] in name)) print name[id], id }'
-}
-
-# Print the engine, unit, program and data folder of each server that qlop can dump.
-databases() {
-    database_processes | while read -r name id; do
-        case $name in
-        post*) engine=postgresql client=pg_dump ;;
-        mariadbd) engine=mariadb client=mariadb-dump ;;
-        *) continue ;;
-        esac
-        unit=$(grep -o "/$engine[^/]*\.service\$" "/proc/$id/cgroup" | sed -n '1s|/||p')
-        unit=${unit:-$engine.service}
-        if command -v $client > /dev/null && systemctl is-active --quiet "$unit"; then
-            program=$(tr '\0 ' '\n\n' < "/proc/$id/cmdline" | sed -n 1p)
-            case $engine in
-            postgresql) data=$(as_postgres psql -wXAtc 'SHOW data_directory') ;;
-            mariadb) data=$(mariadb -BNe 'SELECT @@datadir') ;;
-            esac
-            data=$(readlink -e "$data")
-            echo "$engine $unit $program $data"
-        fi
-    done
 }
 
 real_folders() {
@@ -164,19 +139,6 @@ prepare_reboot() {
 
 has_rebooted() {
     [ ! -e /run/qlop-copy-reboot ] || fail "The reboot has not begun."
-}
-
-# Create an empty data folder. Arguments: engine, server program, folder.
-new_database_folder() {
-    mkdir -p "$3"
-    find "$3" -xdev -mindepth 1 -delete
-    if [ "$1" = postgresql ]; then
-        chown postgres: "$3"
-        as_postgres "${2%/*}/initdb" -A peer -E "$4" --locale="$5" -D "$3"
-    else
-        chown mysql: "$3"
-        mariadb-install-db --user=mysql --datadir="$3" --skip-test-db --skip-name-resolve
-    fi
 }
 
 # ---- Units ----

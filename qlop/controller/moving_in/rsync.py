@@ -6,21 +6,25 @@ So neither machine needs a key of the other one, or a route to it.
 import asyncio
 import re
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
+from typing import Literal
 
 from qlop.controller.moving_in import file_rules, machine
 from qlop.controller.moving_in.failure import CopyError
 from qlop.controller.moving_in.machine import Machine
-from qlop.controller.moving_in.server_record import ServerRecord
+from qlop.controller.moving_in.server_record import Database, ServerRecord
 from qlop.model.units import rounded_size
-from qlop.ports import GuestProcess
+from qlop.ports import CommandResult, GuestProcess
 
 LONGEST_S = 7 * 24 * 3600.0
 REPORT_EVERY_S = 60.0
 _VANISHED = 24
 """The exit status of rsync if files were deleted while it ran. This is normal on a running server."""
-_OPTIONS = ("-aHAXS", "--relative", "--one-file-system", "--protect-args", "--stats")
+_PARTIAL = 23
+"""The exit status of rsync if a file was not copied, also because it shrank while it was read."""
+_OPTIONS = ("-aHAXS", "--relative", "--protect-args", "--stats")
+"""``--one-file-system`` would skip subvolumes of btrfs without a word."""
 _STATISTICS = re.compile(
     r"files transferred: ([\d,]+)\n.*\nTotal transferred file size: ([\d,]+).*\nLiteral data: ([\d,]+)"
 )
@@ -46,28 +50,49 @@ async def round_arguments(record: ServerRecord, source: Machine, guest: Machine)
         raise CopyError(
             f"{missing[0]} is no longer mounted on {source.name}. Mount it, or add --exclude {missing[0]}."
         )
-    local = {one for facts in (old, new) for one in file_rules.local_mounts(facts.mounts, paths)}
-    inner = sorted(one for one in local - {*paths} if file_rules.is_within(one, paths))
-    skipped = [
-        one for facts in (old, new) for one in file_rules.foreign_mounts(facts.mounts, paths)
-    ]
-    # rsync copies an argument even if a folder above it is excluded.
-    left_out = (*record.request.excluded, *(one.folder for one in record.databases))
-    inner = [one for one in inner if not file_rules.is_within(one, left_out)]
     # Without this, rsync misses a second change of a file within one second.
     is_exact = "rsync-nanoseconds" in old.programs & new.programs
     return [
         "--delete",
         *(["--numeric-ids"] if record.request.is_whole else []),
         *(["--modify-window=-1"] if is_exact else []),
-        *file_rules.copy_filters(record, skipped),
+        *file_rules.copy_filters(record, old.mounts, new.mounts),
         *paths,
-        *(await source.do("real_folders", *inner) if inner else ()),
     ]
 
 
+async def copy_database(
+    database: Database,
+    source: Machine,
+    guest: Machine,
+    say: Callable[[str], None],
+    purpose: Literal["estimate", "prepare", "exact"],
+) -> Round:
+    """Copy all files of a database server. No ``--exclude`` applies to them.
+
+    An exact copy needs a stopped server. It compares contents, because a server can change a file
+    without changing its size and time.
+
+    Raises:
+        CopyError: if a file could not be copied.
+    """
+    if missing := {*database.mounts} - {*(await source.facts()).mounts}:
+        raise CopyError(
+            f"{min(missing)} is no longer mounted on {source.name}. Mount it: {database.unit} has data there."
+        )
+    own = {"estimate": ["--dry-run"], "prepare": [], "exact": ["--checksum"]}[purpose]
+    options = ("--delete", "--delete-missing-args", "--numeric-ids", "--filter=- lost+found/")
+    allowed = () if purpose == "exact" else (_VANISHED, _PARTIAL)
+    return await run(source, guest, [*own, *options, *database.paths], say, allowed=allowed)
+
+
 async def run(
-    source: Machine, guest: Machine, arguments: Sequence[str], say: Callable[[str], None]
+    source: Machine,
+    guest: Machine,
+    arguments: Sequence[str],
+    say: Callable[[str], None],
+    *,
+    allowed: Collection[int] = (_VANISHED,),
 ) -> Round:
     """Run rsync once. Files get the same paths in the guest.
 
@@ -75,9 +100,26 @@ async def run(
         CopyError: if a file could not be copied.
     """
     sending = machine.command("send", *_OPTIONS, *arguments, "guest:/")
+    sent, received = await connect(source, sending, guest, machine.command("receive"), say)
+    numbers = _STATISTICS.search(sent.errors)
+    if {sent.status, received.status} - {0, *allowed} or numbers is None:
+        errors = received.errors + sent.errors.partition("Number of files")[0]
+        raise CopyError(f"rsync failed with status {sent.status}: {machine.shortened(errors)}")
+    files, size, literal = (int(number.replace(",", "")) for number in numbers.groups())
+    return Round(files=files, size_bytes=size, sent_bytes=literal)
+
+
+async def connect(
+    source: Machine,
+    sending: Sequence[str],
+    guest: Machine,
+    receiving: Sequence[str],
+    say: Callable[[str], None],
+) -> tuple[CommandResult, CommandResult]:
+    """Run a command on each machine, and pass the output of each to the other one."""
     async with (
         source.shell.start(sending, timeout_s=LONGEST_S) as sender,
-        guest.shell.start(machine.command("receive"), timeout_s=LONGEST_S) as receiver,
+        guest.shell.start(receiving, timeout_s=LONGEST_S) as receiver,
     ):
         tasks = [
             asyncio.create_task(_forward(sender, receiver, say)),
@@ -91,13 +133,7 @@ async def run(
             await asyncio.gather(
                 *tasks, return_exceptions=True
             )  # ``wait`` reports lost connections.
-        sent, received = await sender.wait(), await receiver.wait()
-    numbers = _STATISTICS.search(sent.errors)
-    if {sent.status, received.status} - {0, _VANISHED} or numbers is None:
-        errors = received.errors + sent.errors.partition("Number of files")[0]
-        raise CopyError(f"rsync failed with status {sent.status}: {machine.shortened(errors)}")
-    files, size, literal = (int(number.replace(",", "")) for number in numbers.groups())
-    return Round(files=files, size_bytes=size, sent_bytes=literal)
+        return await sender.wait(), await receiver.wait()
 
 
 async def _forward(reader: GuestProcess, writer: GuestProcess, say: Callable[[str], None]) -> None:

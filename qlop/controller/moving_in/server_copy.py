@@ -9,13 +9,13 @@ import contextlib
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from datetime import timedelta
+from typing import Literal
 
 from qlop.controller.moving_in import databases, rsync
 from qlop.controller.moving_in.connections import Connections
 from qlop.controller.moving_in.failure import CopyError
 from qlop.controller.moving_in.machine import Machine
 from qlop.controller.moving_in.server_record import ServerRecord, Step
-from qlop.dumps.failure import DumpError
 from qlop.model.units import counted, rounded_size
 from qlop.ports import PortError
 
@@ -27,7 +27,8 @@ ANSWER_S = 30.0
 """A guest that reboots may not close its connections."""
 
 UNDO_STEPS = (Step.STOP_GUEST, Step.START_SOURCE, Step.CLEAN_SOURCE)
-FAILURES = (CopyError, DumpError, PortError, OSError)
+_WITH_COPIED_DATA = (Step.LAST_ROUND, Step.REBOOT_GUEST, Step.COPY_DATABASES, Step.START_GUEST)
+FAILURES = (CopyError, PortError, OSError)
 
 HealthCheck = Callable[[str, timedelta], Awaitable[None]]
 """Raises ``CopyError`` unless the checks pass at an address, and go on passing for some time."""
@@ -55,10 +56,12 @@ class ServerCopy:
         await guest.do("forget_use")
         if self.record.request.is_whole:
             await guest.do("keep_system")
-        await guest.do("hold", *self.record.held_in_guest)
+        await guest.do("hold", *self.record.held)
         for number in range(1, ROUNDS_MAX + 1):
             self.check_allowed()
             if await self._round(f"Round {number}") <= small_bytes:
+                if self.record.request.is_whole:
+                    await self._copy_database_files("prepare")
                 return
         raise CopyError(
             f"The difference is still above {rounded_size(small_bytes)} after {ROUNDS_MAX} rounds."
@@ -77,6 +80,7 @@ class ServerCopy:
             Step.SWITCH: lambda: self._switch(check, watch),
         }
         self.check_allowed()
+        self._continue_without_dumps()
         was_used, steps = self.record.is_used, [*work]
         if self.record.step in work:
             steps = steps[steps.index(self.record.step) :]
@@ -112,6 +116,16 @@ class ServerCopy:
         self.record = replace(self.record, step=Step.COPY_FILES)
         self.save(self.record)
 
+    def _continue_without_dumps(self) -> None:
+        """Go back to the stop of the source, if a qlop that always dumped began this switch."""
+        record = self.record
+        if record.copied_servers and record.databases[0].outside is None:
+            self.record = replace(
+                record,
+                databases=tuple(replace(one, outside=()) for one in record.databases),
+                step=Step.STOP_SOURCE if record.step in _WITH_COPIED_DATA else record.step,
+            )
+
     def _is_needed(self, step: Step) -> bool:
         return {
             Step.ADD_SPARE_ADDRESS: self.record.addresses is not None,
@@ -143,13 +157,15 @@ class ServerCopy:
     async def _stopped_source(self) -> Machine:
         """Return the source, if nobody has started its application again."""
         source = await self._source()
-        facts = await source.facts([*self.record.units, *self.record.schedulers])
+        facts = await source.facts(self.record.held)
         if facts.active:
             raise CopyError(f"Unit {min(facts.active)} is running again on {source.name}.")
-        if len(facts.database_processes) > len(self.record.databases):
+        if len(facts.database_processes) > len(self.record.databases) - len(
+            self.record.copied_servers
+        ):
             names = ", ".join(sorted(facts.database_processes))
             raise CopyError(
-                f"A database server that qlop can't dump is running ({names}). Add its unit to --stop."
+                f"A database server is still running on {source.name} ({names}). Add its unit to --stop."
             )
         return source
 
@@ -182,9 +198,16 @@ class ServerCopy:
         await source.do("hold", *record.schedulers, *record.units)
         if (moving := record.addresses) is not None:
             await source.do("set_addresses", moving.source_device, moving.spare, moving.moved)
+        if record.copied_servers:
+            await source.do("hold", *record.copied_servers)
+            for one in record.databases:
+                await source.do(
+                    "require_clean_stop", one.engine.value, one.unit, one.program, one.folder
+                )
 
     async def _last_round(self) -> None:
         await self._stopped_source()
+        await (await self._guest()).do("hold", *self.record.held)
         await self._round("Last round")
 
     async def _reboot_guest(self) -> None:
@@ -207,16 +230,34 @@ class ServerCopy:
 
     async def _copy_databases(self) -> None:
         source, guest = await self._stopped_source(), await self._guest()
+        if self.record.request.is_whole:
+            await self._copy_database_files("exact")
+            return
         for database in self.record.databases:
-            if self.record.request.is_whole:
-                await databases.start_empty(database, source, guest)
             await databases.copy(database.engine, source, guest, self.say)
 
+    async def _copy_database_files(self, purpose: Literal["prepare", "exact"]) -> None:
+        for database in self.record.databases:
+            source, guest = await self._source(), await self._guest()
+            done = await rsync.copy_database(database, source, guest, self.say, purpose)
+            result = " All files are the same as on the source." if purpose == "exact" else ""
+            self.say(
+                f"Data of {database.unit}: {counted(done.files, 'file')}, {rounded_size(done.sent_bytes)}.{result}"
+            )
+
     async def _start_guest(self, check: HealthCheck) -> None:
-        source, guest = await self._stopped_source(), await self._guest()
+        source, guest, servers = (
+            await self._stopped_source(),
+            await self._guest(),
+            self.record.copied_servers,
+        )
         await source.do("hold", *(one.unit for one in self.record.databases))
-        await guest.do("release", *reversed(self.record.units))
+        await guest.do("release", *servers, *reversed(self.record.units))
         await check(self.record.guest.address, timedelta())
+        if stopped := {*servers} - (await guest.facts(servers)).active:
+            raise CopyError(
+                f"Unit {min(stopped)} does not run in {guest.name}. See `journalctl -u {min(stopped)}` there."
+            )
 
     async def _switch(self, check: HealthCheck, watch: timedelta) -> None:
         await self._stopped_source()
@@ -234,7 +275,7 @@ class ServerCopy:
         try:
             guest = await self.connections.guest(self.record.guest)
             await guest.do("remove_added_address")
-            await guest.do("hold", *self.record.held_in_guest)
+            await guest.do("hold", *self.record.held)
         except FAILURES as error:
             if self.record.is_used and not await self.is_guest_off():
                 raise CopyError(

@@ -3,8 +3,6 @@
 from dataclasses import dataclass
 from enum import Enum
 
-from qlop.model.desired.database_dump import DatabaseEngine
-
 
 class Step(Enum):
     """The steps in their order. A step that was interrupted is repeated."""
@@ -50,14 +48,31 @@ class Target:
     macs: tuple[str, ...]
 
 
+class Engine(Enum):
+    """The kind of a database server. Before 10.5, MariaDB has the programs of MySQL."""
+
+    POSTGRESQL = "postgresql"
+    MARIADB = "mariadb"
+    MYSQL = "mysql"
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Database:
-    """A database server that is copied by dump."""
+    """A database server. A whole copy takes its stopped files, a copy of some paths its dump."""
 
-    engine: DatabaseEngine
+    engine: Engine
     unit: str
     program: str
     folder: str
+    outside: tuple[str, ...] | None = None
+    """Tablespaces and logs outside ``folder``. None in a record of a qlop that always dumped."""
+    mounts: tuple[str, ...] = ()
+    """The file systems that hold its files."""
+
+    @property
+    def paths(self) -> tuple[str, ...]:
+        """Return all folders and files with its data."""
+        return (self.folder, *(self.outside or ()))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -93,7 +108,16 @@ class ServerRecord:
     """Why the last switch was undone."""
 
     @property
-    def held_in_guest(self) -> tuple[str, ...]:
-        """Return the units that must not run in the guest while the source is in service."""
-        copied = (one.unit for one in self.databases if self.request.is_whole)
-        return (*self.schedulers, *self.units, *copied)
+    def database_paths(self) -> tuple[str, ...]:
+        """Return the data of all database servers. Rounds leave it out."""
+        return tuple(path for one in self.databases for path in one.paths)
+
+    @property
+    def copied_servers(self) -> tuple[str, ...]:
+        """Return the units of the database servers that are copied by their files."""
+        return tuple(one.unit for one in self.databases if self.request.is_whole)
+
+    @property
+    def held(self) -> tuple[str, ...]:
+        """Return the units that never run on both machines, in the order in which they stop."""
+        return (*self.schedulers, *self.units, *self.copied_servers)

@@ -292,16 +292,23 @@ class _Run:
         )
         say(f"The switch stops these units: {', '.join((*record.schedulers, *record.units))}.")
         for database in record.databases:
-            say(f"The switch dumps and stops {database.unit}.")
+            if request.is_whole:
+                say(f"The switch stops {database.unit}, and copies {', '.join(database.paths)}.")
+            else:
+                say(f"The switch dumps and stops {database.unit}.")
         if (moving := record.addresses) is not None:
             say(f"The switch moves {moving.moved} to the guest. The source gets {moving.spare}.")
         say("\n".join(notes))
         if self.chosen.dry_run:
             arguments = await rsync.round_arguments(record, *machines)
-            found = await rsync.run(*machines, ["--dry-run", *arguments], say)
-            say(
-                f"To copy: {units.counted(found.files, 'file')}, {units.rounded_size(found.size_bytes)}."
-            )
+            found = [
+                await rsync.copy_database(one, *machines, say, "estimate")
+                for one in record.databases
+                if request.is_whole
+            ]
+            found.append(await rsync.run(*machines, ["--dry-run", *arguments], say))
+            files, size = sum(one.files for one in found), sum(one.size_bytes for one in found)
+            say(f"To copy: {units.counted(files, 'file')}, {units.rounded_size(size)}.")
         return record
 
     async def _undo(self, record: ServerRecord) -> None:
