@@ -24,6 +24,7 @@ from qlop.model.desired.state import (
 )
 from qlop.model.finding import Origin
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power
+from qlop.model.guest.line import parse_line
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, derived_uuid, signed_description
 from qlop.model.history.records import (
     Finished,
@@ -49,6 +50,7 @@ from qlop.model.ids import (
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.reading import Known, Reading
 from qlop.model.observed.state import (
+    BackupContent,
     GuestConfig,
     Observed,
     ObservedBackup,
@@ -99,6 +101,7 @@ def mark(
     next_build: str = "",
     moved_disks: tuple[str, ...] = (),
     boots: bool = False,
+    line: str = "",
 ) -> OwnerMark:
     """An owner mark of our cluster, by default with the hardware id that qlop derives for a VM."""
     place = (CLUSTER, ServiceName(service), index, VmId(vmid), generation)
@@ -113,6 +116,7 @@ def mark(
         next_build=next_build,
         moved_disks=moved_disks,
         boots=boots,
+        line=parse_line(line),
     )
 
 
@@ -377,11 +381,19 @@ def observed(
     backups: Mapping[int, Reading[tuple[ObservedBackup, ...]]] | None = None,
     vmid_uses: VmidUses | None = NO_VMID_USES,
 ) -> Observed:
-    """A healthy cluster of three nodes with these guests and one template."""
+    """A healthy cluster of three nodes with these guests and one template. Backups contain them."""
     there = [*guests, *([template()] if with_template else [])]
     hosts = tuple(nodes) if nodes is not None else tuple(node(name) for name in NODES)
     stores = tuple(stores) if stores is not None else storages()
+    saved = {
+        one.volume: Known(BackupContent(kind=guest.kind, config=guest.config.value, node=None))
+        for guest in guests
+        if isinstance(listed := (backups or {}).get(guest.vmid), Known)
+        if isinstance(guest.config, Known) and guest.config.value.mark is not None
+        for one in listed.value
+    }
     return Observed(
+        backup_contents=saved,
         taken_at=taken_at,
         quorate=quorate if quorate is not None else Known(True),
         complete=complete,

@@ -105,9 +105,16 @@ class Orders:
 
 
 def fold(records: Iterable[Order]) -> Orders:
-    """Return the orders that result from the records, oldest first."""
+    """Return the orders that result from the records, oldest first.
+
+    A restore ends the earlier one of its guest for good, also if it is revoked itself.
+    """
     active: dict[OrderId, Order] = {}
+    restores: dict[tuple[ServiceName, int], OrderId] = {}
     for order in records:
+        if isinstance(order, Restore | UndoRestore):
+            active.pop(restores.get((order.service, order.index), order.id), None)
+            restores[order.service, order.index] = order.id
         if isinstance(order, Revoke):
             active.pop(order.order, None)
         else:

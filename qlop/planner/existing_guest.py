@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from qlop.model.action.action import RegenerateCloudInit, ShutdownGuest
+from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import POWER, UNUSED_GUEST_POLICY, ChangeMode
 from qlop.model.desired.state import BackupSource, CloneSource, DesiredGuest, ExistingSource
 from qlop.model.guest.guest import GuestKind, Power
@@ -21,12 +22,12 @@ from qlop.planner.config import (
     root_only,
 )
 from qlop.planner.creation import vmid_owner
-from qlop.planner.existence import interrupted_creation, missing_guest
+from qlop.planner.existence import interrupted_creation
 from qlop.planner.facets import migration, power, reboot, routine_copies, snapshots
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.ownership import config_of, generations, mark_of
 from qlop.planner.placement import choose_node, find_template
 from qlop.planner.preconditions import availability
-from qlop.planner.replacement import predecessor, replace_guest
+from qlop.planner.replacement import handover, predecessor, replace_guest
 from qlop.planner.restore import swap, undo
 from qlop.planner.rollback import rollback_snapshot, trial
 from qlop.planner.software import run_trial
@@ -45,24 +46,25 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
         or availability.hold(builder, want.name, guest)
         or interrupted_creation.incomplete_hold(builder, guest)
         or predecessor.missing_disk_hold(builder, want, guest)
-        or missing_guest.hold(builder, want)
     )
     if held is not None:
         return Proposal(held=held)
     have = config_of(guest)
+    step = handover.update_active(builder, want, guest)
+    if step is not None:
+        return Proposal(steps=(step,))
     proposal = undo.plan_undo(builder, want, guest, have)
     if proposal is not None:
-        return proposal
+        return _until_replaced(builder, want, guest, have, proposal)
     proposal = run_trial.plan_trial(builder, want, guest) or trial.plan_trial(
         builder, want, guest, have
     )
     if proposal is not None:
         return proposal
     if not interrupted_creation.never_started(builder, want, guest):
-        proposal = replace_guest.continue_replacement(builder, want, guest, have)
-        if proposal is not None:
-            return proposal
-        proposal = replace_guest.begin_replacement(builder, want, guest, have)
+        proposal = replace_guest.continue_replacement(
+            builder, want, guest, have
+        ) or replace_guest.begin_replacement(builder, want, guest, have)
         if proposal is not None:
             return _until_replaced(builder, want, guest, have, proposal)
     held = _unsupported_hold(builder, want, guest)
@@ -78,13 +80,38 @@ def _until_replaced(
     replacement: Proposal,
 ) -> Proposal:
     """Return the replacement of a guest or, while it waits, the other changes of the guest."""
-    if replacement.steps or guest.kind is not want.kind:
+    waiting = replace_guest.waiting_reason(builder, replacement)
+    if guest.kind is not want.kind:
         return replacement
-    want = replace_guest.until_replaced(builder, want, guest, have)
-    changes = _changes(builder, want, guest, have)
-    holds = [held for held in (replacement.held, changes.held) if held is not None]
-    warnings = (*changes.warnings, *replacement.warnings)
-    return replace(changes, held=_merged(holds), warnings=warnings)
+    if replacement.steps and waiting is None:
+        return _start_before(builder, want, guest, have) or replacement
+    if waiting is not None and mark_of(guest).next_build:
+        changes = replace_guest.with_old_guest_running(builder, want, guest, waiting)
+    else:
+        changes = _changes(
+            builder, replace_guest.until_replaced(builder, want, guest, have), guest, have
+        )
+        holds = [held for held in (waiting, changes.held) if held is not None]
+        warnings = (*changes.warnings, *replacement.warnings)
+        changes = replace(changes, held=_merged(holds), warnings=warnings)
+    return routine_copies.with_copies(builder, want, guest, have, changes)
+
+
+def _start_before(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> Proposal | None:
+    """Return the start of a stopped guest whose successor does not exist yet.
+
+    Gates may hold its replacement for a long time. They don't hold a restore that a person has
+    ordered, and the guest may be stopped for the same reason.
+    """
+    is_ordered = replica_of(want) in builder.orders.restores and not builder.source.cluster_ahead
+    has_successor = replica_of(want) in builder.ownership.successors
+    if guest.power is not Power.STOPPED or is_ordered or has_successor:
+        return None
+    start = _power(builder, want, guest, have)
+    can_start = start.steps and builder.backoff_hold(action_id(start.steps[0].action)) is None
+    return start if can_start else None
 
 
 def _changes(
@@ -129,10 +156,11 @@ def _power(
 ) -> Proposal:
     """Return the start or shutdown of a guest, if the manifest allows it now."""
     proposal = power.plan_power(want, guest, have)
+    if proposal.steps:
+        proposal = predecessor.guarded_start(builder, want, proposal.steps[0])
     if not proposal.steps:
         return proposal
     (step,) = proposal.steps
-    step = replace_guest.after_predecessor(builder, want, step)
     mode = want.change_policy.of_field(POWER)
     if mode is None:
         # A shutdown is downtime, unless qlop has stopped the guest and a person started it again.
@@ -216,9 +244,9 @@ def _unsupported_hold(
             f" {want.kind.name.lower()}. PVE can't convert it.",
             remedy="Give the service another name. qlop then creates a new guest beside this one.",
         )
-    predecessors = builder.ownership.predecessors.get(replica_of(want), ())
-    was_replaced = any(old.vmid == want.vmid for old in predecessors)
-    if want.vmid is not None and want.vmid != guest.vmid and not was_replaced:
+    line = generations(builder.ownership, replica_of(want), guest).line
+    is_whole = line[0].generation == 0
+    if want.vmid is not None and is_whole and all(turn.vmid != want.vmid for turn in line):
         return Held(
             reason=Hold.UNSUPPORTED_CHANGE,
             message=f"The guest has VMID {guest.vmid}, should have {want.vmid}. PVE can't"

@@ -57,8 +57,9 @@ from qlop.planner.preconditions import (
     wrong_clock,
 )
 from qlop.planner.removal import rename_check
-from qlop.planner.replacement import predecessor
+from qlop.planner.replacement import duties, predecessor
 from qlop.planner.restore import missing as restore_missing
+from qlop.planner.restore import own_backups, undo
 from qlop.planner.rollback import bad_revision
 from qlop.planner.software.plan_software import SoftwarePlan
 from qlop.planner.traffic import balancers
@@ -104,6 +105,8 @@ def plan(source: PlanInput) -> Plan:
     balancers.plan_servers(builder)
     software.set_verdicts()
     guest_files.set_verdicts(builder, differing_files)
+    duties.hold_unprotected(builder)
+    own_backups.ask_for_proofs(builder)
     builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
     return replace(
         _built(builder),
@@ -131,7 +134,7 @@ def _plan_guests(builder: PlanBuilder) -> None:
             existing_guest.plan_guest(builder, want, owned)
     if missing:
         missing = restore_missing.plan_guests(builder, claim.plan_guests(builder, missing))
-        missing = adopt_guest.plan_guests(builder, missing)
+        missing = adopt_guest.plan_guests(builder, undo.plan_returns(builder, missing))
         builder.renamed = rename_check.creation_holds(builder, missing)
     for want in sorted(missing, key=lambda want: (-want.memory_bytes, want.service, want.index)):
         create_guest.plan_guest(builder, want)

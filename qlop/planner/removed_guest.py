@@ -71,7 +71,7 @@ def plan_removed_guests(builder: PlanBuilder) -> None:
         builder.orphans.add(name)
         if not in_flight.hold(builder, name, replica):
             deletions += _plan_orphan(builder, replica, guest, name=name, replacing=None)
-    for replica in sorted({*owners.predecessors, *owners.successors} & owners.owned.keys()):
+    for replica in sorted({*owners.predecessors, *owners.successors}):
         guests = [*owners.predecessors.get(replica, ())]
         if replica in owners.successors and replica not in wanted:
             guests.append(owners.successors[replica])
@@ -105,8 +105,14 @@ def _plan_orphan(
         return []
     if replacing is None and not guest.template:
         builder.removed.add(name)
-    why = "removed from the manifests" if replacing is None else predecessor.text(builder, guest)
+    why = (
+        "removed from the manifests"
+        if replacing is None
+        else predecessor.text(builder, replica, guest)
+    )
     held = _hold(builder, name, guest, why)
+    if held is None and replacing is not None and replica not in builder.ownership.owned:
+        held = predecessor.last_guest_hold(builder, replacing, guest)
     if held is not None:
         builder.set_verdict(name, guest.vmid, held)
         return []
@@ -119,7 +125,7 @@ def _plan_orphan(
         was_replaced=replacing is not None,
         may_start=builder.ownership.owned.get(replica) is guest,
     )
-    shutdown = predecessor.shut_down(builder, name, replacing, guest) if replacing else None
+    shutdown = predecessor.retire(builder, name, replacing, guest) if replacing else None
     step = shutdown or _next_step(builder, orphan)
     if isinstance(step, _Deletion):
         return [step]
@@ -174,8 +180,7 @@ def _deletion(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
         )
     backup: ObservedBackup | Held | None = None
     if pruning.backup is BackupNeed.REQUIRED:
-        listed = builder.source.observed.backups.get(guest.vmid)
-        backup = backup_check.judge(tombstone, guest.kind, orphan.have, listed)
+        backup = backup_check.judge(builder, tombstone, guest)
     if waiting_for_deletion.kept_until(builder.source, tombstone) > builder.source.now:
         return Proposal(
             held=waiting_for_deletion.grace_hold(
@@ -253,6 +258,13 @@ def _hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest, why: str)
     held = availability.hold(builder, name, guest)
     if held is not None:
         return replace(held, message=f"The guest was {why}. {held.message}")
+    task = builder.tasks.get(guest.vmid)
+    if task is not None:
+        return Held(
+            reason=Hold.TASK_RUNNING,
+            message=f"The guest was {why}. {task.user} is running {task.verb} on it.",
+            remedy="Wait for the task to finish.",
+        )
     if power.is_ha_managed(guest):
         return Held(
             reason=Hold.HA_MANAGED,

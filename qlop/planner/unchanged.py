@@ -56,6 +56,7 @@ def _is_same(before: Observed, now: Observed) -> bool:
         and now.pruned == before.pruned
         and now.replication == before.replication
         and now.token_rights == before.token_rights
+        and now.node_limits.rules == before.node_limits.rules
         and now.load_balancers == before.load_balancers
         and now.backup_contents == before.backup_contents
         and _objects(now) == _objects(before)

@@ -1,7 +1,13 @@
 """Ask PVE whether a guest can be migrated, and read its answers. Pure."""
 
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.migration import MigrationCheck, MigrationQuestion, NodeLimits, StrictRule
+from qlop.model.observed.migration import (
+    HaRule,
+    MigrationCheck,
+    MigrationQuestion,
+    NodeLimits,
+    StrictRule,
+)
 from qlop.ports import Json, Method, PveCall
 from qlop.pve.parsers.payload import (
     FormatError,
@@ -81,7 +87,17 @@ def parse_limits(payload: Json) -> NodeLimits:
             )
         elif row.get("type") == "resource-affinity" and text(row, "affinity") in groups:
             groups[text(row, "affinity")][text(row, "rule")] = vmids
-    return NodeLimits(strict=strict, apart=groups["negative"], together=groups["positive"])
+    rules = tuple(
+        HaRule(
+            kind=text(row, "type"),
+            name=text(row, "rule"),
+            resources=frozenset(text(row, "resources").split(",")),
+        )
+        for row in rows_of(payload)
+    )
+    return NodeLimits(
+        strict=strict, apart=groups["negative"], together=groups["positive"], rules=rules
+    )
 
 
 def _refusal(row: Row) -> str:

@@ -263,20 +263,20 @@ def test_new_guest_starts_with_its_rule_or_before_rules_are_enforced(source: Pla
 
 
 def test_old_guest_runs_until_its_successor_has_the_rule() -> None:
-    old = b.guest(config=b.config(b.mark(build="old", next_build=BUILD)))
-    config = b.config(b.mark(vmid=10001, generation=1, build=BUILD))
+    old = b.guest(config=b.config(b.mark(build="old", next_build=BUILD, line="0:10000")))
+    config = b.config(b.mark(vmid=10001, generation=1, build=BUILD, line="0:10000"))
     new = b.guest(10001, power=Power.STOPPED, config=config)
     source = replace(site(old, new, rules=OPEN), desired=site(old).desired)
 
-    assert planning.answer(planning.audited(source)) == ("shutdown", "start")
+    assert planning.answer(planning.audited(source)) == ("shutdown", "configure", "start")
     assert planning.answer(planning.audited(never_ran(source, new.vmid))) is Hold.DEPENDENCY
 
 
 @pytest.mark.parametrize(
     ("last_action", "power", "answer"),
     [
-        (Verb.SHUTDOWN, Power.STOPPED, ("start",)),
-        (Verb.HAND_OVER, Power.STOPPED, ("start",)),
+        (Verb.SHUTDOWN, Power.STOPPED, ("configure", "start")),
+        (Verb.HAND_OVER, Power.STOPPED, ("configure", "start")),
         pytest.param(Verb.SHUTDOWN, Power.RUNNING, Hold.DEPENDENCY, id="failed-shutdown"),
         pytest.param(Verb.REPLACE, Power.STOPPED, Hold.DEPENDENCY, id="stopped-by-hand"),
     ],
@@ -284,8 +284,10 @@ def test_old_guest_runs_until_its_successor_has_the_rule() -> None:
 def test_unreadable_firewall_does_not_prolong_the_outage_of_a_replacement(
     last_action: Verb, power: Power, answer: object
 ) -> None:
-    old = b.guest(power=power, config=b.config(b.mark(build="old", next_build=BUILD)))
-    config = b.config(b.mark(vmid=10001, generation=1, build=BUILD))
+    old = b.guest(
+        power=power, config=b.config(b.mark(build="old", next_build=BUILD, line="0:10000"))
+    )
+    config = b.config(b.mark(vmid=10001, generation=1, build=BUILD, line="0:10000"))
     new = b.guest(10001, power=Power.STOPPED, config=config)
     source = never_ran(replace(site(old), observed=b.observed(old, new)), new.vmid)
     last = Inflight(intended=b.intended(last_action), ended_at=b.NOW)

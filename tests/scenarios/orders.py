@@ -121,7 +121,7 @@ def _restore(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     want = restore_orders.wanted_guest(seen, GuestName(name))
     if volume:
         return [restore_orders.replace_by_backup(sign(), seen, want, volume, "")]
-    newest = restore_orders.backups_of(seen, want)[0]
+    newest = restore_orders.choose(seen, want).backup
     return [restore_orders.restore_missing(sign(), seen, want, newest.volume, "")]
 
 

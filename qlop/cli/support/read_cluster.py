@@ -91,19 +91,28 @@ def read_more(
 ) -> CycleResult:
     """Return the state of the cluster with the answers to the questions of ``more``, in order.
 
-    ``check`` raises an error if the command is not possible. Nothing is changed.
+    Each of them is asked until it has no new question. ``check`` raises an error if the command is not possible. Nothing is changed.
     """
 
     async def read_all() -> CycleResult:
         async with for_commands.read_only(settings) as parts:
             seen = await observe(parts)
             check(seen)
+            runner = parts.cycle_runner
             for ask in more:
-                parts.cycle_runner.also_read = parts.cycle_runner.also_read.joined(ask(seen))
-                seen = await parts.cycle_runner.cycle(read_manifests=False, act=False)
+                while not _is_answered(asked := ask(seen), runner.also_read, seen):
+                    runner.also_read = runner.also_read.joined(asked)
+                    seen = await runner.cycle(read_manifests=False, act=False)
+                    check(seen)
             return seen
 
     return asyncio.run(read_all())
+
+
+def _is_answered(asked: Questions, read: Questions, seen: CycleResult) -> bool:
+    """Return whether everything was read. The contents of many backups take several cycles."""
+    contents = seen.source.observed.backup_contents if seen.source is not None else {}
+    return asked.is_answered_by(read) and asked.backup_contents <= contents.keys()
 
 
 async def observe(parts: Components) -> CycleResult:

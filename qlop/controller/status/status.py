@@ -127,10 +127,8 @@ def _is_used(order: Order, source: PlanInput) -> bool:
         case Approve():
             return is_used(order, history)
         case Restore(replaces=vmid) | UndoRestore(vmid=vmid) if vmid is not None:
-            old = source.observed.guests.get(vmid)
-            may_run = old is not None and old.power is not Power.STOPPED
-            is_gone = old is None and source.observed.complete
-            return is_gone or (not may_run and _is_replaced(order, source.observed))
+            is_gone = vmid not in source.observed.guests and source.observed.complete
+            return is_gone or _is_replaced(order, source.observed)
         case MakeCopy(purpose=Purpose.RESTORE_TEST):
             results = history.restore_tests.get((order.service, order.index), ())
             return any(result.run == order.id for result in results)
@@ -156,9 +154,9 @@ def _is_used(order: Order, source: PlanInput) -> bool:
 
 
 def _is_replaced(order: Restore | UndoRestore, observed: Observed) -> bool:
-    """Return whether there is a newer guest than the one that the order replaces."""
+    """Return whether the guest that the order replaces has ended its turn."""
     marks = _marks(order.service, order.index, observed)
-    return any(mark.generation > order.generation for mark in marks)
+    return any(turn.generation > order.generation for mark in marks for turn in mark.line)
 
 
 def _marks(service: ServiceName, index: int, observed: Observed) -> list[OwnerMark]:

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import fields
 
 from qlop.model.action.action import Action, Creation, verb_of
+from qlop.model.guest.line import TIME
 from qlop.model.ids import ActionId
 
 _LEFT_OUT = frozenset({"digest", "writes", "with_conntrack", "older"})
@@ -46,8 +47,9 @@ def _id(action: Action, left_out: Iterable[str]) -> ActionId:
 
 
 def _stable(value: object) -> str:
+    """Return a value as text, without the times in the line of an owner mark."""
     if isinstance(value, Mapping):
-        return repr(sorted(value.items()))
+        return TIME.sub("", repr(sorted(value.items())))
     if isinstance(value, frozenset):
         return repr(sorted(value))
-    return repr(value)
+    return TIME.sub("", repr(value))

@@ -14,6 +14,7 @@ from datetime import UTC, datetime
 from typing import TypeGuard
 from urllib.parse import quote, unquote
 
+from qlop.model.guest.line import PATTERN, Line, line_text, parse_line
 from qlop.model.ids import ClusterName, ServiceName, VmId
 
 OWN_TAG = "qlop"
@@ -27,6 +28,7 @@ _MARK = re.compile(
     r"^qlop/v1 cluster=(?P<cluster>\S+) service=(?P<service>\S+) index=(?P<index>\d+) "
     r"vmid=(?P<vmid>\d+)(?: generation=(?P<generation>\d+))?(?: build=(?P<build>\S+))?"
     r"(?: yields=(?P<yields>\S+))?(?: carries=(?P<carries>\S+))?(?P<boots> boots)?"
+    rf"(?: line=(?P<line>{PATTERN}))?"
     r"(?: until=(?P<until>\S+))?(?: login=(?P<login>\S+))? witness=(?P<witness>\S+)$",
     re.MULTILINE,
 )
@@ -57,6 +59,8 @@ class OwnerMark:
     next_build: str = ""
     moved_disks: tuple[str, ...] = ()
     boots: bool = False
+    line: Line = ()
+    """Which guest of the replica was in use when. Empty until the first replacement begins."""
     until: datetime | None = None
     """When a copy of a guest is deleted (``model.guest.guest_copy``). None for all others."""
     login: str = ""
@@ -82,6 +86,7 @@ def mark_text(mark: OwnerMark) -> str:
         f"yields={quote(mark.next_build, safe=_SAFE)}" if mark.next_build else "",
         f"carries={','.join(mark.moved_disks)}" if mark.moved_disks else "",
         "boots" if mark.boots else "",
+        f"line={line_text(mark.line)}" if mark.line else "",
         f"until={mark.until:%Y-%m-%dT%H:%MZ}" if mark.until else "",
         f"login={mark.login}" if mark.login else "",
         f"witness={mark.hardware_id}",
@@ -106,6 +111,7 @@ def parse_mark(description: str) -> OwnerMark | None:
         next_build=unquote(found["yields"] or ""),
         moved_disks=tuple((found["carries"] or "").split(",")) if found["carries"] else (),
         boots=found["boots"] is not None,
+        line=parse_line(found["line"] or ""),
         until=_instant(found["until"] or ""),
         login=found["login"] or "",
     )
@@ -114,7 +120,7 @@ def parse_mark(description: str) -> OwnerMark | None:
 def _instant(text: str) -> datetime | None:
     try:
         return datetime.fromisoformat(text).astimezone(UTC)
-    except ValueError:
+    except (ValueError, OverflowError):
         return None
 
 

@@ -82,5 +82,10 @@ def notes_template(cluster: ClusterName) -> str:
 
 def is_made_by_qlop(backup: Archive, clusters: Collection[ClusterName]) -> bool:
     """Return whether qlop or one of its jobs made a backup. ``clusters``: all names so far."""
-    found = _MARK.search(backup.notes)
-    return found is not None and found["cluster"] in clusters
+    return cluster_in(backup.notes) in clusters
+
+
+def cluster_in(notes: str) -> ClusterName | None:
+    """Return the cluster whose qlop wrote the notes of a backup, None if no qlop did."""
+    found = _MARK.search(notes)
+    return ClusterName(found["cluster"]) if found is not None else None

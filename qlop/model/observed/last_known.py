@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.line import Line
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import NodeName, ReplicaId, VmId
 
@@ -39,6 +40,10 @@ class KnownGuest:
     """The storage of a container's root disk, which is needed to restore the container."""
     generation: int = 0
     """How often the replica had been replaced when this guest was created."""
+    line: Line = ()
+    """The line in its owner mark."""
+    is_in_ha: bool = False
+    """Whether PVE HA has the guest, or had it before a restore whose order is still in force."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

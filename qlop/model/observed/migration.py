@@ -29,6 +29,15 @@ class StrictRule:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class HaRule:
+    """A rule of PVE HA of any kind, with its resources: ``vm:100``."""
+
+    kind: str
+    name: str
+    resources: frozenset[str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class NodeLimits:
     """The known bridges and rules of PVE HA. They limit where a guest could run after a failure."""
 
@@ -37,6 +46,7 @@ class NodeLimits:
     apart: Mapping[str, frozenset[VmId]] = field(default_factory=dict)
     """The guests of each negative affinity rule, by its name."""
     together: Mapping[str, frozenset[VmId]] = field(default_factory=dict)
+    rules: tuple[HaRule, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

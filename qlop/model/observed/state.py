@@ -139,6 +139,8 @@ class ObservedBackup:
     kind: GuestKind
     taken_at: datetime
     verification: Verification
+    notes: str = field(default="", compare=False)
+    """The first line of its notes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,5 +1,6 @@
 """Read which guests are in backups, to restore them."""
 
+import asyncio
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 from functools import partial
@@ -15,6 +16,9 @@ from qlop.pve.parsers import parse_backup_content
 
 TIMEOUT_S = 30.0
 """PVE opens the backup for this, which takes seconds on a slow storage."""
+
+WAIT_S = 5.0
+"""After this time, the remaining backups are left to the next observation."""
 
 RETRY = timedelta(minutes=1)
 """How long qlop waits before it reads an unreadable backup again."""
@@ -37,9 +41,13 @@ class BackupContentReader:
             if volume in wanted
             and (isinstance(reading, Known) or now - self._read_at[volume] < RETRY)
         }
+        self._read_at = {volume: self._read_at[volume] for volume in kept}
+        ends_at = asyncio.get_running_loop().time() + WAIT_S
         for volume in sorted(wanted - kept.keys()):
             kept[volume] = await self._read(volume, overview)
             self._read_at[volume] = now
+            if asyncio.get_running_loop().time() > ends_at:
+                break
         if kept != self.found:
             self.found = kept
 

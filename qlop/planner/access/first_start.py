@@ -51,7 +51,10 @@ def _starts_unfiltered(source: PlanInput, planned: PlannedAction) -> bool:
 def _has_stopped_old_guest(source: PlanInput, start: PlannedAction) -> bool:
     """Return whether the outage of a replacement has begun. It begins after the rule was seen."""
     last = source.history.ended.get(start.action.subject)
-    if last is None or last.intended.verb not in {Verb.SHUTDOWN, Verb.HAND_OVER}:
+    old = source.observed.guests.get(last.intended.vmid) if last is not None else None
+    if last is None or old is None or old.power is not Power.STOPPED:
         return False
-    old = source.observed.guests.get(last.intended.vmid)
-    return old is not None and old.power is Power.STOPPED
+    mark = old.config.value.mark if isinstance(old.config, Known) else None
+    if last.intended.verb is Verb.CONFIGURE and mark is not None and mark.line:
+        return mark.boots or mark.line[-1].vmid == start.action.vmid
+    return last.intended.verb in {Verb.SHUTDOWN, Verb.HAND_OVER}

@@ -85,6 +85,8 @@ def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[D
 
 def _plan_guest(builder: PlanBuilder, scratch: PlanBuilder, want: DesiredGuest) -> bool:
     """Plan the adoption of a guest; return False if it is not to be adopted."""
+    if replica_of(want) in builder.ownership.generations:
+        return False  # Its guest in use is missing. `qlop claim` continues its line.
     guest = _existing(builder, want)
     is_existing = isinstance(want.source, ExistingSource)
     if guest is None:

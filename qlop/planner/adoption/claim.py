@@ -1,5 +1,7 @@
 """Restore the owner mark of a guest that a person has identified.
 
+If the guest in use is missing, this may also be a guest that it had replaced.
+
 Only the mark is written. If the guest differs from its manifest, later cycles change it, with
 the usual approvals.
 """
@@ -7,16 +9,20 @@ the usual approvals.
 from collections.abc import Iterable
 
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.line import extended
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import ReplicaId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import Claim
+from qlop.model.plan.plan import ProposedAction
 from qlop.planner.adoption import mark_write
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, replica_of
+from qlop.planner.existence import unreadable_guest
 from qlop.planner.ownership import ownership
 from qlop.planner.ownership.ownership import config_of
+from qlop.planner.replacement import handover
 
 
 def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
@@ -30,27 +36,49 @@ def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[D
 def _plan_guest(builder: PlanBuilder, want: DesiredGuest, order: Claim | None) -> bool:
     """Plan the owner mark of a guest; return False if no person has identified it."""
     guest = builder.source.observed.guests.get(order.vmid) if order is not None else None
-    if order is None or guest is None:
+    if order is None or guest is None or _is_outdated(builder, order):
         return False
     held = mark_write.hold(builder, guest)
     if held is None:
         have = config_of(guest)
-        if have.hardware_id != order.hardware_id or refusal(builder, guest):
+        if have.hardware_id != order.hardware_id or refusal(builder, want, guest):
             return False  # Another guest has the VMID now, or the guest has an owner.
         held = mark_write.length_hold(want, guest, have)
         if held is None:
-            mark = mark_for(builder, replica_of(want), guest, have)
-            reason = f"{order.by} said that guest {guest.vmid} is {want.name}"
-            step = mark_write.mark_step(want.name, guest, have, mark, reason=reason)
+            step = _step(
+                builder, want, guest, f"{order.by} said that guest {guest.vmid} is {want.name}"
+            )
             builder.add_actions(want.name, guest.vmid, replica_of(want), Proposal(steps=(step,)))
             return True
     builder.set_verdict(want.name, guest.vmid, held)
     return True
 
 
-def refusal(builder: PlanBuilder, guest: ObservedGuest) -> str:
+def _is_outdated(builder: PlanBuilder, order: Claim) -> bool:
+    """Return whether another guest came into use after the order."""
+    found = builder.ownership.generations.get((order.service, order.index))
+    given = order.at + builder.source.cluster_ahead
+    return found is not None and any(
+        turn.vmid != order.vmid and turn.since is not None and turn.since > given
+        for turn in found.line
+    )
+
+
+def _step(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, reason: str
+) -> ProposedAction:
+    if guest in builder.ownership.predecessors.get(replica_of(want), ()):
+        return handover.begin_turn(builder, want, guest, reason)
+    mark = mark_for(builder, replica_of(want), guest, config_of(guest))
+    return mark_write.mark_step(want.name, guest, config_of(guest), mark, reason=reason)
+
+
+def refusal(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> str:
     """Return why a person can't claim a guest: its owner. Empty if it has none."""
     replica = ownership.replicas(builder.ownership).get(guest.vmid)
+    if replica == replica_of(want):
+        unread = unreadable_guest.hold(builder, replica)
+        return f"guest {unread[0].vmid} may still be in use, and can't be read" if unread else ""
     if replica is not None:
         return f"it is guest {replica[1]} of service {replica[0]}"
     have = guest.config.value if isinstance(guest.config, Known) else None
@@ -71,11 +99,17 @@ def mark_for(
     """
     cluster, old = builder.source.desired.cluster.name, have.mark
     is_same = old is not None and (old.service, old.index) == replica
+    found = builder.ownership.generations.get(replica)
+    line = found.line if found is not None else ()
+    if found is not None and line[-1].vmid != guest.vmid:
+        line = extended(line, found.next_generation, guest.vmid, builder.source.cluster_now)
     return OwnerMark(
         cluster=cluster,
         service=replica[0],
         index=replica[1],
         vmid=guest.vmid,
         hardware_id=have.hardware_id,
+        generation=line[-1].generation if line else 0,
         build=old.build if is_same and old is not None else "",
+        line=line,
     )

@@ -7,6 +7,7 @@ from qlop.model.active_orders import in_force
 from qlop.model.desired.traffic.access import OWN_NETWORK, AccessMode
 from qlop.model.finding import Finding
 from qlop.model.guest.impact import Impact
+from qlop.model.history.records import Intended
 from qlop.model.ids import ClusterName, GuestName, ServiceName, VmId
 from qlop.model.observed.cluster_object import is_ours
 from qlop.model.observed.firewall import group_name
@@ -58,11 +59,24 @@ def check_first_starts(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         if found and found.version and not found.version.is_enforced:
             continue
         last = source.history.ended.get(planned.action.subject)
-        if found is None and last and last.intended.verb in {Verb.SHUTDOWN, Verb.HAND_OVER}:
+        if (
+            found is None
+            and last
+            and _is_after_shutdown(source, last.intended, planned.action.vmid)
+        ):
             continue  # The rule was seen before the old guest of the replacement was stopped.
         own = found.guests.get(planned.action.vmid) if found else None
         if not (own and own.is_on and group_rule(group_name(planned.service)) in own.rules[:1]):
             yield refused(planned, "unfiltered", "starts a new guest before its firewall rule")
+
+
+def _is_after_shutdown(source: PlanInput, last: Intended, new: VmId) -> bool:
+    """Return whether the last action was one of those between the shutdown and the start."""
+    config = known_config(source.observed.guests.get(last.vmid))
+    mark = config.mark if config is not None and last.verb is Verb.CONFIGURE else None
+    if mark is not None and mark.line:
+        return mark.boots or mark.line[-1].vmid == new
+    return last.verb in {Verb.SHUTDOWN, Verb.HAND_OVER}
 
 
 def _check_service(

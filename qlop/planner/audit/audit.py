@@ -37,6 +37,7 @@ from qlop.planner.audit.guest_files import check_files
 from qlop.planner.audit.guest_running_qlop import check_own_guest
 from qlop.planner.audit.healing import check_healing
 from qlop.planner.audit.identity import check_duplicates, only_marks
+from qlop.planner.audit.lines import check_lines
 from qlop.planner.audit.managed_guests import known_config
 from qlop.planner.audit.node_limits import check_node_limits
 from qlop.planner.audit.objects import check_objects
@@ -86,6 +87,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_budgets(source, plan),
         *check_rollbacks(source, plan),
         *check_replacements(source, plan),
+        *check_lines(source, plan),
         *check_addresses(source, plan),
         *check_own_guest(source, plan),
         *check_node_limits(source, plan),
@@ -340,6 +342,11 @@ def _check_grace(source: PlanInput, planned: PlannedAction) -> Iterator[Finding]
     listed = seen.value if isinstance(seen, Known) else ()
     if backup is None or backup not in listed or backup.taken_at <= tombstone.at:
         yield refused(planned, "no-backup", "destroys a guest without a backup of it")
+        return
+    content = source.observed.backup_contents.get(backup.volume)
+    saved = content.value.config if isinstance(content, Known) else None
+    if saved is None or (saved.mark, saved.hardware_id) != (config.mark, config.hardware_id):
+        yield refused(planned, "no-backup", "destroys a guest with the backup of another one")
     elif backup.verification not in {Verification.GOOD, Verification.NOT_OFFERED}:
         yield refused(
             planned, "bad-backup", "destroys a guest whose backup is damaged or not verified"

@@ -59,10 +59,11 @@ def _replicas_that_ran(source: PlanInput) -> frozenset[ReplicaId]:
 
 
 def _existing_replicas(source: PlanInput) -> frozenset[ReplicaId]:
-    """Return the replicas for which a guest with their owner mark exists."""
+    """Return the replicas whose guest in use exists."""
     configs = map(known_config, source.observed.guests.values())
     return frozenset(
         (config.mark.service, config.mark.index)
         for config in configs
         if config is not None and config.mark is not None
+        if all(turn.vmid == config.mark.vmid for turn in config.mark.line[-1:])
     )

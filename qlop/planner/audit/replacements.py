@@ -28,6 +28,7 @@ from qlop.model.guest.owner_mark import OwnerMark, parse_mark, strip_mark
 from qlop.model.ids import ReplicaId, VmId
 from qlop.model.plan.plan import OtherGuest, Plan, PlanInput, PlannedAction
 from qlop.planner.audit.finding import refused
+from qlop.planner.audit.lines import last_turn
 from qlop.planner.audit.managed_guests import ManagedGuest, managed_guests
 from qlop.planner.audit.restores import is_ordered_swap
 
@@ -76,11 +77,8 @@ def is_predecessor(source: PlanInput, vmid: VmId) -> bool:
     if vmid not in managed:
         return False
     old = managed[vmid]
-    successors = [
-        other
-        for other in _other_guests(managed, _replica(old), vmid)
-        if other.mark.generation > old.mark.generation
-    ]
+    in_use = _in_use([old, *_other_guests(managed, _replica(old), vmid)])
+    successors = [in_use] if in_use is not None and in_use is not old else []
     wanted = {
         disk.slot
         for want in source.desired.guests.values()
@@ -94,6 +92,14 @@ def is_predecessor(source: PlanInput, vmid: VmId) -> bool:
         and moving & wanted <= arrived
         and moving.isdisjoint(old.config.disks)
     )
+
+
+def _in_use(guests: list[ManagedGuest]) -> ManagedGuest | None:
+    """Return the guest that the line names. Without a line it is the newest one."""
+    last = last_turn(guests)
+    if last is None:
+        return max(guests, key=lambda one: one.mark.generation)
+    return next((one for one in guests if one.guest.vmid == last.vmid), None)
 
 
 def _replica(managed: ManagedGuest) -> ReplicaId:
@@ -124,10 +130,16 @@ def _check_creation(
     others = _other_guests(managed, (planned.service, planned.index), action.vmid)
     if not others:
         return
-    newest = max(others, key=lambda other: other.mark.generation).mark
-    if mark is None or not newest.next_build or mark.generation != newest.generation + 1:
-        yield refused(planned, "doubled", f"creates a second guest beside {newest.vmid}")
-    taken = set(newest.moved_disks) & params.keys()
+    in_use = _in_use(others)
+    if in_use is None:
+        if mark is None or [turn.vmid for turn in mark.line[-1:]] != [action.vmid]:
+            yield refused(planned, "doubled", "creates a guest that does not continue the line")
+        return
+    is_awaited = all(other.mark.next_build for other in others)
+    if mark is None or not is_awaited or mark.generation <= in_use.mark.generation:
+        yield refused(planned, "doubled", f"creates a second guest beside {in_use.guest.vmid}")
+    is_beside = mark is None or [turn.vmid for turn in mark.line[-1:]] != [action.vmid]
+    taken = set(in_use.mark.moved_disks) & params.keys() if is_beside else set()
     if taken:
         yield refused(
             planned, "carried", f"creates {min(taken)}, which is moved from the old guest"
@@ -170,7 +182,7 @@ def _check_marking(
 
 
 def _without_replacement(mark: OwnerMark) -> OwnerMark:
-    return replace(mark, next_build="", moved_disks=(), boots=False)
+    return replace(mark, next_build="", moved_disks=(), line=mark.line[1:])
 
 
 def _check_new_disks(
@@ -182,7 +194,10 @@ def _check_new_disks(
     own = managed[action.vmid]
     for other in _other_guests(managed, _replica(own), action.vmid):
         new = (action.set.keys() & set(other.mark.moved_disks)) - own.config.disks.keys()
-        if other.mark.generation < own.mark.generation and new:
+        is_next = all(
+            turn.vmid in {action.vmid, other.guest.vmid} for turn in other.mark.line[-1:]
+        )
+        if other.mark.generation < own.mark.generation and is_next and new:
             yield refused(planned, "carried", f"creates an empty {min(new)} in place of the data")
 
 
@@ -226,6 +241,11 @@ def _active_predecessor(managed: Managed, vmid: VmId) -> ManagedGuest | None:
     ]
     if not older:
         return None
+    last = last_turn([successor, *older])
+    if last is not None:
+        awaiting = (one for one in older if one.guest.vmid == last.vmid and one.mark.next_build)
+        is_running = successor.guest.power is Power.RUNNING
+        return None if is_running or successor.mark.next_build else next(awaiting, None)
     previous = max(older, key=lambda other: other.mark.generation)
     has_all_disks = set(previous.mark.moved_disks).isdisjoint(previous.config.disks)
     has_taken_over = has_all_disks and (
@@ -263,10 +283,11 @@ def _check_disk_move(
         other = _required_guest(planned)
         if other is None or (other.mark, other.hardware_id) != (successor, config.hardware_id):
             yield refused(planned, "premise", "expects another successor than there is")
-    if successor is None or (successor.service, successor.index, successor.generation) != (
-        mark.service,
-        mark.index,
-        mark.generation + 1,
+    if (
+        successor is None
+        or (successor.service, successor.index) != _replica(old)
+        or successor.generation <= mark.generation
+        or successor.next_build
     ):
         yield refused(planned, "carried", "moves a disk to a guest that is not the successor")
 
@@ -288,7 +309,16 @@ def _check_start(
         waiting = {slot for slot in mark.moved_disks if (vmid, slot) not in moved}
         if is_successor and mark.next_build and waiting & other.config.disks.keys():
             yield refused(planned, "carried", "starts a guest without its disks")
-        if other.guest.power is Power.STOPPED or vmid in shut_down:
+        is_retired = (
+            own is not None
+            and [turn.vmid for turn in own.mark.line[-1:]] == [own.guest.vmid]
+            and bool(mark.next_build)
+        )
+        stays_off = is_retired and other.config.options.get("onboot") != "1"
+        is_off = other.guest.power is Power.STOPPED or (
+            stays_off and other.guest.power is Power.UNKNOWN
+        )
+        if is_off or vmid in shut_down:
             continue
         if not (start_first and is_successor and mark.next_build and not mark.moved_disks):
             yield refused(planned, "two-at-once", f"starts a guest beside {vmid}")

@@ -11,14 +11,13 @@ from qlop.model.guest.guest_copy import Purpose, Recovery, service_of_copy
 from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import ReplicaId
 from qlop.model.local_time import utc_text
-from qlop.model.observed.reading import Known, Unknown
-from qlop.model.observed.state import ObservedBackup, ObservedGuest
-from qlop.model.observed.verification import Verification
+from qlop.model.observed.reading import Unknown
+from qlop.model.observed.state import ObservedBackup
 from qlop.model.orders import MakeCopy
-from qlop.model.plan.questions import Questions
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.builder.schedule_times import last_due, next_due
+from qlop.planner.restore import own_backups
 
 LATE_MAX = timedelta(hours=12)
 """How late a regular test may begin, for instance after an outage of qlop. Later it waits for the
@@ -100,7 +99,7 @@ def _ordered(want: DesiredGuest, order: MakeCopy) -> WantedCopy:
 
 
 def _scheduled(builder: PlanBuilder, due: _DueTest, test: DesiredRestoreTest) -> WantedCopy:
-    backup, problem = newest_backup(builder, builder.ownership.owned[replica_of(due.original)])
+    backup, problem = newest_backup(builder, due.original)
     return WantedCopy(
         original=due.original,
         purpose=Purpose.RESTORE_TEST,
@@ -158,20 +157,14 @@ def _has_ended(builder: PlanBuilder, replica: ReplicaId, run: str) -> bool:
 
 
 def newest_backup(
-    builder: PlanBuilder, guest: ObservedGuest
+    builder: PlanBuilder, want: DesiredGuest
 ) -> tuple[ObservedBackup | None, tuple[TestResult, str] | None]:
-    """Return the newest usable backup of a guest, or the result of its test without one."""
-    builder.ask(Questions(missing=frozenset({guest.vmid})))
-    listed = builder.source.observed.backups.get(guest.vmid)
-    if not isinstance(listed, Known):
-        why = f": {listed.reason}" if isinstance(listed, Unknown) else ""
-        return None, (TestResult.NOT_VERIFIED, f"its backups could not be listed{why}")
-    usable = [
-        one
-        for one in listed.value
-        if one.kind is guest.kind and one.verification is not Verification.FAILED
-    ]
-    newest = max(usable, key=lambda one: (one.taken_at, one.volume), default=None)
+    """Return the backup that a restore would take, or the result of the test without one."""
+    listed = own_backups.OwnBackups(builder, want).restorable()
+    if isinstance(listed, Unknown):
+        why = f"its backups could not be listed: {listed.reason}"
+        return None, (TestResult.NOT_VERIFIED, why)
+    newest = own_backups.best(listed)
     if newest is None:
         return None, (TestResult.FAILED, "no storage has a usable backup of it")
-    return newest, None
+    return newest.backup, None

@@ -1,7 +1,10 @@
 """Decide whether a missing guest may be created, and with which VMID."""
 
+from dataclasses import replace
+
 from qlop.model.desired.state import BackupSource, DesiredGuest
-from qlop.model.ids import NodeName
+from qlop.model.guest.line import Line, extended
+from qlop.model.ids import NodeName, VmId
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
@@ -26,7 +29,11 @@ def plan_guest(builder: PlanBuilder, want: DesiredGuest) -> None:
     if unreadable is not None:
         builder.set_verdict(want.name, unreadable[0].vmid, unreadable[1])
         return
-    builder.add_actions(want.name, None, replica_of(want), creation(builder, want))
+    found = builder.ownership.generations.get(replica_of(want))
+    if found is not None and any(old.vmid == want.vmid for old in found.predecessors):
+        want = replace(want, vmid=None)
+    proposal = creation(builder, want, generation=found.next_generation if found else 0)
+    builder.add_actions(want.name, None, replica_of(want), proposal)
 
 
 def creation(
@@ -42,7 +49,7 @@ def creation(
     ``generation``, ``reason`` and ``only_on`` are for a guest that replaces another one.
     ``only_on`` is the only node that has the persistent disks.
     """
-    held = _existence_hold(builder, want, generation)
+    held = existence_hold(builder, want, generation)
     if held is not None:
         return Proposal(held=held)
     builder.ask(Questions(configurations=frozenset(builder.lookalikes.maybe_edited(want))))
@@ -65,6 +72,7 @@ def creation(
         templates=builder.templates,
         capacity=builder.capacity,
         generation=generation,
+        line=_line(builder, want, generation, vmid),
         reason=reason,
     )
 
@@ -106,7 +114,16 @@ def _backup_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     )
 
 
-def _existence_hold(builder: PlanBuilder, want: DesiredGuest, generation: int) -> Held | None:
+def _line(builder: PlanBuilder, want: DesiredGuest, generation: int, vmid: VmId) -> Line:
+    """Return the line for the mark of a new guest. A successor is not in it before its turn."""
+    owners, replica = builder.ownership, replica_of(want)
+    if replica in owners.owned:
+        return ownership.generations(owners, replica, owners.owned[replica]).line
+    found = owners.generations.get(replica)
+    return extended(found.line, generation, vmid, builder.source.cluster_now) if found else ()
+
+
+def existence_hold(builder: PlanBuilder, want: DesiredGuest, generation: int) -> Held | None:
     """Return why the guest may exist already, None if it certainly does not."""
     replica = replica_of(want)
     duplicates = builder.ownership.duplicates.get(replica)

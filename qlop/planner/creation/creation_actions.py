@@ -22,6 +22,7 @@ from qlop.model.desired.state import (
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, new_disk_text, nic_text
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.line import Line
 from qlop.model.guest.option import render
 from qlop.model.guest.owner_mark import (
     OPEN_HARDWARE_ID,
@@ -63,6 +64,7 @@ class CreationRequest:
     templates: tuple[ObservedGuest, ...]
     capacity: Capacity
     generation: int = 0
+    line: Line = ()
     reason: str = ""
     """Why the guest is created; empty if it is simply missing."""
     over_remains: bool = False
@@ -182,6 +184,7 @@ def _description(request: CreationRequest) -> str:
         hardware_id=_hardware_id(request),
         generation=request.generation,
         build=_build(guest.source),
+        line=request.line,
         login=_restored_login(request),
     )
     return signed_description(text, mark)

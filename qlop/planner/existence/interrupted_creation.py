@@ -19,6 +19,7 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
+from qlop.planner.ownership import ownership
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -129,10 +130,10 @@ def _leftover(builder: PlanBuilder, creation: InterruptedCreation) -> Leftover |
         is_remains = creation.verb is Verb.RESTORE and is_empty_vm(guest)
         is_leftover = guest.lock in CREATION_LOCKS or is_remains
     else:
-        owners, cluster = builder.ownership, builder.source.desired.cluster.name
+        cluster = builder.source.desired.cluster.name
         is_leftover = (mark.cluster, mark.service, mark.index, mark.vmid) == (
             cluster,
             *replica,
             guest.vmid,
-        ) and guest not in (owners.owned.get(replica), owners.successors.get(replica))
+        ) and guest.vmid not in ownership.replicas(builder.ownership)
     return Leftover(creation=creation, guest=guest) if is_leftover else None

@@ -10,8 +10,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import timedelta
 
-from qlop.model.action.action import Creation, RestoreGuest
+from qlop.model.action.action import Creation, MarkForReplacement, RestoreGuest
 from qlop.model.action.traits import traits_of
+from qlop.model.desired.source_name import is_restored
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.local_time import utc_text
@@ -37,10 +38,7 @@ def hold(builder: PlanBuilder) -> None:
     Restores that a person ordered continue, because they create no empty guest.
     """
     waiting = builder.first_actions(
-        lambda planned: (
-            traits_of(planned.action).is_final
-            and not (isinstance(planned.action, RestoreGuest) and _is_ordered(builder, planned))
-        )
+        lambda planned: traits_of(planned.action).is_final and not _is_ordered(builder, planned)
     )
     evidence = _evidence(builder, is_needed=bool(waiting))
     if not evidence or _is_confirmed(builder, waiting):
@@ -51,7 +49,10 @@ def hold(builder: PlanBuilder) -> None:
 
 
 def _is_ordered(builder: PlanBuilder, planned: PlannedAction) -> bool:
-    return (planned.service, planned.index) in builder.orders.restores
+    action = planned.action
+    is_swap = isinstance(action, MarkForReplacement) and is_restored(action.build)
+    is_restore = is_swap or isinstance(action, RestoreGuest)
+    return is_restore and (planned.service, planned.index) in builder.orders.restores
 
 
 def noted(builder: PlanBuilder, seen: GuestsSeen | None) -> GuestsSeen | None:
@@ -118,7 +119,8 @@ def _unknown_guests(builder: PlanBuilder, *, is_new: bool) -> Iterator[str]:
     history = builder.source.history
     if not is_new and not (history.has_seen_guests and history.last_known):
         return
-    for replica, guest in sorted(builder.ownership.owned.items()):
+    replaced = {replica: old[-1] for replica, old in builder.ownership.predecessors.items()}
+    for replica, guest in sorted({**replaced, **builder.ownership.owned}.items()):
         if replica not in history.replicas and guest.vmid not in history.last_known:
             yield f"guest {guest.vmid} ({guest.name}) has qlop's owner mark"
 

@@ -6,6 +6,7 @@ is found again, or until qlop creates another one because a person ordered it.
 
 from collections.abc import Iterable, Mapping
 
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.history.records import GuestsSeen
@@ -14,9 +15,10 @@ from qlop.model.observed.last_known import Deletion, KnownGuest, VanishedGuest
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import removed_guest_name
+from qlop.planner.builder.proposal import removed_guest_name, replica_of
 from qlop.planner.ownership import addresses, ownership
-from qlop.planner.ownership.ownership import mark_of
+from qlop.planner.ownership.line import Generations
+from qlop.planner.ownership.marks import mark_of
 
 _DESTROY_TASKS = frozenset({"qmdestroy", "vzdestroy"})
 _TASKS_ON_EXISTING_GUESTS = frozenset(
@@ -35,43 +37,49 @@ def vanished(builder: PlanBuilder) -> Mapping[ReplicaId, VanishedGuest]:
 
 
 def _vanished(builder: PlanBuilder) -> Mapping[ReplicaId, VanishedGuest]:
-    source = builder.source
+    source, lines = builder.source, builder.ownership.generations
     found = {
         replica: gone
         for replica, gone in source.history.vanished.items()
-        if not _exists(builder, replica, gone.guest) and not _is_given_up(builder, replica, gone)
+        if _is_lost(builder, replica, gone.guest.vmid)
     }
     ignored = {guest.vmid for guest in builder.ownership.unread} | _in_flight(builder)
     for vmid, known in sorted(source.history.last_known.items()):
         replica = known.replica
-        if replica is None or vmid in ignored or _exists(builder, replica, known):
+        if replica is None or vmid in ignored or not _is_lost(builder, replica, vmid):
             continue
         gone = found.get(replica)
         if gone is None or (gone.guest.generation <= known.generation and gone.guest != known):
             found[replica] = VanishedGuest(guest=known, since=source.now)
+    for replica in sorted(lines.keys() & builder.wanted.keys() - found.keys()):
+        last = lines[replica].line[-1].vmid
+        if last not in ignored and _is_lost(builder, replica, last):
+            known = _from_line(builder, builder.wanted[replica], lines[replica])
+            found[replica] = VanishedGuest(guest=known, since=source.now)
     return found
 
 
-def _exists(builder: PlanBuilder, replica: ReplicaId, known: KnownGuest) -> bool:
-    """Return whether the replica still has this guest, or a newer one.
-
-    If only the predecessor of this guest exists, the replica has lost its newest data.
-    """
+def _is_lost(builder: PlanBuilder, replica: ReplicaId, vmid: VmId) -> bool:
+    """Return whether a replica has no guest in use, and this guest was the last one."""
     owners = builder.ownership
-    if replica in owners.duplicates:
-        return True
-    active = owners.owned.get(replica)
-    if active is None:
+    if replica in owners.owned or replica in owners.duplicates:
         return False
-    newest = owners.successors.get(replica, active)
-    return not known.has_run or mark_of(newest).generation >= known.generation
+    found = owners.generations.get(replica)
+    return found is None or (found.line[-1].vmid == vmid and not found.is_in_doubt)
 
 
-def _is_given_up(builder: PlanBuilder, replica: ReplicaId, gone: VanishedGuest) -> bool:
-    """Return whether a person decided to continue with the predecessor of a vanished guest."""
-    order = builder.orders.recreations.get(replica)
-    is_ordered = order is not None and order.missing_since == gone.since
-    return is_ordered and replica in builder.ownership.owned
+def _from_line(builder: PlanBuilder, want: DesiredGuest, found: Generations) -> KnownGuest:
+    """Return the guest that the marks of other guests name as the one in use."""
+    turn, older = found.line[-1], found.predecessors[-1:]
+    return KnownGuest(
+        vmid=turn.vmid,
+        kind=want.kind,
+        name=want.name,
+        node=older[0].node if older else min(builder.source.observed.nodes),
+        replica=replica_of(want),
+        generation=turn.generation,
+        line=found.line,
+    )
 
 
 def deletion_of(builder: PlanBuilder, gone: VanishedGuest) -> Deletion | None:
@@ -167,4 +175,13 @@ def _known(
         has_run=guest.power is not Power.STOPPED or not never_ran,
         storage=(root.storage if root is not None else None) or "",
         generation=generation,
+        line=mark_of(guest).line if replica is not None else (),
+        is_in_ha=replica is not None and (bool(guest.ha_state) or _was_in_ha(builder, replica)),
     )
+
+
+def _was_in_ha(builder: PlanBuilder, replica: ReplicaId) -> bool:
+    """Return whether a guest that is being restored was in PVE HA."""
+    known = builder.source.history.last_known.values()
+    is_restored = replica in builder.orders.restores
+    return is_restored and any(one.replica == replica and one.is_in_ha for one in known)

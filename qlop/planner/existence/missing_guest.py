@@ -6,15 +6,19 @@ use the VMID that a restore needs, and let the retention delete the good backups
 
 from qlop.model.desired.state import DesiredGuest, ExistingSource, WhenMissing
 from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import VmId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import Observed, ObservedBackup
+from qlop.model.orders import Recreate
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.existence import last_seen
+from qlop.planner.ownership import ownership
+from qlop.planner.restore import own_backups
 
 RESTORES = frozenset({"qmrestore", "vzrestore"})
 
@@ -23,20 +27,39 @@ _NOT_RECREATED = "This guest has run, so qlop does not create a new, empty one."
 
 def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     """Return the hold of a missing guest that has run, None if the guest may be created."""
+    line = builder.ownership.generations.get(replica_of(want))
+    if line is not None and line.is_in_doubt:
+        return _doubt_hold(want, line.line[-1].vmid)
     gone = last_seen.vanished(builder).get(replica_of(want))
     if gone is None or not gone.guest.has_run or want.when_missing is WhenMissing.RECREATE:
         return None
-    order = builder.orders.recreations.get(replica_of(want))
-    is_ordered = order is not None and order.missing_since == gone.since
-    if is_ordered and not isinstance(want.source, ExistingSource):
+    can_continue = ownership.previous(builder.ownership, replica_of(want)) is not None
+    if recreation(builder, want) and (can_continue or not isinstance(want.source, ExistingSource)):
         return None
     return _held(builder, want, gone)
 
 
+def recreation(builder: PlanBuilder, want: DesiredGuest) -> Recreate | None:
+    """Return the order to give up the guest that is missing now, None if there is none."""
+    gone = last_seen.vanished(builder).get(replica_of(want))
+    order = builder.orders.recreations.get(replica_of(want))
+    return order if order and gone and order.missing_since == gone.since else None
+
+
+def _doubt_hold(want: DesiredGuest, vmid: VmId) -> Held:
+    return Held(
+        reason=Hold.REPLACEMENT,
+        message=f"Guest {vmid} was being replaced, and its successor was not found. The successor"
+        f" may have newer data, so qlop does not start or change guest {vmid}.",
+        remedy=f"If the successor exists, or you have restored it: `qlop claim {want.name} VMID`."
+        f" To continue with guest {vmid}: `qlop claim {want.name} {vmid}`.",
+    )
+
+
 def _held(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held:
     guest, observed = gone.guest, builder.source.observed
-    vmids = frozenset({guest.vmid})
-    builder.ask(Questions(missing=vmids, deleted=frozenset() if gone.deletion else vmids))
+    builder.ask(Questions(deleted=frozenset() if gone.deletion else frozenset({guest.vmid})))
+    listed = own_backups.OwnBackups(builder, want).restorable()
     kind = "VM" if guest.kind is GuestKind.VM else "Container"
     who = f"{kind} {guest.vmid} ({guest.name}), last seen on {guest.node},"
     task = builder.tasks.get(guest.vmid)
@@ -50,7 +73,7 @@ def _held(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held
     consequence, recreate = _NOT_RECREATED, ""
     if not isinstance(want.source, ExistingSource):
         recreate = f"To build an empty guest instead: `qlop recreate {want.name}`."
-    predecessor = builder.ownership.owned.get(replica_of(want))
+    predecessor = ownership.previous(builder.ownership, replica_of(want))
     if predecessor is not None:
         consequence = (
             f"This guest had replaced guest {predecessor.vmid} on {predecessor.node}, which still exists"
@@ -67,11 +90,12 @@ def _held(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held
             f" {want.name}. {_NOT_RECREATED}",
             remedy=recreate,
         )
-    newest = _newest_backup(observed, guest)
+    found = None if isinstance(listed, Unknown) else own_backups.best(listed)
+    newest = found.backup if found is not None else None
     return Held(
         reason=Hold.MISSING,
         message=f"{who} no longer exists. {_deletion_text(builder, gone)} {consequence}"
-        f" {_backup_text(observed, guest, newest)}",
+        f" {_backup_text(listed, newest)}",
         remedy=f"{_restore_text(observed, want, guest, newest)} {recreate}".rstrip(),
     )
 
@@ -84,21 +108,12 @@ def _deletion_text(builder: PlanBuilder, gone: VanishedGuest) -> str:
     return f"{deletion.by} deleted it at {utc_text(deletion.at)}."
 
 
-def _newest_backup(observed: Observed, guest: KnownGuest) -> ObservedBackup | None:
-    backups = observed.backups.get(guest.vmid)
-    listed = backups.value if isinstance(backups, Known) else ()
-    fitting = (backup for backup in listed if backup.kind is guest.kind)
-    return max(fitting, key=lambda each: (each.taken_at, each.volume, each.node), default=None)
-
-
-def _backup_text(observed: Observed, guest: KnownGuest, newest: ObservedBackup | None) -> str:
+def _backup_text(listed: object, newest: ObservedBackup | None) -> str:
     if newest is not None:
         return f"Newest backup: {utc_text(newest.taken_at)} on storage {newest.storage}."
-    backups = observed.backups.get(guest.vmid)
-    if isinstance(backups, Known):
-        return "No storage has a backup of it."
-    why = f": {backups.reason}" if isinstance(backups, Unknown) else ""
-    return f"Its backups could not be listed{why}."
+    if isinstance(listed, Unknown):
+        return f"Its backups could not be listed: {listed.reason}."
+    return "No storage has a backup of it."
 
 
 def _restore_text(

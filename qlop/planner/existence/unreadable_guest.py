@@ -59,11 +59,12 @@ def unknown(builder: PlanBuilder) -> tuple[Unmanaged, ...]:
 
 def _by_replica(builder: PlanBuilder) -> Mapping[ReplicaId, ObservedGuest]:
     """Return the unreadable guest of each replica, according to the journal."""
-    last_known = builder.source.history.last_known
+    last_known, lines = builder.source.history.last_known, builder.ownership.generations
     return {
         replica: guest
         for guest in builder.ownership.unread
         if guest.vmid in last_known and (replica := last_known[guest.vmid].replica) is not None
+        if replica not in lines or lines[replica].line[-1].vmid == guest.vmid
     }
 
 

@@ -5,7 +5,7 @@ from typing import assert_never
 
 from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import GuestConfig, ObservedGuest
@@ -76,6 +76,11 @@ def shutdown(
 def is_ha_managed(guest: ObservedGuest) -> bool:
     """Return whether PVE HA controls the power and placement of a guest."""
     return bool(guest.ha_state) and guest.ha_state != "ignored"
+
+
+def ha_id(guest: ObservedGuest) -> str:
+    """Return the name of a guest in PVE HA: ``vm:100``."""
+    return f"{'vm' if guest.kind is GuestKind.VM else 'ct'}:{guest.vmid}"
 
 
 def ha_recovery(guest: ObservedGuest) -> str:

@@ -46,7 +46,7 @@ def wanted(builder: PlanBuilder, due: DueTest) -> list[WantedCopy] | Held:
             return blocked(
                 f"{want.name} is missing or can't be read", f"See `qlop explain {want.name}`."
             )
-        backup, problem = newest_backup(builder, guest)
+        backup, problem = newest_backup(builder, want)
         copy = WantedCopy(
             original=want,
             purpose=Purpose.LOAD_TEST,

@@ -4,23 +4,26 @@ A guest is managed if its notes have an owner mark of this cluster, and the VMID
 hardware id in the mark are those of the guest. All other guests are unmanaged: a clone has
 another VMID, and a new guest with a reused VMID has another hardware id.
 
-During a replacement, a replica has several guests. One of them is active: the old one until it
-is stopped and its persistent disks have moved, or until the new one runs.
+A replica that was replaced has several guests. Its line says which one is in use (``line``).
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
-from itertools import pairwise
 
-from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_copy import purpose_of
+from qlop.model.guest.line import Turn
 from qlop.model.guest.owner_mark import OwnerMark, is_ours
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, ReplicaId, VmId
+from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
+from qlop.planner.ownership.line import Generations, generations_of
+from qlop.planner.ownership.marks import config_of as config_of  # noqa: PLC0414
+from qlop.planner.ownership.marks import disks_to_move as disks_to_move  # noqa: PLC0414
+from qlop.planner.ownership.marks import mark_of as mark_of  # noqa: PLC0414
 from qlop.planner.ownership.renames import Renames
 
 
@@ -29,11 +32,13 @@ class Ownership:
     """The guests of the cluster, sorted by their owner."""
 
     owned: Mapping[ReplicaId, ObservedGuest] = field(default_factory=dict)
-    """The active managed guest of each replica."""
+    """The guest in use of each replica. This is never a guest that was replaced."""
+    generations: Mapping[ReplicaId, Generations] = field(default_factory=dict)
+    """The lines of the replicas that had, or are about to get, a second guest."""
     successors: Mapping[ReplicaId, ObservedGuest] = field(default_factory=dict)
     """Managed guests that will replace the active one."""
     predecessors: Mapping[ReplicaId, tuple[ObservedGuest, ...]] = field(default_factory=dict)
-    """Managed guests that were replaced, oldest first."""
+    """Managed guests that were replaced, or whose turn was cancelled."""
     duplicates: Mapping[ReplicaId, tuple[VmId, ...]] = field(default_factory=dict)
     """Guests with valid owner marks of the same replica. It is unknown which one is right."""
     mismatched: Mapping[ReplicaId, ObservedGuest] = field(default_factory=dict)
@@ -70,22 +75,24 @@ def identify(
             managed[replica].append(guest)
         else:
             mismatched.setdefault(replica, guest)
-    owned, successors, predecessors, duplicates = {}, {}, {}, {}
-    for replica, guests in managed.items():
-        line = sorted(guests, key=lambda guest: mark_of(guest).generation)
-        position = _active_position(line)
-        if position is None:
+    owned: dict[ReplicaId, ObservedGuest] = {}
+    lines: dict[ReplicaId, Generations] = {}
+    duplicates: dict[ReplicaId, tuple[VmId, ...]] = {}
+    known = _replaced_in_journal(history)
+    for replica in (*managed, *sorted(known.keys() - managed.keys())):
+        guests = managed.get(replica, [])
+        if replica not in known and len(guests) == 1 and _is_first(mark_of(guests[0])):
+            owned[replica] = guests[0]
+        elif (found := generations_of(guests, known.get(replica, ()), history)) is None:
             duplicates[replica] = tuple(guest.vmid for guest in guests)
-            continue
-        owned[replica] = line[position]
-        if position > 0:
-            predecessors[replica] = tuple(line[:position])
-        if position + 1 < len(line):
-            successors[replica] = line[position + 1]
+        else:
+            lines[replica] = found
+            owned |= {replica: found.active} if found.active is not None else {}
     return Ownership(
         owned=owned,
-        successors=successors,
-        predecessors=predecessors,
+        generations=lines,
+        successors={key: one.successor for key, one in lines.items() if one.successor},
+        predecessors={key: one.predecessors for key, one in lines.items() if one.predecessors},
         duplicates=duplicates,
         mismatched=mismatched,
         unread=tuple(unread),
@@ -111,24 +118,29 @@ def _copies(cluster: ClusterName, observed: Observed) -> dict[ReplicaId, Observe
     return found
 
 
-def _active_position(line: Sequence[ObservedGuest]) -> int | None:
-    """Return which guest of a replica is active, None if their owner marks contradict each other.
-
-    ``line`` is sorted by generation. The active guest has at most one successor.
-    """
-    for older, newer in pairwise(line):
-        if mark_of(older).generation == mark_of(newer).generation or not mark_of(older).next_build:
-            return None
-    position = 0
-    while position + 1 < len(line) and _is_replaced(line[position], line[position + 1]):
-        position += 1
-    return position if position + 2 >= len(line) else None
+def _is_first(mark: OwnerMark) -> bool:
+    return not (mark.generation or mark.line or mark.next_build)
 
 
-def _is_replaced(older: ObservedGuest, newer: ObservedGuest) -> bool:
-    """Return whether ``newer`` has all persistent disks, and runs or may be started."""
-    has_all_disks = not disks_to_move(older)
-    return has_all_disks and (older.power is Power.STOPPED or newer.power is Power.RUNNING)
+def _replaced_in_journal(history: History) -> Mapping[ReplicaId, list[KnownGuest]]:
+    """Return the guests in the journal that have a part in a line."""
+    found: dict[ReplicaId, list[KnownGuest]] = defaultdict(list)
+    for known in (*history.last_known.values(), *(one.guest for one in history.vanished.values())):
+        if known.replica is not None and (known.line or (known.generation and known.has_run)):
+            found[known.replica].append(known)
+    return found
+
+
+def generations(found: Ownership, replica: ReplicaId, guest: ObservedGuest) -> Generations:
+    """Return the line of a replica whose guest in use is ``guest``, also if it is the first."""
+    first = Turn(generation=0, vmid=guest.vmid)
+    return found.generations.get(replica) or Generations(line=(first,), active=guest)
+
+
+def previous(found: Ownership, replica: ReplicaId) -> ObservedGuest | None:
+    """Return the existing guest that was in use last, before the present one."""
+    line = found.generations.get(replica)
+    return line.previous if line is not None else None
 
 
 def replicas(found: Ownership) -> dict[VmId, ReplicaId]:
@@ -136,24 +148,6 @@ def replicas(found: Ownership) -> dict[VmId, ReplicaId]:
     current = (*found.owned.items(), *found.successors.items())
     former = ((replica, guest) for replica, old in found.predecessors.items() for guest in old)
     return {guest.vmid: replica for replica, guest in (*former, *current)}
-
-
-def config_of(guest: ObservedGuest) -> GuestConfig:
-    """Return the configuration of a managed guest, which is always known."""
-    assert isinstance(guest.config, Known), "ownership is proven by the configuration"
-    return guest.config.value
-
-
-def mark_of(guest: ObservedGuest) -> OwnerMark:
-    """Return the owner mark of a managed guest."""
-    mark = config_of(guest).mark
-    assert mark is not None, "ownership is proven by the mark"
-    return mark
-
-
-def disks_to_move(guest: ObservedGuest) -> tuple[str, ...]:
-    """Return the slots of the disks that must still be moved to the successor."""
-    return tuple(slot for slot in mark_of(guest).moved_disks if slot in config_of(guest).disks)
 
 
 def unread_hold(found: Ownership, consequence: str) -> Held | None:

@@ -8,11 +8,15 @@ from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.history.records import Tombstone
 from qlop.model.ids import VmId
 from qlop.model.local_time import utc_text
-from qlop.model.observed.reading import Known, Reading, Unknown
-from qlop.model.observed.state import GuestConfig, ObservedBackup
+from qlop.model.observed.archive import cluster_in
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.observed.verification import Verification
+from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
+from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.lost_answers import SKEW
+from qlop.planner.ownership.marks import config_of
 
 LEAD = timedelta(days=1)
 """How long before the end of the grace period qlop looks for backups, so that people have time to
@@ -36,16 +40,16 @@ def wanted(
 
 
 def judge(
-    tombstone: Tombstone,
-    kind: GuestKind,
-    have: GuestConfig,
-    reading: Reading[tuple[ObservedBackup, ...]] | None,
+    builder: PlanBuilder, tombstone: Tombstone, guest: ObservedGuest
 ) -> ObservedBackup | Held:
     """Return the backup that allows the deletion of a guest, or what is missing.
 
-    It must have been started after the guest was stopped. If the storage verifies backups, it
-    must be verified.
+    It must have been started after the guest was stopped, and contain this very guest: another
+    cluster may have the same VMID on the same storage. If the storage verifies backups, it must be
+    verified.
     """
+    kind, have, observed = guest.kind, config_of(guest), builder.source.observed
+    reading = observed.backups.get(guest.vmid)
     excluded = _excluded_volumes(kind, have)
     if excluded:
         return Held(
@@ -64,10 +68,18 @@ def judge(
             message=f"qlop can't check whether the guest has a backup: {why}.",
             remedy="Check that the storages answer, and that the API token may list backups.",
         )
+    clusters = {None, *builder.cluster_names}
+    listed = [
+        one for one in reading.value if one.kind is kind and cluster_in(one.notes) in clusters
+    ]
+    recent = [backup for backup in listed if backup.taken_at > tombstone.at + SKEW]
+    builder.ask(Questions(backup_contents=frozenset(backup.volume for backup in recent)))
+    contents = {backup: observed.backup_contents.get(backup.volume) for backup in recent}
+    unread = [backup for backup, found in contents.items() if not isinstance(found, Known)]
     recent = [
         backup
-        for backup in reading.value
-        if backup.kind is kind and backup.taken_at > tombstone.at + SKEW
+        for backup, found in contents.items()
+        if isinstance(found, Known) and _is_same_guest(found.value.config, have)
     ]
     usable = {Verification.GOOD, Verification.NOT_OFFERED}
     good = [backup for backup in recent if backup.verification in usable]
@@ -75,7 +87,14 @@ def judge(
         return max(good, key=lambda backup: (backup.taken_at, backup.volume, backup.node))
     if recent:
         return _unusable(recent)
-    newest = max((backup.taken_at for backup in reading.value), default=None)
+    if unread:
+        return Held(
+            reason=Hold.BACKUP_NEEDED,
+            message=f"Backup {unread[-1].volume} could not be read, so it may be of another guest.",
+            remedy=_REMEDY,
+        )
+    earlier = (backup.taken_at for backup in listed if backup not in contents)
+    newest = max(earlier, default=None)
     older = f"; the newest is of {utc_text(newest)}" if newest else ""
     return Held(
         reason=Hold.BACKUP_NEEDED,
@@ -83,6 +102,10 @@ def judge(
         f" it was stopped{older}.",
         remedy=_REMEDY,
     )
+
+
+def _is_same_guest(saved: GuestConfig, have: GuestConfig) -> bool:
+    return (saved.mark, saved.hardware_id) == (have.mark, have.hardware_id)
 
 
 def _unusable(backups: list[ObservedBackup]) -> Held:

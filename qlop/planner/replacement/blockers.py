@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from qlop.model.action.action import ReassignDisk
+from qlop.model.desired.source_name import is_restored
 from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.guest.guest import Disk, GuestKind, Power
 from qlop.model.ids import GuestName
@@ -11,7 +12,9 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.capacity import storage_on
 from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.builder.proposal import replica_of
 from qlop.planner.existence import interrupted_creation
+from qlop.planner.existence.missing_guest import RESTORES
 from qlop.planner.facets import power
 from qlop.planner.ownership.ownership import config_of, disks_to_move, mark_of
 from qlop.planner.placement import find_template
@@ -42,13 +45,9 @@ def begin_hold(
             f" Reason: {reason}.",
             remedy="To have it replaced, set protection: false first.",
         )
-    if power.is_ha_managed(guest):
-        return Held(
-            reason=Hold.HA_MANAGED,
-            message="The guest has to be replaced, but PVE HA controls its power. Reason:"
-            f" {reason}.",
-            remedy="Remove it from HA until it has been replaced.",
-        )
+    held = ha_hold(guest) or _unused_hold(builder, want)
+    if held is not None:
+        return held
     if guest.power not in {Power.RUNNING, Power.STOPPED}:
         return Held(
             reason=Hold.POWER_UNKNOWN,
@@ -60,6 +59,47 @@ def begin_hold(
     return _disks_hold(builder, guest, have, slots, reason) or _template_hold(
         builder, want, slots, reason
     )
+
+
+def ha_hold(guest: ObservedGuest) -> Held | None:
+    """Return the hold of a guest that PVE HA would start again, else None.
+
+    An ignored resource keeps its rules, so qlop can name them for the new guest (``duties``).
+    """
+    if not power.is_ha_managed(guest):
+        return None
+    return Held(
+        reason=Hold.HA_MANAGED,
+        message="The guest has to be replaced, but PVE HA controls its power.",
+        remedy=f"Run `ha-manager set {power.ha_id(guest)} --state ignored` on a node. After the"
+        " replacement, qlop shows the commands that add the new guest to HA.",
+    )
+
+
+def _unused_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
+    """Return the hold while the guest of a cancelled replacement could be taken for the new one."""
+    for other in builder.ownership.predecessors.get(replica_of(want), ()):
+        if not mark_of(other).next_build:
+            return _held(
+                f"The guest has to be replaced. First, guest {other.vmid} has to be marked as not"
+                " in use.",
+                f"No action needed, unless `qlop explain {other.vmid}` shows a problem.",
+            )
+    return None
+
+
+def unrecorded_restore_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
+    """Return the hold while a restore that the journal has lost may be creating the successor."""
+    recorded = {action.intended.vmid for action in builder.source.history.inflight.values()}
+    for vmid, task in sorted(builder.tasks.items()):
+        if task.verb in RESTORES and task.user == builder.source.caller and vmid not in recorded:
+            return Held(
+                reason=Hold.TASK_RUNNING,
+                message=f"Guest {vmid} is being restored. The journal does not have this task,"
+                f" and it may be creating {want.name}.",
+                remedy="Wait for the restore to finish.",
+            )
+    return None
 
 
 def continue_hold(
@@ -78,20 +118,17 @@ def continue_hold(
     )
     if held is not None:
         return replace(held, message=f"{who} has to wait. {held.message}")
+    if successor.power is Power.RUNNING and is_restored(mark_of(guest).next_build):
+        return _held(f"{who} was started before its turn.", "Shut it down.")
     if successor.power is Power.SUSPENDED:
         return Held(
             reason=Hold.LOCKED,
             message=f"{who} is hibernated.",
             remedy="Start it in PVE, then shut it down.",
         )
-    if power.is_ha_managed(guest):
-        return Held(
-            reason=Hold.HA_MANAGED,
-            message=f"The guest is being replaced by {successor.vmid}, but PVE HA controls"
-            " its power.",
-            remedy="Remove it from HA until it has been replaced.",
-        )
     slots = disks_to_move(guest)
+    if power.is_ha_managed(guest):
+        return ha_hold(guest)
     if not slots:
         return None
     return _successor_hold(guest, successor, slots, who) or _disks_hold(

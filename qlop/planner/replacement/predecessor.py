@@ -5,31 +5,85 @@ After that, the rules for removed guests apply to the predecessor (``removed_gue
 
 from dataclasses import replace
 
+from qlop.model.action.action import ResumeGuest, StartGuest
 from qlop.model.desired.rollout import ReplacementOrder, RollbackMode
 from qlop.model.desired.source_name import is_restored, source_text
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.ids import GuestName
+from qlop.model.history.records import EXPECTS_COMPLETION
+from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.text import sentence
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, precondition_of, replica_of
+from qlop.planner.builder.proposal import Proposal, precondition_of, replica_of, unchanged_guest
 from qlop.planner.facets import power
-from qlop.planner.ownership.ownership import config_of, mark_of
+from qlop.planner.ownership.line import was_used
+from qlop.planner.ownership.ownership import config_of, mark_of, previous
 from qlop.planner.preconditions.readiness import readiness_of
-from qlop.planner.replacement import blockers
+from qlop.planner.replacement import blockers, handover
 
 
 def missing_disk_hold(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 ) -> Held | None:
     """Return the hold of a guest that did not get a disk of its predecessor, else None."""
-    predecessors = builder.ownership.predecessors.get(replica_of(want), ())
-    return blockers.missing_disk_hold(want, guest, predecessors[-1]) if predecessors else None
+    old = previous(builder.ownership, replica_of(want))
+    if old is None or mark_of(guest).moved_disks:
+        return None
+    if any(turn.vmid != guest.vmid for turn in mark_of(old).line[-1:]):
+        return None
+    return blockers.missing_disk_hold(want, guest, old)
+
+
+def guarded_start(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) -> Proposal:
+    """Return a change of power. A start waits until the guests that are not in use are stopped."""
+    others = builder.ownership.predecessors.get(replica_of(want), ())
+    if (
+        not others
+        or step.precondition is None
+        or not isinstance(step.action, StartGuest | ResumeGuest)
+    ):
+        return Proposal(steps=(step,))
+    running = [old for old in others if _may_run(old) and not _may_overlap(builder, want, old)]
+    if running:
+        return Proposal(
+            held=Held(
+                reason=Hold.REPLACEMENT,
+                message=f"The guest is not started while guest {running[0].vmid} may be running."
+                " That guest is not in use, and may have the same addresses.",
+                remedy=f"No action needed, unless `qlop explain {running[0].vmid}` shows a problem.",
+            )
+        )
+    last = others[-1]
+    other = unchanged_guest(last) if last.power is Power.STOPPED and not last.lock else None
+    guarded = replace(
+        step,
+        precondition=replace(step.precondition, other_guest=other),
+        expects={**step.expects, EXPECTS_COMPLETION: str(last.vmid)},
+    )
+    return Proposal(steps=(guarded,))
+
+
+def _may_run(old: ObservedGuest) -> bool:
+    """Return whether a predecessor runs, or may have started with its node.
+
+    Its power is unknown while its node is offline, and during its backup.
+    """
+    if old.power is Power.UNKNOWN:
+        return config_of(old).options.get("onboot") == "1"
+    return old.power is not Power.STOPPED
+
+
+def _may_overlap(builder: PlanBuilder, want: DesiredGuest, old: ObservedGuest) -> bool:
+    """Return whether the old guest runs until its successor is healthy (start-first)."""
+    order = builder.source.desired.services[want.service].update.order
+    mark = mark_of(old)
+    is_new = bool(mark.next_build) and not is_restored(mark.next_build) and not mark.moved_disks
+    return order is ReplacementOrder.START_FIRST and is_new
 
 
 def with_onboot(builder: PlanBuilder, want: DesiredGuest) -> DesiredGuest:
@@ -38,8 +92,8 @@ def with_onboot(builder: PlanBuilder, want: DesiredGuest) -> DesiredGuest:
     This applies if the manifest does not declare ``onBoot``. During the replacement, the new guest
     does not start with its node, so that it does not run beside the old one.
     """
-    predecessors = builder.ownership.predecessors.get(replica_of(want), ())
-    if not predecessors or "onboot" in want.options or not mark_of(predecessors[-1]).boots:
+    old = previous(builder.ownership, replica_of(want))
+    if old is None or "onboot" in want.options or not mark_of(old).boots:
         return want
     return replace(want, options={**want.options, "onboot": "1"})
 
@@ -50,11 +104,11 @@ def hold_unhealthy(builder: PlanBuilder) -> None:
         want = builder.source.desired.guests.get(name)
         if want is None or not isinstance(found.verdict, Converged):
             continue
-        predecessors = builder.ownership.predecessors.get(replica_of(want), ())
-        if predecessors and want.power is Power.RUNNING:
+        old = previous(builder.ownership, replica_of(want))
+        if old is not None and want.power is Power.RUNNING:
             condition, why = readiness_of(builder, want)
             if condition is Condition.UNHEALTHY:
-                builder.hold(name, _unhealthy_hold(builder, want, predecessors[-1], why))
+                builder.hold(name, _unhealthy_hold(builder, want, old, why))
 
 
 def _unhealthy_hold(
@@ -80,32 +134,50 @@ def _unhealthy_hold(
     )
 
 
-def text(builder: PlanBuilder, guest: ObservedGuest) -> str:
+def text(builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest) -> str:
     """Return the guest that has replaced this one, such as ``replaced by guest 10001``."""
-    mark = mark_of(guest)
-    return f"replaced by guest {builder.ownership.owned[mark.service, mark.index].vmid}"
+    line = builder.ownership.generations[replica].line
+    if not was_used(guest, line):
+        return f"created to replace guest {line[-1].vmid}, which was cancelled"
+    return f"replaced by guest {line[-1].vmid}"
 
 
-def shut_down(
+def last_guest_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held:
+    """Return the hold of a predecessor while the guest in use is missing.
+
+    It may have the only data that is left, and somebody may have started it for that reason.
+    """
+    is_in_doubt = builder.ownership.generations[replica_of(want)].is_in_doubt
+    why = "being replaced" if is_in_doubt else text(builder, replica_of(want), guest)
+    return Held(
+        reason=Hold.REPLACEMENT,
+        message=f"The guest was {why}. It is not changed while {want.name} has no guest in use.",
+        remedy=f"For details: `qlop explain {want.name}`.",
+    )
+
+
+def retire(
     builder: PlanBuilder, name: GuestName, want: DesiredGuest, guest: ObservedGuest
 ) -> Proposal | None:
-    """Return the shutdown of a running predecessor, or why it is kept.
+    """Return the next step that keeps a predecessor out of use, or why it is kept.
 
     None if the rules for removed guests apply. With start-first, the old guest runs until the new
     one is healthy. With stop-first, a person must have started it, and both would use the same
     addresses.
     """
+    write = handover.update_predecessor(builder, name, replica_of(want), guest)
+    if write is not None:
+        return Proposal(steps=(write,))
     condition, why = readiness_of(builder, want)
-    order = builder.source.desired.services[want.service].update.order
-    replaced = text(builder, guest)
+    replaced = text(builder, replica_of(want), guest)
     if guest.power is Power.STOPPED:
-        held = blockers.missing_disk_hold(want, builder.ownership.owned[replica_of(want)], guest)
+        held = missing_disk_hold(builder, want, builder.ownership.owned[replica_of(want)])
         if held is not None:
             return Proposal(held=held)
         if want.power is not Power.RUNNING or condition is Condition.HEALTHY:
             return None
         return _waiting(want, f"The guest was {replaced}. It is kept", why)
-    if order is ReplacementOrder.START_FIRST and condition is not Condition.HEALTHY:
+    if _may_overlap(builder, want, guest) and condition is not Condition.HEALTHY:
         return _waiting(want, f"The guest was {replaced}. It keeps running", why)
     step = ProposedAction(
         action=power.shutdown(name, guest, want.shutdown_timeout, force_stop=want.may_stop),

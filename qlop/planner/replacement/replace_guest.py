@@ -3,8 +3,9 @@
 First the owner mark of the old guest gets the new source; this needs the approval. From then on
 the cluster itself shows the progress, even if the journal is lost. Then the new guest is
 created without the persistent disks. With stop-first, the old guest is shut down, each
-persistent disk moves, and the new guest starts. With start-first, the new guest starts, and the
-old one is shut down when the new one is healthy (``predecessor``).
+persistent disk moves, the old guest ends its turn (``handover``), and the new guest starts. With
+start-first, the new guest starts, and the old one is shut down when the new one is healthy
+(``predecessor``).
 
 Each disk always belongs to exactly one guest. The old guest is not destroyed here: the rules
 for removed guests apply to it later.
@@ -13,15 +14,15 @@ for removed guests apply to it later.
 from collections.abc import Sequence
 from dataclasses import replace
 
-from qlop.model.action.action import ConfigureGuest, MarkForReplacement, ReassignDisk, StartGuest
+from qlop.model.action.action import MarkForReplacement, ReassignDisk, StartGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import REPLACE, UNUSED_GUEST_POLICY, ChangeMode
 from qlop.model.desired.rollout import ReplacementOrder
-from qlop.model.desired.source_name import source_name, source_text
+from qlop.model.desired.source_name import is_restored, source_name, source_text
 from qlop.model.desired.state import BackupSource, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.owner_mark import OwnerMark, signed_description, strip_mark
+from qlop.model.guest.line import Turn
 from qlop.model.history.records import EXPECTS_COMPLETION, EXPECTS_DIGEST
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
@@ -37,11 +38,10 @@ from qlop.planner.builder.proposal import (
     unchanged_guest,
 )
 from qlop.planner.config import allowed_changes
-from qlop.planner.config.config_diff import OWNER_MARK, change_of
 from qlop.planner.creation import create_guest
 from qlop.planner.facets import power
-from qlop.planner.ownership.ownership import config_of, disks_to_move, mark_of
-from qlop.planner.replacement import blockers, replacement_reason
+from qlop.planner.ownership.ownership import config_of, disks_to_move, generations, mark_of
+from qlop.planner.replacement import blockers, handover, replacement_reason
 from qlop.planner.replacement.replacement_reason import ReplacementReason
 from qlop.planner.rollback import bad_revision
 
@@ -50,16 +50,34 @@ def continue_replacement(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> Proposal | None:
     """Return the next actions of a replacement that has begun, None if none has."""
-    successor = builder.ownership.successors.get(replica_of(want))
-    if successor is not None:
-        return _with_successor(builder, want, guest, have, successor)
-    mark = mark_of(guest)
-    if replacement_reason.reason_for(builder, want, guest, have) is None:
-        return Proposal(steps=(_cancellation(want, guest, have),)) if mark.next_build else None
+    mark, found = mark_of(guest), generations(builder.ownership, replica_of(want), guest)
+    if not mark.next_build:
+        return None
+    why = _cancelled(builder, want, guest, have)
+    if why:
+        return Proposal(steps=(handover.cancellation(want, guest, found.line, why),))
+    if found.successor is not None:
+        return _with_successor(builder, want, guest, have, found.successor)
     moved_disks = replacement_reason.moved_disks(want, guest, have)
     if (mark.next_build, mark.moved_disks) != (source_name(want.source), moved_disks):
         return None
     return _create_successor(builder, want, guest, have)
+
+
+def _cancelled(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> str:
+    """Return why a replacement that has begun is no longer wanted, empty if it goes on."""
+    begun, wanted = mark_of(guest).next_build, source_name(want.source)
+    is_required = replacement_reason.reason_for(builder, want, guest, have) is not None
+    has_successor = replica_of(want) in builder.ownership.successors
+    if not _has_all_disks(guest):
+        return ""
+    if is_required and is_restored(wanted) and wanted != begun:
+        return "another backup is restored instead"
+    if is_restored(begun) and not (is_required and wanted == begun):
+        return "the restore is no longer ordered"
+    return "" if is_required or has_successor else "the manifest no longer requires a replacement"
 
 
 def begin_replacement(
@@ -73,7 +91,7 @@ def begin_replacement(
     held = blockers.begin_hold(builder, want, guest, have, reason)
     if held is not None:
         return Proposal(held=held)
-    step = _mark_for_replacement(want, guest, have, why, reason)
+    step = _mark_for_replacement(builder, want, guest, why, reason)
     marking = allowed_changes.apply_policy(
         builder, want, step, want.change_policy.of(REPLACE, step.impact)
     )
@@ -99,34 +117,19 @@ def until_replaced(
     return replace(want, options=options)
 
 
-def after_predecessor(
-    builder: PlanBuilder, want: DesiredGuest, step: ProposedAction
-) -> ProposedAction:
-    """Return the start of a guest; if it replaced another one, that guest has to be stopped."""
-    predecessors = builder.ownership.predecessors.get(replica_of(want), ())
-    if not predecessors or step.precondition is None or not isinstance(step.action, StartGuest):
-        return step
-    predecessor = unchanged_guest(predecessors[-1])
-    return replace(
-        step,
-        precondition=replace(step.precondition, other_guest=predecessor),
-        expects={**step.expects, EXPECTS_COMPLETION: str(predecessor.vmid)},
-    )
-
-
 def _mark_for_replacement(
+    builder: PlanBuilder,
     want: DesiredGuest,
     guest: ObservedGuest,
-    have: GuestConfig,
     why: ReplacementReason,
     reason: str,
 ) -> ProposedAction:
-    boots = have.options.get("onboot") == "1"
+    have = config_of(guest)
     mark = replace(
         mark_of(guest),
         next_build=source_name(want.source),
         moved_disks=replacement_reason.moved_disks(want, guest, have),
-        boots=boots or mark_of(guest).boots,
+        line=generations(builder.ownership, replica_of(want), guest).line,
     )
     action = MarkForReplacement(
         subject=want.name,
@@ -136,7 +139,7 @@ def _mark_for_replacement(
         digest=have.digest,
         build=mark.next_build,
         moved_disks=mark.moved_disks,
-        writes=notes_with_mark(have, mark) | ({"onboot": "0"} if boots else {}),
+        writes=handover.notes_with_mark(have, mark),
     )
     return ProposedAction(
         action=action,
@@ -148,44 +151,22 @@ def _mark_for_replacement(
     )
 
 
-def _cancellation(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> ProposedAction:
-    """Return the write that removes a planned replacement from the owner mark."""
-    mark = mark_of(guest)
-    boots = mark.boots and have.options.get("onboot", "0") == "0"
-    plain = replace(mark, next_build="", moved_disks=(), boots=False)
-    action = ConfigureGuest(
-        subject=want.name,
-        vmid=guest.vmid,
-        kind=guest.kind,
-        node=guest.node,
-        digest=have.digest,
-        set=notes_with_mark(have, plain) | ({"onboot": "1"} if boots else {}),
-    )
-    changes = [change_of(OWNER_MARK, f"yields={mark.next_build}", "", Impact.NONE)]
-    if boots:
-        changes.append(change_of("onboot", "0", "1", Impact.NONE))
-    return ProposedAction(
-        action=action,
-        reason="the manifest no longer requires a replacement",
-        impact=Impact.NONE,
-        precondition=precondition_of(have),
-        expects={EXPECTS_DIGEST: have.digest},
-        changes=tuple(changes),
-    )
-
-
 def _create_successor(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> Proposal:
     """Return the creation of the successor and all following actions."""
     moved_disks = replacement_reason.moved_disks(want, guest, have)
+    generation = generations(builder.ownership, replica_of(want), guest).next_generation
+    held = blockers.unrecorded_restore_hold(builder, want)
+    if held is not None:
+        return Proposal(held=held)
     is_stop_first = _order(builder, want) is ReplacementOrder.STOP_FIRST
     if is_stop_first:
         builder.capacity.remove_guest(guest.node, want.service, promised_bytes(guest, want))
     creation = create_guest.creation(
         builder,
         _until_active(want, moved_disks),
-        generation=mark_of(guest).generation + 1,
+        generation=generation,
         reason=f"it replaces guest {guest.vmid}",
         only_on=guest.node if moved_disks else None,
     )
@@ -198,8 +179,10 @@ def _create_successor(
     created = creation.steps[0].action
     node = getattr(created, "target", created.node)
     moves = _disk_moves(want, guest, have, moved_disks, created.vmid, unchanged=None)
+    turn = Turn(generation=generation, vmid=created.vmid)
+    end = handover.end_turn(builder, want, guest, turn, None)
     start = _start(want, guest, created.vmid, node, None)
-    return Proposal(steps=(*steps, *shutdown.steps, *moves, *start))
+    return Proposal(steps=(*steps, *shutdown.steps, *moves, end, *start))
 
 
 def _until_active(want: DesiredGuest, moved_disks: Sequence[str]) -> DesiredGuest:
@@ -222,12 +205,12 @@ def _with_successor(
     """Return the remaining actions of a replacement whose successor exists."""
     held = _successor_hold(builder, want, guest, have, successor)
     if held is not None:
-        return _with_old_guest_running(builder, want, guest, have, held)
+        return Proposal(held=held)
     slots = disks_to_move(guest)
     present = replace(_until_active(want, slots), change_policy=UNUSED_GUEST_POLICY)
     writes = allowed_changes.plan_writes(builder, present, successor, config_of(successor))
     if writes.holds:
-        return _with_old_guest_running(builder, want, guest, have, writes.holds[0])
+        return Proposal(held=writes.holds[0])
     written = tuple(relying_on(guest, step) for step in writes.steps)
     precondition = precondition_of(config_of(successor), Power.STOPPED)
     start = _start(want, guest, successor.vmid, successor.node, precondition)
@@ -242,7 +225,9 @@ def _with_successor(
         return Proposal(held=held)
     if shutdown.held is not None:
         return Proposal(steps=written, held=shutdown.held)
-    return Proposal(steps=(*written, *shutdown.steps, *moves, *start))
+    turn = Turn(generation=mark_of(successor).generation, vmid=successor.vmid)
+    end = handover.end_turn(builder, want, guest, turn, unchanged_guest(successor, None))
+    return Proposal(steps=(*written, *shutdown.steps, *moves, end, *start))
 
 
 def _successor_hold(
@@ -278,22 +263,34 @@ def _half_moved_hold(builder: PlanBuilder, moves: Sequence[ProposedAction]) -> H
     return None
 
 
-def _with_old_guest_running(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, held: Held
+def waiting_reason(builder: PlanBuilder, proposal: Proposal) -> Held | None:
+    """Return why a replacement can't reach its end now. The old guest then stays in service."""
+    if not proposal.steps:
+        return proposal.held
+    for step in proposal.steps:
+        if isinstance(step.action, ReassignDisk | StartGuest):
+            break
+        if held := builder.backoff_hold(action_id(step.action)):
+            return held
+    return None
+
+
+def with_old_guest_running(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, held: Held
 ) -> Proposal:
     """Return a hold and, if the old guest is stopped but has all its disks, its start."""
     successor = builder.ownership.successors.get(replica_of(want))
-    if not _has_all_disks(guest) or successor is None or successor.power is not Power.STOPPED:
+    if (
+        not _has_all_disks(guest)
+        or guest.kind is not want.kind
+        or guest.power is not Power.STOPPED
+    ):
         return Proposal(held=held)
-    if guest.kind is not want.kind or guest.power is not Power.STOPPED:
+    if successor is not None and successor.power is not Power.STOPPED:
         return Proposal(held=held)
-    steps = tuple(
-        replace(
-            step, precondition=replace(step.precondition, other_guest=unchanged_guest(successor))
-        )
-        for step in power.plan_power(want, guest, have).steps
-        if step.precondition is not None
-    )
+    steps = power.plan_power(want, guest, config_of(guest)).steps
+    if successor is not None:
+        steps = tuple(relying_on(successor, step) for step in steps)
     return Proposal(steps=steps, held=held)
 
 
@@ -320,7 +317,9 @@ def _shutdown(
     new = "a new guest" if successor is None else f"{successor.vmid},"
     source = source_text(source_name(want.source))
     step = replace(
-        shutdown.steps[0], reason=f"the guest is being replaced by {new} built from {source}"
+        shutdown.steps[0],
+        reason=f"the guest is being replaced by {new} built from {source}",
+        prepares=want.power is Power.RUNNING,
     )
     mode = want.change_policy.of(REPLACE, step.impact)
     return allowed_changes.apply_policy(
@@ -342,7 +341,7 @@ def _disk_moves(
     ``unchanged`` is the state of the successor that they require, None if it does not exist yet.
     """
     precondition = replace(precondition_of(have, Power.STOPPED), other_guest=unchanged)
-    return tuple(
+    return (handover.stay_off(want, guest) if slots else ()) + tuple(
         ProposedAction(
             action=ReassignDisk(
                 subject=want.name,
@@ -383,13 +382,6 @@ def _start(
 
 
 def _order(builder: PlanBuilder, want: DesiredGuest) -> ReplacementOrder:
-    if isinstance(want.source, BackupSource):
-        return ReplacementOrder.STOP_FIRST  # Both guests have the same addresses.
+    if isinstance(want.source, BackupSource) or want.power is not Power.RUNNING:
+        return ReplacementOrder.STOP_FIRST  # Both have the same addresses, or none should run.
     return builder.source.desired.services[want.service].update.order
-
-
-def notes_with_mark(have: GuestConfig, mark: OwnerMark) -> dict[str, str]:
-    """Return the notes of a guest with another owner mark, as an option to write."""
-    text = have.options.get("description", "")
-    assert isinstance(text, str), "a description is no property string"
-    return {"description": signed_description(strip_mark(text), mark)}

@@ -56,6 +56,8 @@ def _restore(
         if isinstance(want.source, ExistingSource)
         else backup_content.kept_build(want, content),
     )
+    found = builder.ownership.generations.get(replica_of(want))
+    line = found.line if found is not None else ()
     request = creation_actions.CreationRequest(
         cluster=builder.source.desired.cluster.name,
         guest=replace(want, source=source, kind=content.kind),
@@ -63,7 +65,8 @@ def _restore(
         observed=builder.source.observed,
         templates=builder.templates,
         capacity=builder.capacity,
-        generation=known.generation,
+        generation=line[-1].generation if line else known.generation,
+        line=line,
         reason=f"{order.by} ordered to restore it",
         over_remains=remains is not None,
     )

@@ -1,16 +1,18 @@
 """Return from a restored guest to the one that it replaced, because a person ordered it.
 
-The restored guest is marked as replaced, and stopped. Then the previous guest gets the next
-generation, which makes it the active one. The restored guest is kept like every replaced guest.
+This is a replacement whose new guest exists already. The restored guest is marked, stopped, and
+kept like every replaced guest. The previous guest gets the next turn in the line.
 """
 
+from collections.abc import Iterable
 from dataclasses import replace
 
-from qlop.model.action.action import ConfigureGuest, MarkForReplacement
+from qlop.model.action.action import MarkForReplacement
 from qlop.model.desired.source_name import guest_name
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.line import Turn
 from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import UndoRestore
@@ -18,11 +20,31 @@ from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of, replica_of, unchanged_guest
-from qlop.planner.config.config_diff import OWNER_MARK, change_of
+from qlop.planner.creation import create_guest
+from qlop.planner.existence import missing_guest
 from qlop.planner.facets import power
-from qlop.planner.ownership.ownership import config_of, mark_of
+from qlop.planner.ownership import ownership
+from qlop.planner.ownership.marks import config_of, mark_of
 from qlop.planner.preconditions import availability
-from qlop.planner.replacement.replace_guest import notes_with_mark
+from qlop.planner.replacement import blockers, handover
+
+
+def plan_returns(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
+    """Plan the ordered returns from missing guests to their predecessors; return the others."""
+    others = []
+    for want in missing:
+        previous = ownership.previous(builder.ownership, replica_of(want))
+        order = missing_guest.recreation(builder, want) if previous is not None else None
+        if previous is None or order is None:
+            others.append(want)
+            continue
+        held = create_guest.existence_hold(builder, want, 0) or availability.hold(
+            builder, want.name, previous
+        )
+        reason = f"{order.by} ordered to continue with guest {previous.vmid}"
+        steps = () if held else (handover.begin_turn(builder, want, previous, reason),)
+        builder.add_actions(want.name, None, replica_of(want), Proposal(steps=steps, held=held))
+    return others
 
 
 def plan_undo(
@@ -45,26 +67,28 @@ def plan_undo(
                 remedy=f"`qlop revoke {order.id}`",
             )
         )
-    held = availability.hold(builder, want.name, previous)
+    held = availability.hold(builder, want.name, previous) or blockers.ha_hold(guest)
     if held is not None:
         return Proposal(held=held)
     reason = f"{order.by} ordered to return to guest {previous.vmid}"
-    build = guest_name(previous.vmid)
+    build, found = guest_name(previous.vmid), builder.ownership.generations[replica_of(want)]
     if mark_of(guest).next_build != build:
+        if mark_of(guest).next_build:
+            return Proposal(steps=(handover.cancellation(want, guest, found.line, reason),))
         return Proposal(steps=(_marking(want, guest, have, build, reason),))
-    if guest.power is not Power.STOPPED:
-        stopped = replace(want, power=Power.STOPPED)
-        shutdown = power.plan_power(stopped, guest, have)
-        steps = tuple(replace(step, reason=reason) for step in shutdown.steps)
-        return replace(shutdown, steps=steps)
-    return Proposal(steps=(_return(want, guest, previous, reason),))
+    shutdown = power.plan_power(replace(want, power=Power.STOPPED), guest, have)
+    if shutdown.held is not None:
+        return shutdown
+    turn = Turn(generation=found.next_generation, vmid=previous.vmid)
+    end = handover.end_turn(builder, want, guest, turn, unchanged_guest(previous, None))
+    end = replace(end, prepares=False)
+    return Proposal(steps=(*(replace(step, reason=reason) for step in shutdown.steps), end))
 
 
 def _marking(
     want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, build: str, reason: str
 ) -> ProposedAction:
-    boots = have.options.get("onboot") == "1"
-    mark = replace(mark_of(guest), next_build=build, moved_disks=(), boots=boots)
+    mark = replace(mark_of(guest), next_build=build, moved_disks=())
     action = MarkForReplacement(
         subject=want.name,
         vmid=guest.vmid,
@@ -73,7 +97,7 @@ def _marking(
         digest=have.digest,
         build=build,
         moved_disks=(),
-        writes=notes_with_mark(have, mark) | ({"onboot": "0"} if boots else {}),
+        writes=handover.notes_with_mark(have, mark),
     )
     return ProposedAction(
         action=action,
@@ -81,31 +105,4 @@ def _marking(
         impact=Impact.DATA_LOSS,
         precondition=precondition_of(have),
         expects={EXPECTS_DIGEST: have.digest},
-    )
-
-
-def _return(
-    want: DesiredGuest, guest: ObservedGuest, previous: ObservedGuest, reason: str
-) -> ProposedAction:
-    """Return the write that makes the previous guest the active one."""
-    have, old = config_of(previous), mark_of(previous)
-    mark = replace(
-        old, generation=mark_of(guest).generation + 1, next_build="", moved_disks=(), boots=False
-    )
-    action = ConfigureGuest(
-        subject=want.name,
-        vmid=previous.vmid,
-        kind=previous.kind,
-        node=previous.node,
-        digest=have.digest,
-        set=notes_with_mark(have, mark) | ({"onboot": "1"} if old.boots else {}),
-    )
-    precondition = precondition_of(have, Power.STOPPED)
-    return ProposedAction(
-        action=action,
-        reason=reason,
-        impact=Impact.NONE,
-        precondition=replace(precondition, other_guest=unchanged_guest(guest)),
-        expects={EXPECTS_DIGEST: have.digest},
-        changes=(change_of(OWNER_MARK, "replaced", "active", Impact.NONE),),
     )

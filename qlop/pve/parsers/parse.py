@@ -175,4 +175,5 @@ def _backup(
         kind=kind,
         taken_at=begun,
         verification=verification_of(row, verifies=verifies),
+        notes=text(row, "notes").partition("\n")[0].strip(),
     )

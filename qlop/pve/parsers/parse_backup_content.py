@@ -83,5 +83,6 @@ def parse_archived(payload: Json, backup: StoredVolume) -> ArchivedGuest | None:
         hardware_id=mark.hardware_id,
         storage=options.get("rootfs", "").partition(":")[0],
         generation=mark.generation,
+        line=mark.line,
     )
     return ArchivedGuest(mark=mark, guest=guest)

@@ -84,15 +84,16 @@ def test_order_to_recreate_a_guest_is_active_until_the_guest_exists() -> None:
 
 
 @pytest.mark.parametrize(
-    ("old", "generation", "is_shown"),
+    ("old", "line", "is_shown"),
     [
-        pytest.param(Power.RUNNING, 0, True, id="not-begun"),
-        pytest.param(Power.RUNNING, 1, True, id="restored-beside-the-running-guest"),
-        pytest.param(Power.STOPPED, 1, False, id="replaced"),
+        pytest.param(Power.RUNNING, "", True, id="not-begun"),
+        pytest.param(Power.RUNNING, "0:10000", True, id="restored-beside-the-running-guest"),
+        pytest.param(Power.STOPPED, "0:10000", True, id="shut-down"),
+        pytest.param(Power.STOPPED, "0:10000,1:10005", False, id="replaced"),
     ],
 )
 def test_order_to_replace_a_guest_by_its_backup_is_shown_until_then(
-    old: Power, generation: int, *, is_shown: bool
+    old: Power, line: str, *, is_shown: bool
 ) -> None:
     order = Restore(
         id=OrderId("r1"),
@@ -105,7 +106,7 @@ def test_order_to_replace_a_guest_by_its_backup_is_shown_until_then(
         volume="nas:backup/1",
         replaces=b.WEB_VMID,
     )
-    newest = b.guest(10005, config=b.config(b.mark(vmid=10005, generation=generation)))
+    newest = b.guest(10005, config=b.config(b.mark(vmid=10005, generation=1, line=line)))
     seen = b.observed(b.guest(power=old), newest)
 
     assert status.orders(b.plan_input(WANT, seen, orders=[order])) == (order,) * is_shown

@@ -291,7 +291,13 @@ OLD = b.NOW - timedelta(days=7)
 TOMBSTONE = b.tombstone(at=OLD)
 WITH_BACKUP = b.desired(policy=Policy(prune=replace(DESTROY, backup=BackupNeed.REQUIRED)))
 BACKUP = b.backup(taken_at=b.NOW)
-BACKED_UP = replace(stopped_guest(), backups={b.WEB_VMID: Known((BACKUP,))})
+
+
+def with_backup(backup: ObservedBackup) -> Observed:
+    return b.observed(stopped_guest().guests[b.WEB_VMID], backups={b.WEB_VMID: Known((backup,))})
+
+
+BACKED_UP = with_backup(BACKUP)
 OLD_BACKUP = b.backup(taken_at=OLD)
 DAMAGED = b.backup(taken_at=b.NOW, verification=Verification.FAILED)
 
@@ -362,7 +368,7 @@ def destruction(backup: ObservedBackup | None = None) -> PlannedAction:
         ),
         pytest.param(
             WITH_BACKUP,
-            replace(stopped_guest(), backups={b.WEB_VMID: Known((DAMAGED,))}),
+            with_backup(DAMAGED),
             [TOMBSTONE],
             destruction(DAMAGED),
             ["bad-backup"],

@@ -211,5 +211,4 @@ def test_deleted_successor_is_missing_although_its_predecessor_exists() -> None:
     ordered = planned(WEB, b.observed(predecessor), journal, [recreate()])
 
     assert planning.verbs(ordered) == ("configure",)
-    assert ordered.seen is not None
-    assert fold([*journal, ordered.seen]).vanished == {}
+    assert "line=0:10000,1:10001,2:10000@" in str(planning.actions(ordered))

@@ -307,10 +307,10 @@ def test_types_of_actions() -> None:
 def test_guest_that_replaced_another_one_is_healed() -> None:
     found = Site()
     web = found.guest("web")
-    mark = b.mark("web", 1, web.vmid, generation=1)
+    mark = b.mark("web", 1, web.vmid, generation=1, line=f"0:10009,1:{web.vmid}")
     config = replace(config_of(web), mark=mark, hardware_id=mark.hardware_id)
     found.changed["web"] = replace(web, config=Known(config))
-    left = b.mark("web", 1, 10009, next_build="template:9000")
+    left = b.mark("web", 1, 10009, next_build="template:9000", line=f"0:10009,1:{web.vmid}")
     old = b.guest(10009, power=Power.STOPPED, config=b.config(left))
     found.others = (old,)
 

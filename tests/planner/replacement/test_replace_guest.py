@@ -37,6 +37,8 @@ SCSI0 = b.disk("scsi0", volume="local-lvm:vm-10000-disk-0", size_gib=8)
 SCSI1 = b.disk("scsi1", volume="local-lvm:vm-10000-disk-1", size_gib=40)
 SCSI2 = b.disk("scsi2", volume="local-lvm:vm-10000-disk-2", size_gib=1)
 SUCCESSOR = 10001
+BEGUN, ENDED = "0:10000", "0:10000,1:10001@20260101T000000Z"
+"""The line in the owner marks, before and after the handover."""
 
 
 def want(change_policy: ChangePolicy = b.DEFAULT_CHANGE_POLICY, **more: object) -> DesiredGuest:
@@ -49,15 +51,18 @@ def old(
     next_build: str = "",
     moved_disks: tuple[str, ...] = (),
     power: Power = Power.RUNNING,
+    line: str = BEGUN,
     **options: OptionValue,
 ) -> ObservedGuest:
-    owner = b.mark(build=OLD, next_build=next_build, moved_disks=moved_disks)
+    owner = b.mark(
+        build=OLD, next_build=next_build, moved_disks=moved_disks, line=line if next_build else ""
+    )
     held = disks or (SCSI0, SCSI1)
     return b.guest(power=power, config=b.config(owner, disks=held, options=options))
 
 
-def successor(*disks: Disk, power: Power = Power.STOPPED) -> ObservedGuest:
-    owner = b.mark(vmid=SUCCESSOR, generation=1, build=NEW)
+def successor(*disks: Disk, power: Power = Power.STOPPED, line: str = BEGUN) -> ObservedGuest:
+    owner = b.mark(vmid=SUCCESSOR, generation=1, build=NEW, line=line)
     existing = disks or (b.disk("scsi0", volume="local-lvm:vm-10001-disk-0", size_gib=8),)
     return b.guest(SUCCESSOR, power=power, config=b.config(owner, disks=existing))
 
@@ -66,6 +71,8 @@ TEMPLATE = b.template(9100, name="debian-13", storage=b.LOCAL, size_bytes=8 * GI
 MARKED = {"next_build": NEW, "moved_disks": ("scsi1",)}
 MOVED = b.disk("scsi1", volume="local-lvm:vm-10001-disk-1", size_gib=40)
 SYSTEM_1 = b.disk("scsi0", volume="local-lvm:vm-10001-disk-0", size_gib=8)
+REPLACED = old(SCSI0, power=Power.STOPPED, next_build=NEW, moved_disks=("scsi1",), line=ENDED)
+IN_USE = successor(SYSTEM_1, MOVED, power=Power.RUNNING, line=ENDED)
 
 
 def planned(
@@ -81,7 +88,7 @@ def planned(
     return planning.plan_of(replace(desired, services=services), b.observed(*existing, TEMPLATE))
 
 
-STEPS = ("replace", "clone", "shutdown", "hand-over", "start")
+STEPS = ("replace", "clone", "shutdown", "hand-over", "configure", "start")
 
 
 @pytest.mark.parametrize(
@@ -94,8 +101,9 @@ STEPS = ("replace", "clone", "shutdown", "hand-over", "start")
                      id="old-guest-is-stopped"),
         pytest.param([old(SCSI0, power=Power.STOPPED, **MARKED), successor(SYSTEM_1, MOVED)],  # type: ignore[arg-type]
                      STEPS[4:], id="disk-has-moved"),
-        pytest.param([old(SCSI0, power=Power.STOPPED, **MARKED),  # type: ignore[arg-type]
-                      successor(SYSTEM_1, MOVED, power=Power.RUNNING)], (), id="complete"),
+        pytest.param([REPLACED, successor(SYSTEM_1, MOVED)], ("configure",), id="turn-has-ended"),
+        pytest.param([REPLACED, successor(SYSTEM_1, MOVED, line=ENDED)], STEPS[5:], id="successor-is-in-use"),
+        pytest.param([REPLACED, IN_USE], (), id="complete"),
     ],
 )  # fmt: skip
 def test_replacement_continues_from_its_present_step(
@@ -335,7 +343,9 @@ def test_disk_in_neither_guest_is_held_as_data_loss() -> None:
     [
         pytest.param([old(SCSI0)], ("replace", "clone", "start"), id="not-begun"),
         pytest.param([old(SCSI0, next_build=NEW), successor()], ("start",), id="successor-starts-beside-the-old-guest"),
-        pytest.param([old(SCSI0, next_build=NEW), successor(power=Power.RUNNING)], ("shutdown",),
+        pytest.param([old(SCSI0, next_build=NEW), successor(power=Power.RUNNING)], ("configure", "configure"),
+                     id="both-marks-get-the-line"),
+        pytest.param([old(SCSI0, next_build=NEW, line=ENDED), successor(power=Power.RUNNING, line=ENDED)], ("shutdown",),
                      id="old-guest-is-shut-down"),
     ],
 )  # fmt: skip
@@ -371,9 +381,7 @@ def test_write_to_the_successor_requires_an_unchanged_old_guest(
 
 
 def test_replaced_guest_that_a_person_started_is_shut_down() -> None:
-    done = successor(SYSTEM_1, MOVED, power=Power.RUNNING)
-
-    plan = planned(want(DO), old(SCSI0, **MARKED), done)  # type: ignore[arg-type]
+    plan = planned(want(DO), replace(REPLACED, power=Power.RUNNING), IN_USE)
 
     assert planning.verbs(plan) == ("shutdown",)
     assert plan.on_guests[0].action.vmid == b.WEB_VMID
@@ -418,17 +426,18 @@ def test_successor_does_not_start_with_its_node_during_the_replacement(
     plan = planned(want(DO), marked, seen)
 
     writes = [action for action in planning.actions(plan) if isinstance(action, ConfigureGuest)]
-    assert [write.set.get("onboot") for write in writes] == ([] if written is None else [written])
+    found = [write.set.get("onboot") for write in writes if write.vmid == SUCCESSOR]
+    assert found == ([] if written is None else [written])
 
 
 @pytest.mark.parametrize(
-    ("boots", "written"), [(True, [{"onboot": "1"}]), (False, [])], ids=["did", "did-not"]
+    ("boots", "written"), [(True, "1"), (False, None)], ids=["did", "did-not"]
 )
 def test_new_guest_starts_with_its_node_if_the_old_one_did(
     boots: bool,  # noqa: FBT001  # a column
-    written: list[dict[str, str]],
+    written: str | None,
 ) -> None:
-    owner = b.mark(build=OLD, next_build=NEW, moved_disks=("scsi1",), boots=boots)
+    owner = b.mark(build=OLD, next_build=NEW, moved_disks=("scsi1",), boots=boots, line=ENDED)
     down = b.guest(power=Power.STOPPED, config=b.config(owner, disks=(SCSI0,)))
     new = successor(SYSTEM_1, MOVED)
     intended = b.intended(Verb.CLONE, vmid=SUCCESSOR)
@@ -439,5 +448,4 @@ def test_new_guest_starts_with_its_node_if_the_old_one_did(
     )
 
     writes = [action for action in planning.actions(plan) if isinstance(action, ConfigureGuest)]
-    assert [write.set for write in writes] == written
-    assert "start" in planning.verbs(plan)
+    assert [(write.vmid, write.set.get("onboot")) for write in writes] == [(SUCCESSOR, written)]

@@ -15,12 +15,15 @@ from tests import builders as b
 from tests.planner import planning
 
 RESTORED = VmId(10005)
-PREVIOUS = b.guest(power=Power.STOPPED, config=b.config(b.mark(next_build="backup:nas:backup/1")))
+LINE = "0:10000,1:10005@20260101T000000Z"
+PREVIOUS = b.guest(
+    power=Power.STOPPED, config=b.config(b.mark(next_build="backup:nas:backup/1", line=LINE))
+)
 CHECK = TcpCheck(port=80)
 
 
 def site(condition: Condition, next_build: str = guest_name(PREVIOUS.vmid)) -> Observed:
-    mark = b.mark(vmid=RESTORED, generation=1, next_build=next_build)
+    mark = b.mark(vmid=RESTORED, generation=1, next_build=next_build, line=LINE)
     health = health_of((CheckState(check="tcp :80", condition=condition, since=b.NOW),))
     restored = b.guest(RESTORED, config=b.config(mark))
     return replace(b.observed(PREVIOUS, restored), health={RESTORED: health})
@@ -49,7 +52,7 @@ def test_restored_guest_is_shut_down_whatever_its_health(condition: Condition) -
 
     plan = planning.plan_of(replace(desired, services=services), site(condition), (), [order()])
 
-    assert planning.verbs(plan) == ("shutdown",)
+    assert planning.verbs(plan) == ("shutdown", "configure")
 
 
 def test_message_about_an_unhealthy_restored_guest_has_the_way_back() -> None:

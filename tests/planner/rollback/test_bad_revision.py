@@ -103,7 +103,7 @@ def test_plan_that_finds_a_bad_revision_does_not_apply_it() -> None:
         pytest.param([replacement.old(power=Power.STOPPED, **replacement.MARKED), replacement.successor()], ("start",),  # type: ignore[arg-type]
                      Hold.REVISION_BAD, id="old-guest-is-started-again"),
         pytest.param([replacement.old(replacement.SCSI0, power=Power.STOPPED, **replacement.MARKED),  # type: ignore[arg-type]
-                      replacement.successor(replacement.SYSTEM_1, replacement.MOVED)], ("start",), None,
+                      replacement.successor(replacement.SYSTEM_1, replacement.MOVED)], ("configure", "start"), None,
                      id="replacement-continues-after-a-disk-was-moved"),
     ],
 )  # fmt: skip
@@ -135,10 +135,7 @@ def test_guest_is_not_replaced_by_one_with_a_bad_revision(
 
 @pytest.mark.parametrize("rollback", [AUTO, Rollback()])
 def test_unhealthy_successor_is_held_and_not_undone(rollback: Rollback) -> None:
-    existing = (
-        replacement.old(replacement.SCSI0, power=Power.STOPPED, **replacement.MARKED),  # type: ignore[arg-type]
-        replacement.successor(replacement.SYSTEM_1, replacement.MOVED, power=Power.RUNNING),
-    )
+    existing = (replacement.REPLACED, replacement.IN_USE)
     desired = b.desired(replacement.want(replacement.DO))
     services = {
         name: replace(service, checks=(three_replicas.CHECK,), rollback=rollback)

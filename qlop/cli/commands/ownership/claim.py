@@ -89,7 +89,7 @@ def why_not(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> s
         return f"the configuration of guest {guest.vmid} can't be read: is {guest.node} online?"
     if not guest.config.value.hardware_id:
         return f"guest {guest.vmid} has no SMBIOS UUID: give it one in PVE (Options) first"
-    reason = claims.refusal(builder, guest)
+    reason = claims.refusal(builder, want, guest)
     return f"guest {guest.vmid} can't be {want.name}: {reason}" if reason else ""
 
 

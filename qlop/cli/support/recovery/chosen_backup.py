@@ -15,7 +15,6 @@ from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedBackup
-from qlop.model.plan.questions import Questions
 from qlop.render.formats.duration import age_text
 from qlop.render.formats.line import Span, Tone, line
 from qlop.settings.settings import Settings
@@ -41,21 +40,15 @@ def read(
         typer.BadParameter: if ``at`` is not a time.
     """
     until = None if at is None else typed_time.parse("--at", at)
-
-    def choose(seen: CycleResult) -> ObservedBackup:
-        want = restore_orders.wanted_guest(seen, guest)
-        return restore_orders.choose(restore_orders.backups_of(seen, want), until)
-
     seen = read_cluster.read_more(
         settings,
         lambda seen: check(seen, guest),
-        lambda seen: restore_orders.backup_question(seen, guest),
-        lambda seen: Questions(backup_contents=frozenset({choose(seen).volume})),
+        lambda seen: restore_orders.backup_question(seen, guest, until),
     )
-    backup = choose(seen)
-    restore_orders.check_content(seen, restore_orders.wanted_guest(seen, guest), backup)
-    _show(seen, backup)
-    return seen, backup
+    chosen = restore_orders.choose(seen, restore_orders.wanted_guest(seen, guest), until)
+    _show(seen, chosen.backup)
+    terminal.show_on_stderr([line(Span(text, Tone.WARN)) for text in chosen.warnings])
+    return seen, chosen.backup
 
 
 def guests_called(settings: Settings, name: str) -> tuple[CycleResult, list[DesiredGuest]]:

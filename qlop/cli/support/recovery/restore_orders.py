@@ -1,6 +1,6 @@
 """Choose a backup, and create the order that restores it."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -8,23 +8,33 @@ from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.model.desired.source_name import is_restored
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.guest_copy import Purpose, service_of_copy
-from qlop.model.ids import GuestName, VmId
+from qlop.model.history.restore_tests import TestResult
+from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import VanishedGuest
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedBackup, ObservedGuest
-from qlop.model.observed.verification import Verification
 from qlop.model.order_head import Head
 from qlop.model.orders import MakeCopy, Restore, UndoRestore
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Hold, held_in
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.ownership.ownership import config_of, mark_of
+from qlop.planner.ownership.ownership import config_of, mark_of, previous
+from qlop.planner.restore import own_backups
 
 LISTED_MAX = 10
 """How many backups a message lists, the newest first."""
+
+Candidate = own_backups.Judged[ObservedBackup]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Chosen:
+    """The backup for a restore, and what a person has to know about it."""
+
+    backup: ObservedBackup
+    warnings: tuple[str, ...]
 
 
 def is_missing(seen: CycleResult, name: GuestName) -> bool:
@@ -64,108 +74,86 @@ def vanished_guest(seen: CycleResult, want: DesiredGuest) -> VanishedGuest:
     return gone
 
 
-def backup_question(seen: CycleResult, name: GuestName) -> Questions:
-    """Return the question for the backups of a guest, which may be missing."""
-    return Questions(missing=frozenset(_vmids(seen, wanted_guest(seen, name))))
+def backup_question(seen: CycleResult, name: GuestName, at: datetime | None = None) -> Questions:
+    """Return what has to be read to choose a backup of a guest, which may be missing."""
+    assert seen.source is not None, "the cluster was read"
+    builder = PlanBuilder(seen.source)
+    own_backups.OwnBackups(builder, wanted_guest(seen, name)).restorable(at)
+    return builder.questions
 
 
-def backups_of(seen: CycleResult, want: DesiredGuest) -> Sequence[ObservedBackup]:
-    """Return the backups of a guest, the newest first, without damaged ones.
-
-    If the guest has replaced others that still exist, their backups are included.
+def choose(seen: CycleResult, want: DesiredGuest, at: datetime | None = None) -> Chosen:
+    """Return the newest backup that counts, or the newest one from the time ``at`` or before.
 
     Raises:
-        CommandError: if they could not be listed, or if there are none.
+        CommandError: if there is none, or if it can't be read.
     """
     assert seen.source is not None, "the cluster was read"
-    known = _known_guest(seen, want)
-    usable: dict[str, ObservedBackup] = {}
-    for vmid in _vmids(seen, want):
-        found = seen.source.observed.backups.get(vmid)
-        if not isinstance(found, Known):
-            why = f": {found.reason}" if isinstance(found, Unknown) else ""
-            raise CommandError(f"The backups of {want.name} ({vmid}) could not be listed{why}.")
-        usable |= {
-            backup.volume: backup
-            for backup in found.value
-            if backup.kind is known.kind and backup.verification is not Verification.FAILED
-        }
-    if not usable:
-        raise CommandError(
-            f"No storage has a usable backup of {want.name} ({known.vmid}).",
-            "if you have a backup elsewhere, copy it to a storage of the cluster first",
-        )
-    return sorted(usable.values(), key=lambda one: (one.taken_at, one.volume), reverse=True)
-
-
-def check_content(seen: CycleResult, want: DesiredGuest, backup: ObservedBackup) -> None:
-    """Check that a backup is of this guest, and not of another one that had the same VMID.
-
-    Raises:
-        CommandError: if it is of another guest.
-    """
-    assert seen.source is not None, "the cluster was read"
-    content = seen.source.observed.backup_contents.get(backup.volume)
-    if not isinstance(content, Known):
-        return  # The daemon reads it again, and waits until it can.
-    found, known = content.value.config, _known_guest(seen, want)
-    is_marked = found.mark is not None and (found.mark.service, found.mark.index) == (
-        want.service,
-        want.index,
-    )
-    if is_marked or known.hardware_id in {"", found.hardware_id}:
-        return
-    owner = (
-        f"{found.mark.service}, guest {found.mark.index}" if found.mark else "an unmanaged guest"
-    )
-    raise CommandError(
-        f"The backup from {utc_text(backup.taken_at)} is not of {want.name}. It is of {owner},"
-        f" which had the same VMID. Nothing was changed.",
-        "choose an older backup with --at, or restore this one by hand in PVE",
-    )
-
-
-def _vmids(seen: CycleResult, want: DesiredGuest) -> tuple[VmId, ...]:
-    """Return the VMIDs of a guest and of the guests that it has replaced.
-
-    A missing guest gets its own VMID again, so only its own backups fit.
-    """
-    known = _known_guest(seen, want)
     if is_missing(seen, want.name):
-        return (known.vmid,)
-    assert seen.source is not None, "the cluster was read"
-    older = PlanBuilder(seen.source).ownership.predecessors.get((want.service, want.index), ())
-    return (known.vmid, *(guest.vmid for guest in older))
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class _Identity:
-    """A guest that exists, or existed."""
-
-    vmid: VmId
-    kind: GuestKind
-    hardware_id: str
-
-
-def _known_guest(seen: CycleResult, want: DesiredGuest) -> _Identity:
-    if is_missing(seen, want.name):
-        gone = vanished_guest(seen, want).guest
-        return _Identity(vmid=gone.vmid, kind=gone.kind, hardware_id=gone.hardware_id)
-    guest = existing_guest(seen, want)
-    return _Identity(vmid=guest.vmid, kind=guest.kind, hardware_id=config_of(guest).hardware_id)
-
-
-def choose(backups: Sequence[ObservedBackup], at: datetime | None) -> ObservedBackup:
-    """Return the newest backup, or the newest one that was made at the time ``at`` or before.
-
-    Raises:
-        CommandError: if all backups are newer.
-    """
-    found = next((one for one in backups if at is None or one.taken_at <= at), None)
+        vanished_guest(seen, want)
+    else:
+        existing_guest(seen, want)
+    own = own_backups.OwnBackups(PlanBuilder(seen.source), want)
+    who, listed = f"{want.name} ({own.line[-1].vmid})", own.restorable(at)
+    if isinstance(listed, Unknown):
+        raise CommandError(f"The backups of {who} could not be listed: {listed.reason}.")
+    found = own_backups.best(listed)
     if found is None:
-        listed = ", ".join(utc_text(one.taken_at) for one in backups[:LISTED_MAX])
-        raise CommandError("There is no backup from this time or before.", f"backups: {listed}")
-    return found
+        raise _no_backup(own, who, listed, at)
+    if found.doubt:
+        raise CommandError(
+            f"The backup from {utc_text(found.backup.taken_at)} may be of another guest,"
+            f" because {found.doubt}. Nothing was changed.",
+            f"check storage {found.backup.storage}, or choose an older backup with --at",
+        )
+    return Chosen(backup=found.backup, warnings=tuple(_warnings(seen, want, own, listed, found)))
+
+
+def _no_backup(
+    own: own_backups.OwnBackups, who: str, listed: Sequence[Candidate], at: datetime | None
+) -> CommandError:
+    everything = own.restorable()
+    others = () if isinstance(everything, Unknown) else everything
+    times = sorted((one.backup.taken_at for one in others if not one.refusal), reverse=True)
+    if at is not None and times:
+        named = ", ".join(map(utc_text, times[:LISTED_MAX]))
+        return CommandError("There is no backup from this time or before.", f"backups: {named}")
+    refused = "".join(f" {_refused_text(one)}" for one in listed[:1])
+    return CommandError(
+        f"No storage has a usable backup of {who}.{refused}",
+        "if you have a backup elsewhere, copy it to a storage of the cluster first",
+    )
+
+
+def _refused_text(one: Candidate) -> str:
+    return f"The backup from {utc_text(one.backup.taken_at)} does not count: {one.refusal}."
+
+
+def _warnings(
+    seen: CycleResult,
+    want: DesiredGuest,
+    own: own_backups.OwnBackups,
+    listed: Sequence[Candidate],
+    found: Candidate,
+) -> Iterator[str]:
+    """Yield what a person has to know about a backup before it is restored."""
+    assert seen.source is not None, "the cluster was read"
+    position, in_use = listed.index(found), own.line[-1].vmid
+    yield from map(_refused_text, listed[: min(position, 1)])
+    if found.vmid != in_use:
+        yield f"This backup is of guest {found.vmid}, from before guest {in_use} took over."
+    results = [
+        test
+        for tests in seen.source.history.restore_tests.values()
+        for test in tests
+        if test.backup == found.backup.volume and test.result is not TestResult.NOT_VERIFIED
+    ]
+    last = max(results, key=lambda test: test.at, default=None)
+    if last is not None and last.result is TestResult.FAILED:
+        yield (
+            f"This backup failed its restore test at {utc_text(last.at)}: {last.message}."
+            f" To choose another one: `qlop backups {want.name}`, and --at."
+        )
 
 
 def existing_guest(seen: CycleResult, want: DesiredGuest) -> ObservedGuest:
@@ -246,8 +234,8 @@ def undo_restore(head: Head, seen: CycleResult, want: DesiredGuest) -> UndoResto
     assert seen.source is not None, "the cluster was read"
     owners = PlanBuilder(seen.source).ownership
     guest = existing_guest(seen, want)
-    older = owners.predecessors.get((want.service, want.index), ())
-    if not older or not is_restored(mark_of(older[-1]).next_build):
+    older = previous(owners, (want.service, want.index))
+    if older is None or not is_restored(mark_of(older).next_build):
         raise CommandError(
             f"{want.name} has no earlier guest that a restore has replaced.",
             f"see: qlop history {want.name}",
@@ -257,8 +245,8 @@ def undo_restore(head: Head, seen: CycleResult, want: DesiredGuest) -> UndoResto
         service=want.service,
         index=want.index,
         vmid=guest.vmid,
-        previous=older[-1].vmid,
-        hardware_id=config_of(older[-1]).hardware_id,
+        previous=older.vmid,
+        hardware_id=config_of(older).hardware_id,
         generation=mark_of(guest).generation,
     )
 

@@ -402,8 +402,11 @@ class HistoryFold:
         self._tombstones.pop(intended.vmid, None)
         self._interrupted.pop(intended.vmid, None)
         is_restored = intended.verb is Verb.RESTORE
-        self._last_known[intended.vmid] = _known(intended, has_run=is_restored)
-        self._vanished.pop(intended.replica, None)
+        gone = self._vanished.pop(intended.replica, None)
+        self._last_known[intended.vmid] = replace(
+            _known(intended, has_run=is_restored),
+            is_in_ha=is_restored and gone is not None and gone.guest.is_in_ha,
+        )
         reserved = self._reservations.get(intended.replica)
         if reserved is None:
             return
