@@ -37,7 +37,7 @@ from qlop.planner.copies import plan_copies
 from qlop.planner.creation import create_guest
 from qlop.planner.drain import move_order, plan_moves, progress
 from qlop.planner.existence import journal_gap, last_seen, unreadable_guest
-from qlop.planner.facets import cluster_objects, guest_files
+from qlop.planner.facets import cluster_objects, guest_files, last_backup
 from qlop.planner.gates import (
     address_conflicts,
     budgets,
@@ -142,6 +142,7 @@ def _plan_guests(builder: PlanBuilder) -> None:
     bad_revision.hold_same_revision(builder)
     removed_guest.plan_removed_guests(builder)
     rename_check.hold_renamed(builder)
+    last_backup.plan_last_backups(builder)
     plan_copies.plan_copies(builder)
     in_flight.hold_rest(builder)
     unreadable_guest.hold_orphans(builder)

@@ -29,6 +29,7 @@ def is_unchanged(before: PlanInput, plan: Plan, now: PlanInput) -> bool:
         or now.history is not before.history
         or now.unusable_secrets != before.unusable_secrets
         or now.orders != before.orders
+        or now.dumps != before.dumps
         or now.cluster_ahead != before.cluster_ahead
         or now.reads.busy != before.reads.busy
     ):
