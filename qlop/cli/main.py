@@ -64,6 +64,7 @@ COMMANDS: Final[Mapping[str, str]] = {
     "vpn": "traffic.vpn.application",
     "access": "traffic.access.access",
     "waf": "traffic.waf.waf",
+    "backup": "recovery.backup.backup",
     "backups": "recovery.backups.backups",
     "restore": "recovery.restore.restore",
     "restore-test": "recovery.restore_test.restore_test",

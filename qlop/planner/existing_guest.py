@@ -23,7 +23,14 @@ from qlop.planner.config import (
 )
 from qlop.planner.creation import vmid_owner
 from qlop.planner.existence import interrupted_creation
-from qlop.planner.facets import migration, power, reboot, routine_copies, snapshots
+from qlop.planner.facets import (
+    migration,
+    ordered_backups,
+    power,
+    reboot,
+    routine_copies,
+    snapshots,
+)
 from qlop.planner.ownership.ownership import config_of, generations, mark_of
 from qlop.planner.placement import choose_node, find_template
 from qlop.planner.preconditions import availability
@@ -35,7 +42,8 @@ from qlop.planner.software import run_trial
 
 def plan_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> None:
     """Plan the changes of an existing managed guest, or hold it with the reason."""
-    builder.add_actions(want.name, guest.vmid, replica_of(want), needs(builder, want, guest))
+    proposal = ordered_backups.first(builder, want, guest, needs(builder, want, guest))
+    builder.add_actions(want.name, guest.vmid, replica_of(want), proposal)
 
 
 def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Proposal:

@@ -1,5 +1,6 @@
 """Show past actions, orders and notes of the journal."""
 
+import heapq
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -37,7 +38,8 @@ from qlop.render.formats.duration import age_text, duration_text
 from qlop.render.formats.json_value import Document, json_value
 from qlop.render.formats.line import Line, Span, Tone, line
 from qlop.render.load_tests.report import record_text
-from qlop.render.order import order_document, order_text, subject_of
+from qlop.render.order import names_of, order_document, order_text
+from qlop.render.recovery.lost_guests import LostGuest, lost_guests
 
 _NOTICE_NAMES: Mapping[type[Notice], str] = {
     Tombstone: "tombstone",
@@ -71,14 +73,14 @@ class Attempt:
     finished: Finished | None
 
 
-Entry = Attempt | Notice | CommitRecord | Order
+Entry = Attempt | Notice | CommitRecord | Order | LostGuest
 
 
 def with_orders(
     entries: Iterable[Entry], orders: Iterable[Order], name: str | None = None
 ) -> tuple[Entry, ...]:
     """Return ``entries`` and ``orders`` by time. With ``name``, leave out orders for others."""
-    chosen = [order for order in orders if name is None or subject_of(order) == name]
+    chosen = [order for order in orders if name is None or name in names_of(order)]
     return tuple(sorted([*entries, *chosen], key=time_of))
 
 
@@ -92,6 +94,7 @@ def entries(records: Iterable[JournalRecord], name: str | None = None) -> tuple[
 
     With ``name``, return only those of this guest or service.
     """
+    records = tuple(records)
     found: dict[tuple[ActionId, int], Entry] = {}
     for position, record in enumerate(records):
         match record:
@@ -121,7 +124,7 @@ def entries(records: Iterable[JournalRecord], name: str | None = None) -> tuple[
                 wider = () if isinstance(record, AccessProbed) else (None, record.service)
                 if name in {_subject_of(record), *wider}:
                     found[ActionId(""), position] = record
-    return tuple(found.values())
+    return tuple(heapq.merge(found.values(), lost_guests(records, name), key=time_of))
 
 
 def history_lines(entries: Sequence[Entry], *, now: datetime) -> list[Line]:
@@ -138,6 +141,8 @@ def entry_lines(entry: Entry, *, now: datetime) -> list[Line]:
         return [line(when, Span("order: ", Tone.STRONG), order_text(entry))]
     if isinstance(entry, CommitRecord):
         return [line(when, Span("manifests: ", Tone.STRONG), commit_record_text(entry))]
+    if isinstance(entry, LostGuest):
+        return [line(when, Span(entry.summary, Tone.BAD))]
     if not isinstance(entry, Attempt):
         return [line(when, notice_text(entry))]
     intended, finished = entry.intended, entry.finished
@@ -223,6 +228,14 @@ def history_document(entries: Sequence[Entry]) -> list[Document]:
 def _entry_document(entry: Entry) -> Document:
     if isinstance(entry, Order):
         return order_document(entry)
+    if isinstance(entry, LostGuest):
+        return {
+            "at": json_value(entry.at),
+            "notice": "missing",
+            "subject": entry.subject,
+            "service": entry.service,
+            "summary": entry.summary,
+        }
     if isinstance(entry, CommitRecord):
         return {
             "at": json_value(entry.at),

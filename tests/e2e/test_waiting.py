@@ -1,0 +1,70 @@
+"""``backup``, ``restore`` and ``restore-test`` wait for their results, with or without a daemon."""
+
+import json
+import re
+import signal
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from qlop.model.guest.guest import GuestKind
+from tests.e2e import served
+from tests.e2e.pseudo_terminal import PseudoTerminal
+from tests.e2e.served import Site
+
+pytestmark = [
+    pytest.mark.real,
+    pytest.mark.slow,  # runs the daemon, and commands on a terminal
+    pytest.mark.timeout(240),
+]
+
+
+@pytest.fixture
+def site(tmp_path: Path) -> Iterator[Site]:
+    with served.serve_site(tmp_path, served.spec(), speed=30) as found:
+        found.declare(served.service("app", GuestKind.CONTAINER, power="running"))
+        assert found.qlop("apply").returncode == 0
+        yield found
+
+
+def test_commands_do_the_work_if_no_daemon_runs(site: Site) -> None:
+    assert "choose one with --storage: " in site.qlop("backup", "app").stderr
+    made = site.qlop("backup", "APP", "--storage", "nas", "--wait", "--json")
+    assert made.returncode == 0, made
+    assert json.loads(made.stdout)[0]["result"] == "done"
+
+    swapped = site.qlop("restore", "app", "--swap", "--yes-replace", "--wait")
+
+    assert swapped.returncode == 0, swapped
+    assert re.search(r"done: app is guest 10001 .* Guest 10000 is stopped", swapped.stdout)
+    assert site.cluster.world.guests[10001].is_running
+    assert sum("vzdump" in route for route in site.cluster.routes()) == 1
+
+
+def test_terminal_waits_for_the_daemon_and_ctrl_c_keeps_the_order(site: Site) -> None:
+    environment = served.clean_environment(site.environment)
+    with served.run_daemon(site) as daemon:
+        served.wait_until(daemon.is_converged)
+        assert site.qlop("freeze", "--for", "1h").returncode == 0
+        with PseudoTerminal(environment, "backup", "app", "--storage", "nas") as held:
+            assert held.exit_code() == 3, held.text
+        assert re.search(r"held: .* froze all changes", held.text)
+        with PseudoTerminal(environment, "backup", "app", "--storage", "nas") as stopped:
+            stopped.wait_for("Ctrl-C ends only the waiting")
+            stopped.process.send_signal(signal.SIGINT)
+            assert stopped.exit_code() == 130, stopped.text
+        assert "The order stays. The daemon continues it." in stopped.text
+        site.qlop("thaw")
+        served.wait_until(
+            lambda: "succeeded" in daemon.get("/history?as=text")[1].partition("back up app (")[2]
+        )
+        site.do("guest 10000 delete")
+        served.wait_until(lambda: '"reason": "missing"' in daemon.get("/status")[1])
+        with PseudoTerminal(environment, "restore", "app") as restored:
+            assert restored.exit_code() == 0, restored.text
+
+    history = site.qlop("history", "app").stdout
+    assert re.search(r"(?s)root@pam deleted app \(10000\).*order: restore app from", history)
+    assert "done: app is guest 10000" in restored.text
+    assert site.cluster.world.guests[10000].is_running
