@@ -153,10 +153,10 @@ def test_backups_on_another_storage_are_kept_until_an_approval() -> None:
 
 def line(old: VmId, new: VmId) -> tuple[ObservedGuest, ObservedGuest]:
     """A replaced guest, and the one in use."""
-    replaced = b.config(b.mark(vmid=old, next_build="restore"))
+    replaced = b.config(b.mark(vmid=old, next_build="restore", line=f"0:{old},1:{new}"))
     return (
         b.guest(old, power=Power.STOPPED, config=replaced),
-        b.guest(new, config=b.config(b.mark(vmid=new, generation=1))),
+        b.guest(new, config=b.config(b.mark(vmid=new, generation=1, line=f"0:{old},1:{new}"))),
     )
 
 
