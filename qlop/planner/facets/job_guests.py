@@ -17,15 +17,19 @@ from qlop.planner.builder.proposal import replica_of
 def is_out_of_use(builder: PlanBuilder, vmid: VmId, job: ObservedObject | None = None) -> bool:
     """Return whether a managed guest was replaced, is not in use yet, or is removed and stopped.
 
-    While the state of a removed guest is unclear, it neither joins ``job`` nor leaves it.
+    A guest that may have been replaced counts like a removed one. While its state is unclear, it
+    neither joins ``job`` nor leaves it.
     """
     replica = builder.replicas.get(vmid)
     if replica is None:
         return False
     guest = builder.ownership.owned.get(replica)
-    if guest is None or guest.vmid != vmid:
+    line = builder.ownership.generations.get(replica)
+    if guest is None and line is not None and line.line[-1].vmid == vmid:
+        guest = builder.source.observed.guests[vmid]  # It may have been replaced, or not.
+    elif guest is None or guest.vmid != vmid:
         return True
-    if replica in builder.wanted:
+    elif replica in builder.wanted:
         return False
     if guest.power is Power.UNKNOWN or guest.lock == "backup":
         return not backup_job.backs_up(job, vmid)

@@ -6,6 +6,7 @@ most often undone in its first minutes.
 
 from dataclasses import replace
 from datetime import datetime
+from itertools import pairwise
 
 from qlop.model.action.action import BackUpGuest
 from qlop.model.desired.backup import BackupMode
@@ -28,6 +29,7 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of
 from qlop.planner.facets import backup_jobs, backups, job_guests, job_retention
 from qlop.planner.lost_answers import SKEW
+from qlop.planner.ownership.line import was_used
 from qlop.planner.ownership.ownership import config_of
 
 NOTE = "Last backup of "
@@ -71,8 +73,11 @@ def _last_backup(
     is_kept_for_now = builder.orders.undeleted.get(replica) or _is_protected(guest)
     if not isinstance(listed, Known) or (awaits_tombstone and not is_kept_for_now):
         return Proposal()
+    line = builder.ownership.generations.get(replica)
+    if tombstone is None and line is not None and not was_used(guest, line.line):
+        return Proposal()  # The guest of a cancelled replacement has no data of its own.
     ends = [tombstone.at + SKEW] if tombstone is not None else []
-    ends += _power_changes(builder, guest)
+    ends += [*_power_changes(builder, guest), *_turn_ends(builder, replica, guest)]
     newest = next((one for one in reversed(listed.value) if one.is_usable), None)
     is_last = newest is not None and (tombstone is not None or newest.notes.startswith(NOTE))
     if newest is not None and is_last and all(newest.taken_at > end for end in ends):
@@ -109,6 +114,13 @@ def _last_backup(
 
 def _is_protected(guest: ObservedGuest) -> bool:
     return config_of(guest).options.get("protection") == "1"
+
+
+def _turn_ends(builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest) -> list[datetime]:
+    """Return when other guests took over from this one."""
+    found = builder.ownership.generations.get(replica)
+    turns = pairwise(found.line if found is not None else ())
+    return [after.since for turn, after in turns if turn.vmid == guest.vmid and after.since]
 
 
 def _power_changes(builder: PlanBuilder, guest: ObservedGuest) -> list[datetime]:

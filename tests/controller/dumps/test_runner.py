@@ -11,12 +11,15 @@ import pytest
 
 from qlop.controller.dumps.runner import DumpAccess, DumpRunner
 from qlop.dumps.archive import Archive
-from qlop.dumps.job import Job, JobResult, Step
+from qlop.dumps.job import Job, JobResult, RemoveExpired, Step
 from qlop.model.desired.database_dump import DesiredDump
+from qlop.model.desired.retention import Retention
 from qlop.model.desired.schedule import parse_schedule
 from qlop.model.dump_status import DumpTask, RestoreRequest, TakeRequest
 from qlop.model.event import Event, EventKind
 from qlop.model.guest.guest import Power
+from qlop.model.history.records import History
+from qlop.model.history.retention import Kept
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import PlanInput
@@ -28,6 +31,7 @@ from tests.controller.dumps.test_due import NIGHTLY
 from tests.controller.dumps.test_reachable_guest import INTERFACES, Agent
 from tests.controller.test_loop import FixedIds, VirtualClock
 from tests.dumps.test_archive import dump as stored
+from tests.planner.retention.approved import approved
 
 DUMP = replace(
     NIGHTLY, guest=GuestName("web"), test_on=GuestName("web"), schedule=parse_schedule("hourly")
@@ -50,12 +54,15 @@ class Processes:
     gone: str = ""
     """Why the storage can't be read."""
     done: list[tuple[str, float]] = field(default_factory=list)
+    keeps: set[Retention] = field(default_factory=set)
+    """The retentions by which dumps were removed."""
 
     async def do(self, job: Job, report: Callable[[str], None]) -> JobResult:
         if self.gone:
             return JobResult(archive=None, problem=self.gone)
         if not job.steps:
             return JobResult(archive=Archive(dumps=self.dumps))
+        self.keeps |= {job.dump.keep for step in job.steps if isinstance(step, RemoveExpired)}
         step: Step = job.steps[0]
         name = type(step).__name__
         began = self.clock.now()
@@ -80,6 +87,7 @@ class Site:
     access: DumpAccess | None = ACCESS
     observed: Observed = field(default_factory=lambda: b.observed(b.guest()))
     events: list[Event] = field(default_factory=list)
+    history: History | None = None
 
     def __post_init__(self) -> None:
         self.runner = DumpRunner(
@@ -98,7 +106,7 @@ class Site:
         want = b.desired(b.desired_guest())
         dumps = (self.desired,) if self.desired is not None else ()
         seen = replace(self.observed, tasks=self.runner.guest_tasks())
-        return b.plan_input(replace(want, dumps=dumps), seen)
+        return b.plan_input(replace(want, dumps=dumps), seen, self.history)
 
     async def after(self, minutes: float) -> list[tuple[str, int]]:
         """Let time pass, and return what was done until then, with its minute."""
@@ -244,3 +252,23 @@ async def test_bug_in_a_dump_does_not_end_the_daemon() -> None:
     await here.after(2.9)
     assert "Internal error of qlop" in here.runner.statuses()[0].problem
     assert len(tries) == 3
+
+
+@pytest.mark.parametrize(
+    ("before", "keep", "taken"),
+    [
+        pytest.param(None, Retention(), 2, id="journal-lost"),
+        pytest.param({"keep": Retention(last=30)}, Retention(last=30), 2, id="shorter"),
+        pytest.param({"keep": Retention(last=1)}, Retention(last=3), 2, id="longer"),
+        pytest.param({"cron": "30 2 * * *"}, Retention(last=3), 1, id="denser"),
+        pytest.param({"place": "/mnt/old"}, Retention(), 2, id="other-folder"),
+    ],
+)
+async def test_dumps_follow_the_approved_retention(before, keep, taken) -> None:
+    wanted = replace(DUMP, keep=Retention(last=3))
+    history = before and approved(replace(wanted.retention, **before), Kept.DUMP, wanted.name)
+    here = site(desired=wanted, history=history)
+
+    assert len(await here.after(61)) == 2 * taken
+    assert here.processes.keeps == {keep}
+    assert [len(times) for times in here.runner.stored().values()] == [taken]

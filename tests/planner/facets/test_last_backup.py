@@ -8,7 +8,10 @@ import pytest
 from qlop.model.action.action import BackUpGuest, OlderBackups
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.site_policy import Prune
+from qlop.model.guest.line import Turn
 from qlop.model.history.records import Failure, History
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from tests import builders as b
 from tests.planner.facets.test_backup_jobs import OPTIONS, archive, plan_of, source
@@ -43,6 +46,35 @@ def test_last_backup_keeps_the_older_ones(plan_input: PlanInput, older: OlderBac
 
 def test_last_backup_is_made_once_with_any_journal() -> None:
     assert backups(source(JOB, guests=GUESTS, archives=(*WEEK[1:], LAST))) == []
+
+
+def with_line(*turns: Turn) -> tuple[ObservedGuest, ...]:
+    marks = (b.mark(next_build="restore"), b.mark(vmid=NEW, generation=turns[-1].generation))
+    return tuple(
+        replace(guest, config=Known(b.config(replace(mark, line=turns))))
+        for guest, mark in zip(GUESTS, marks, strict=True)
+    )
+
+
+@pytest.mark.parametrize(("days", "count"), [(1, 1), (3, 0)])
+def test_guest_that_was_in_use_again_gets_another_last_backup(days: int, count: int) -> None:
+    since = b.NOW - timedelta(days=days)
+    guests = with_line(
+        Turn(generation=0, vmid=b.WEB_VMID), Turn(generation=3, vmid=NEW, since=since)
+    )
+
+    assert len(backups(source(JOB, guests=guests, archives=(archive(2, LAST.notes),)))) == count
+
+
+def test_guest_that_was_never_in_use_gets_none() -> None:
+    first = (Turn(generation=0, vmid=NEW),)
+    unused = replace(b.mark(generation=1, next_build="guest:10001"), line=first)
+    in_use = b.guest(NEW, config=b.config(replace(b.mark(vmid=NEW), line=first)))
+
+    assert (
+        backups(source(JOB, guests=(replace(STOPPED, config=Known(b.config(unused))), in_use)))
+        == []
+    )
 
 
 def test_guest_that_never_had_backups_gets_none() -> None:

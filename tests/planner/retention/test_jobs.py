@@ -174,6 +174,17 @@ def test_replaced_guest_leaves_a_job_that_is_held() -> None:
     ]
 
 
+@pytest.mark.parametrize(
+    ("power", "expected"), [(Power.RUNNING, []), (Power.STOPPED, [{"enabled": "0"}])]
+)
+def test_guest_that_may_have_been_replaced_is_backed_up_while_it_runs(
+    power: Power, expected: list[dict[str, str]]
+) -> None:
+    guest = b.guest(power=power, config=b.config(b.mark(next_build="restore")))
+
+    assert written(source(OPTIONS, guests=(guest,), archives=WEEK)) == expected
+
+
 def test_guest_that_returns_is_not_pruned_by_a_retention_from_its_absence() -> None:
     guests, job = line(NEW, b.WEB_VMID), {**OPTIONS, "vmid": "10001"}
     shorter = {**job, "prune-backups": "keep-daily=3"}
