@@ -264,7 +264,7 @@ async def test_bug_in_a_dump_does_not_end_the_daemon() -> None:
         pytest.param({"place": "/mnt/old"}, Retention(), 2, id="other-folder"),
     ],
 )
-async def test_dumps_follow_the_approved_retention(before, keep, taken) -> None:
+async def test_dumps_follow_the_approved_retention(before, keep, taken):
     wanted = replace(DUMP, keep=Retention(last=3))
     history = before and approved(replace(wanted.retention, **before), Kept.DUMP, wanted.name)
     here = site(desired=wanted, history=history)
