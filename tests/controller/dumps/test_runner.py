@@ -6,6 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -264,9 +265,12 @@ async def test_bug_in_a_dump_does_not_end_the_daemon() -> None:
         pytest.param({"place": "/mnt/old"}, Retention(), 2, id="other-folder"),
     ],
 )
-async def test_dumps_follow_the_approved_retention(before, keep, taken):
+async def test_dumps_follow_the_approved_retention(
+    before: dict[str, Any] | None, keep: Retention, taken: int
+) -> None:
     wanted = replace(DUMP, keep=Retention(last=3))
-    history = before and approved(replace(wanted.retention, **before), Kept.DUMP, wanted.name)
+    policy = replace(wanted.retention, **(before or {}))
+    history = approved(policy, Kept.DUMP, wanted.name) if before else None
     here = site(desired=wanted, history=history)
 
     assert len(await here.after(61)) == 2 * taken
