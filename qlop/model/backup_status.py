@@ -4,7 +4,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import Enum
 
-from qlop.model.ids import GuestName, StorageId
+from qlop.model.history.restore_tests import RestoreTested
+from qlop.model.ids import GuestName, StorageId, VmId
 
 
 class BackupState(Enum):
@@ -41,3 +42,34 @@ class BackupStatus:
     left_out: tuple[str, ...] = ()
     """Disks of the guest that are in no backup."""
     data_loss_max: timedelta | None = None
+    is_guest_missing: bool = False
+    needs_qlop: bool = False
+    """No job of PVE makes the backups, so none is made while qlop is off."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListedBackup:
+    """One backup of a guest, or of a guest that it has replaced."""
+
+    taken_at: datetime
+    vmid: VmId
+    volume: str
+    size_bytes: int
+    is_protected: bool
+    counts: bool
+    is_in_doubt: bool
+    reason: str
+    """Why the backup does not count, or why this is in doubt."""
+    is_default: bool
+    """``qlop restore`` takes this backup, unless it is given a time."""
+    restore_test: RestoreTested | None
+    """The last restore test of this backup."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GuestBackups:
+    """All backups of a guest, the newest first. The storages ``unread`` may have more."""
+
+    guest: GuestName
+    backups: tuple[ListedBackup, ...]
+    unread: tuple[StorageId, ...]

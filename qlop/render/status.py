@@ -31,7 +31,7 @@ from qlop.render.plan import (
     short,
     verdict_document,
 )
-from qlop.render.recovery.backups import backup_document, problem_rows
+from qlop.render.recovery.backups import backup_document, dependent_rows, problem_rows
 from qlop.render.recovery.dumps import summary_document, summary_rows
 from qlop.render.traffic import gateways
 
@@ -79,7 +79,7 @@ def status_lines(status: Status, *, now: datetime, stale_after: timedelta) -> li
         "Cluster": table(objects, indent="  "),
         "Database dumps": table(summary_rows(status.dumps, now), indent="  "),
         "VPN and WAF": table(gateways.summary_rows(status), indent="  "),
-        "Backups": _named_lines(problem_rows(status)),
+        "Backups": _named_lines([*problem_rows(status), *dependent_rows(status)]),
         "Waiting for deletion": _named_lines(deletion_rows(status.subjects, now)),
         "What you can do": _named_lines(remedy_rows(status.everything)),
         "Unknown whether managed": _first_lines(status.unknown, "qlop status --json"),

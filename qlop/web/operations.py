@@ -9,6 +9,8 @@ from pydantic import SecretStr
 from qlop.journal import order_json
 from qlop.journal.json_values import RecordError
 from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.dump_status import RestoreRequest
+from qlop.model.ids import GuestName
 from qlop.model.orders import with_proven_user
 from qlop.ports import PortError
 from qlop.render import (
@@ -123,6 +125,8 @@ class Operations:
             asked = dump_requests.parse(await sent_json(request))
         except ValueError as error:
             return text_answer(f"This request is not valid: {error}\n", 400)
+        if isinstance(asked, RestoreRequest):
+            asked = replace(asked, into=GuestName(self.control.view().named(asked.into).name))
         try:
             number = self.control.ask_dump(asked, name)
         except PortError as error:

@@ -9,6 +9,7 @@ from pathlib import Path
 from aiohttp import web
 
 from qlop import __version__
+from qlop.model.guest_names import AmbiguousNameError
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.usage import PERIODS
 from qlop.model.status import SubjectStatus
@@ -181,15 +182,23 @@ def _guest_in(view: View, query: Mapping[str, str]) -> SubjectStatus | None:
     return status.guest_named(name) or status.guest_named(view.named(name).name)
 
 
-def _overview(_: View, situation: Situation, query: Mapping[str, str]) -> Fields:
+def _overview(view: View, situation: Situation, query: Mapping[str, str]) -> Fields:
     first = query.get("first", "")[:9]
     wanted = guests.Filter(
-        search=query.get("search", "")[:200],
+        search=_searched(view, query.get("search", "")[:200]),
         node=query.get("node", ""),
         only_problems="problems" in query,
         first=int(first) if first.isdecimal() else 0,
     )
     return overview.overview(situation, wanted)
+
+
+def _searched(view: View, text: str) -> str:
+    """Return the name in the manifests if a person searches for a name in PVE, else the text."""
+    try:
+        return view.named(text).name if text and not text.isdecimal() else text
+    except AmbiguousNameError:
+        return text
 
 
 def _guest(view: View, situation: Situation, query: Mapping[str, str]) -> Fields:

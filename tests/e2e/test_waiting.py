@@ -39,6 +39,7 @@ def test_commands_do_the_work_if_no_daemon_runs(site: Site) -> None:
     assert swapped.returncode == 0, swapped
     assert re.search(r"done: app is guest 10001 .* Guest 10000 is stopped", swapped.stdout)
     assert site.cluster.world.guests[10001].is_running
+    assert "vzdump-lxc-10000" in site.qlop("backups", "app").stdout
     assert sum("vzdump" in route for route in site.cluster.routes()) == 1
 
 

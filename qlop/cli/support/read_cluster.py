@@ -112,6 +112,8 @@ def read_more(
 def _is_answered(asked: Questions, read: Questions, seen: CycleResult) -> bool:
     """Return whether everything was read. The contents of many backups take several cycles."""
     contents = seen.source.observed.backup_contents if seen.source is not None else {}
+    if asked.archives and seen.source is not None and seen.source.observed.archives is None:
+        return False  # A slow storage needs longer than one cycle.
     return asked.is_answered_by(read) and asked.backup_contents <= contents.keys()
 
 

@@ -3,20 +3,26 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from itertools import takewhile
 from statistics import median_low
 
+from qlop.controller.status import backup_list
 from qlop.model.backup_status import BackupState, BackupStatus
 from qlop.model.desired.backup import BackupPolicy
-from qlop.model.ids import GuestName, StorageId
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.local_time import local_text
-from qlop.model.observed.archive import Archive, Archives
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.archive import Archive
+from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.units import rounded_size
 from qlop.planner.builder import schedule_times
+from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.builder.proposal import replica_of
+from qlop.planner.facets import backup_jobs
 from qlop.planner.lost_answers import SKEW
 from qlop.planner.removal.backup_check import is_in_backups
+from qlop.planner.restore.own_backups import Judged
 from qlop.render.formats.duration import age_text
 
 COMPARED_MAX = 7
@@ -29,77 +35,80 @@ SMALL_SHARE = 0.5
 """A backup is unusually small below this share of the median. A database that was emptied, or a
 disk that is no longer included, gives such backups."""
 
-NOT_READ = Archives(on_storage={}, encrypting=Unknown("not read yet"))
-
 _MOMENT = timedelta(microseconds=1)
 
 
 def backups(source: PlanInput, plan: Plan) -> tuple[BackupStatus, ...]:
     """Return the backups of each guest in the manifests. Empty if no manifest declares any."""
     is_declared = any(service.backup for service in source.desired.services.values())
-    archives = source.observed.archives or (NOT_READ if is_declared else None)
-    if archives is None:
+    if source.observed.archives is None and not is_declared:
         return ()
-    found = []
-    for name, want in sorted(source.desired.guests.items()):
-        verdict = plan.verdicts.get(name)
-        vmid = verdict.vmid if verdict is not None else None
-        guest = source.observed.guests.get(vmid) if vmid is not None else None
-        if guest is not None:
-            policy = source.desired.services[want.service].backup
-            found.append(_status(name, guest, policy, archives, source.cluster_now))
-    return tuple(found)
+    builder = PlanBuilder(source)
+    found = (_status(builder, plan, want) for _, want in sorted(source.desired.guests.items()))
+    return tuple(filter(None, found))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Found:
-    """The backups of a guest on all storages, oldest first. ``unread`` are other storages."""
+    """The backups that count for a guest, with damaged ones. A restore prefers the last one."""
 
     backups: tuple[Archive, ...]
-    unread: tuple[StorageId, ...]
+    doubt: str
+    """Why newer backups may exist, empty if none can."""
 
     @property
     def usable(self) -> tuple[Archive, ...]:
         return tuple(backup for backup in self.backups if backup.is_usable)
 
 
-def _status(
-    name: GuestName,
-    guest: ObservedGuest,
-    policy: BackupPolicy | None,
-    archives: Archives,
-    now: datetime,
-) -> BackupStatus:
-    found = _find(guest, policy, archives)
+def _status(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> BackupStatus | None:
+    """Return the state of the backups of a guest, None if the guest was not created yet."""
+    source, judged = builder.source, backup_list.judged(builder, plan, want)
+    if judged is None:
+        return None
+    service, verdict = source.desired.services[want.service], plan.verdicts.get(want.name)
+    is_missing = replica_of(want) in source.history.vanished
+    vmid = verdict.vmid if verdict is not None and not is_missing else None
+    guest = source.observed.guests.get(vmid) if vmid is not None else None
+    policy, found = service.backup, _find(source, want, judged)
     usual = _usual_size(found.usable)
-    state, message = (
-        (BackupState.UNDECLARED, "") if policy is None else _judge(policy, found, usual, now)
-    )
+    state, message = BackupState.UNDECLARED, ""
+    if policy is not None:
+        state, message = _judge(policy, found, usual, source.cluster_now)
     newest = found.usable[-1] if found.usable else None
     return BackupStatus(
-        guest=name,
+        guest=want.name,
         state=state,
         message=message,
         newest_at=newest.taken_at if newest is not None else None,
         storage=newest.storage if newest is not None else None,
         size_bytes=newest.size_bytes if newest is not None else 0,
         usual_bytes=usual,
-        left_out=tuple(_left_out(guest)),
+        left_out=tuple(_left_out(guest)) if guest is not None else (),
         data_loss_max=policy.data_loss_max if policy is not None else None,
+        is_guest_missing=is_missing,
+        needs_qlop=guest is not None
+        and backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid),
     )
 
 
-def _find(guest: ObservedGuest, policy: BackupPolicy | None, archives: Archives) -> _Found:
-    found: list[Archive] = []
-    unread: list[StorageId] = []
-    for storage in sorted({*archives.on_storage, *([policy.storage] if policy else [])}):
-        reading = archives.of(guest.vmid, guest.kind, storage)
-        if isinstance(reading, Known):
-            found += reading.value
-        else:
-            unread.append(storage)
-    found.sort(key=lambda backup: (backup.taken_at, backup.volume))
-    return _Found(backups=tuple(found), unread=tuple(unread))
+def _find(source: PlanInput, want: DesiredGuest, judged: Sequence[Judged[Archive]]) -> _Found:
+    """Return the backups that count.
+
+    qlop reads the owner marks only in the newest backups of guests with declared backups. So a
+    doubt about any other backup does not speak against it.
+    """
+    is_declared = source.desired.services[want.service].backup is not None
+    possible = [one for one in judged if not one.refusal]
+    unproven = [*takewhile(lambda one: not (one.counts and one.backup.is_usable), possible)]
+    doubtful = [one for one in unproven if is_declared and one.doubt and one.backup.is_usable]
+    doubt = ""
+    if unread := backup_list.unread_storages(source, want):
+        doubt = f"storage {', '.join(unread)} does not answer"
+    elif doubtful:
+        doubt = f"{doubtful[0].backup.volume} may be of another guest: {doubtful[0].doubt}"
+    backups = tuple(one.backup for one in reversed(possible) if one not in doubtful)
+    return _Found(backups=backups, doubt=doubt)
 
 
 def _usual_size(usable: Sequence[Archive]) -> int:
@@ -116,8 +125,8 @@ def _judge(
     """Return the state of a guest's backups, and what is wrong."""
     newest = found.usable[-1] if found.usable else None
     is_late = newest is None or newest.taken_at + SKEW < _needed_since(policy, now)
-    if is_late and found.unread:
-        return BackupState.UNKNOWN, f"storage {', '.join(found.unread)} does not answer"
+    if is_late and found.doubt:
+        return BackupState.UNKNOWN, found.doubt
     if newest is None:
         following = schedule_times.next_due(policy.schedule, now)
         at = f" at {local_text(following, policy.schedule.zone)}" if following else ""

@@ -6,7 +6,7 @@ retention neither counts nor deletes this backup.
 
 from dataclasses import replace
 
-from qlop.model.action.action import BackUpGuest, ResumeGuest, StartGuest
+from qlop.model.action.action import BackUpGuest, OlderBackups, ResumeGuest, StartGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.backup import BackupMode
 from qlop.model.desired.state import DesiredGuest
@@ -14,9 +14,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_ORDER
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
-from qlop.model.subject import SubjectKind
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of, replica_of
 from qlop.planner.facets import backups
@@ -44,7 +42,8 @@ def first(
         message = f"The ordered backup waits for another backup on {guest.node}."
         held = Held(reason=Hold.TASK_RUNNING, message=message, remedy="No action needed.")
         return replace(changes, steps=(), held=held)
-    builder.ask(Questions(objects=frozenset({SubjectKind.BACKUP_JOB})))
+    rights = builder.capacity.token_rights()
+    may_keep = rights and not rights.lacks("Datastore.Allocate", f"/storage/{order.storage}")
     step = ProposedAction(
         action=BackUpGuest(
             subject=want.name,
@@ -55,7 +54,7 @@ def first(
             mode=BackupMode.SNAPSHOT,
             notes=NOTES,
             due=order.id,
-            older=backups.keeping_older(builder),
+            older=OlderBackups.KEEP if may_keep else OlderBackups.KEEP_OR_FAIL,
         ),
         reason=f"ordered by {order.by}" + (f": {order.reason}" if order.reason else ""),
         impact=Impact.HOT,

@@ -2,8 +2,9 @@
 
 from collections import defaultdict
 from collections.abc import Sequence
+from datetime import datetime, timedelta
 
-from qlop.model.backup_status import BackupState
+from qlop.model.backup_status import BackupState, BackupStatus
 from qlop.model.guest.guest import Power
 from qlop.model.observed.usage import StorageUsage
 from qlop.model.outage import CLUSTER, Cause, Outage, with_guests
@@ -93,14 +94,20 @@ def _totals(situation: Situation) -> Fields:
     status = situation.status
     serving = [guest for guest in status.subjects if guest.is_in_service]
     up = sum(one.power is Power.RUNNING and one.name not in situation.outages for one in serving)
-    backups = [one for one in status.backups if one.state is not BackupState.UNDECLARED]
-    good = sum(one.state is BackupState.GOOD and one.newest_at is not None for one in backups)
+    good = sum(_is_backed_up(one, situation.now) for one in status.backups)
     return {
         "up": (up, len(serving)),
         "online": (sum(node.online for node in status.nodes), len(status.nodes)),
         "converged": (status.ready, len(status.subjects)),
-        "backed_up": (good, len(backups)),
+        "backed_up": (good, len(status.backups)),
     }
+
+
+def _is_backed_up(found: BackupStatus, now: datetime) -> bool:
+    """Return whether a guest has a good backup. Without a manifest, a weekly one is enough."""
+    if found.state is BackupState.UNDECLARED and found.newest_at is not None:
+        return now - found.newest_at <= timedelta(days=8)
+    return found.state is BackupState.GOOD
 
 
 def _node(situation: Situation, node: NodeStatus, guests: Sequence[RatedGuest]) -> Fields:

@@ -92,7 +92,10 @@ def _backup(
             ):
                 if entry.finished.outcome is not Outcome.SUCCEEDED:
                     message = f"The backup of {want.name} has failed: {entry.finished.message}"
-                    return OrderProgress(Stage.FAILED, message, "Give the order again to retry.")
+                    remedy = (
+                        "Correct the cause in PVE, or choose another --storage. Then try again."
+                    )
+                    return OrderProgress(Stage.FAILED, message, remedy)
                 took = duration_text(entry.finished.at - entry.intended.at)
                 message = f"{want.name} was backed up to {order.storage} in {took}."
                 return OrderProgress(Stage.DONE, message)

@@ -68,6 +68,7 @@ function backupCard(guest, backup) {
   return card(t("Last backup"), backup.state === "good" ? "good" : "dim", backupAge(guest), html`
     ${backup.newest_at && html`<p class="minor">${time(backup.newest_at)} · ${backup.storage} · ${size(backup.size_bytes)}</p>`}
     <p><${Message} text=${backup.message} /></p>
+    ${backup.needs_qlop && html`<p>${t("No backup is made while qlop is off.")}</p>`}
     ${backup.left_out.length > 0 && html`<p>${t("Disks in no backup:")} ${backup.left_out.join(", ")}</p>`}
   `);
 }

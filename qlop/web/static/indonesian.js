@@ -126,6 +126,7 @@ export default {
   "Healthy": "Sehat",
   "Unhealthy": "Tidak sehat",
   "Not in the manifest": "Tidak diatur di manifes",
+  "No backup is made while qlop is off.": "Cadangan tidak dibuat selama qlop mati.",
   "Disks in no backup:": "Disk yang tidak dicadangkan:",
   "Last changes": "Perubahan terakhir",
   "No changes yet.": "Belum ada perubahan.",

@@ -5,19 +5,36 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.controller.status.backup_list import backups_of, questions
 from qlop.controller.status.backup_status import backups
 from qlop.model.backup_status import BackupState, BackupStatus
 from qlop.model.desired.backup import BackupPolicy
 from qlop.model.desired.schedule import parse_schedule
+from qlop.model.history.records import History
+from qlop.model.history.restore_tests import RestoreTested, TestResult
+from qlop.model.ids import GuestName
 from qlop.model.observed.archive import Archive
+from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 from qlop.model.observed.reading import Unknown
 from qlop.model.observed.verification import Verification
+from qlop.model.status import BEFORE_FIRST_CYCLE
 from qlop.planner import planner
+from qlop.render.formats.line import plain
+from qlop.render.page import situation
+from qlop.render.page.guests import Filter
+from qlop.render.page.overview import overview
+from qlop.render.recovery.backups import NEEDS_QLOP, backup_lines, list_lines
+from qlop.render.status import status_lines
 from tests import builders as b
-from tests.planner.facets.test_backup_jobs import DAILY, OPTIONS, archive, source
+from tests.planner.facets.test_backup_jobs import DAILY, OPTIONS, source
+from tests.planner.facets.test_backup_jobs import archive as unmarked
 
 STRICT = replace(DAILY, data_loss_max=timedelta(hours=12))
 WEEKLY = replace(DAILY, schedule=parse_schedule("sat 03:00"))
+
+
+def archive(days: int) -> Archive:
+    return unmarked(days, "web [qlop/v1 testland]")
 
 
 def status(
@@ -87,3 +104,66 @@ def test_disks_without_backups_are_listed() -> None:
     (found,) = backups(plan_input, planner.plan(plan_input))
 
     assert found.left_out == ("scsi1",)
+
+
+OF_OTHER_CLUSTER = unmarked(0, "web [qlop/v1 other]")
+
+
+def test_only_backups_that_are_known_to_count_meet_the_limit() -> None:
+    assert status(LAST, OF_OTHER_CLUSTER, policy=STRICT).state is BackupState.LATE
+    unproven = status(LAST, unmarked(0), policy=STRICT)
+    assert (unproven.state, unproven.newest_at) == (BackupState.UNKNOWN, LAST.taken_at)
+
+
+def test_status_says_if_backups_depend_on_qlop() -> None:
+    for lacking in ("", "Sys.Modify on /"):
+        plan_input = source(archives=(LAST,), lacking=lacking)
+        seen = replace(BEFORE_FIRST_CYCLE, backups=backups(plan_input, planner.plan(plan_input)))
+        shown = (
+            backup_lines(seen, now=b.NOW),
+            status_lines(seen, now=b.NOW, stale_after=timedelta()),
+        )
+
+        assert [f"web: {NEEDS_QLOP}" in plain(lines) for lines in shown] == [bool(lacking)] * 2
+
+
+def test_page_counts_guests_without_declared_backups() -> None:
+    guests = (
+        status(LAST),
+        status(policy=None),
+        status(LAST, policy=None),
+        status(archive(9), policy=None),
+    )
+    seen = situation.situation_of(
+        replace(BEFORE_FIRST_CYCLE, backups=guests), now=b.NOW, is_old=False
+    )
+
+    assert "'backed_up': (2, 4)" in str(overview(seen, Filter()))
+
+
+def test_backups_of_a_missing_guest_are_listed_with_reasons_and_tests() -> None:
+    replica, name = (b.WEB, 1), GuestName("web")
+    known = KnownGuest(vmid=b.WEB_VMID, kind=LAST.kind, name=name, node=b.PVE1, replica=replica)
+    test = RestoreTested(
+        at=b.NOW, service=b.WEB, index=1, vmid=b.WEB_VMID, name=name, run="", backup=LAST.volume,
+        taken_at=b.NOW, begun_at=b.NOW, result=TestResult.FAILED, message="no boot",
+    )  # fmt: skip
+    history = History(
+        vanished={replica: VanishedGuest(guest=known, since=b.NOW)},
+        restore_tests={replica: (test,)},
+    )
+    archives = OF_OTHER_CLUSTER, LAST, sized(2, 0), unmarked(3)
+    given = replace(source(OPTIONS, guests=(), archives=archives), history=history)
+    plan, want = planner.plan(given), given.desired.guests[name]
+
+    (found,) = backups(given, plan)
+    _, *rows = plain(list_lines(backups_of(given, plan, want), now=b.NOW)).splitlines()
+
+    assert (found.is_guest_missing, found.newest_at) == (True, LAST.taken_at)
+    assert questions(given, plan, want).backup_contents == {"nas:backup/3"}
+    assert [row.partition("nas:backup/")[2] for row in rows] == [
+        "0  does not count: it is of cluster other",
+        "1  default for `qlop restore`; restore test failed; no boot",
+        "2  does not count: it is empty",
+        "3  may not count: it has not been read yet",
+    ]

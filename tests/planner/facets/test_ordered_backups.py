@@ -8,6 +8,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.history.records import History
 from qlop.model.ids import OrderId, VmId
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.token_rights import TokenRights
 from qlop.model.orders import BackUp
 from qlop.planner import planner
 from qlop.planner.audit import audit
@@ -42,6 +43,17 @@ def test_backup_comes_before_other_changes_and_keeps_older_backups() -> None:
     assert isinstance(backup, BackUpGuest)
     assert (backup.storage, backup.older) == (b.NAS, OlderBackups.KEEP_OR_FAIL)
     assert "qlop/v1" not in backup.notes
+
+
+def test_storage_retention_is_overridden_only_where_the_token_may() -> None:
+    def older(path: str) -> list[object]:
+        rights = TokenRights(by_path={path: frozenset({"Datastore.Allocate"})}, version=(9,))
+        seen = replace(b.observed(b.guest()), token_rights=rights)
+        plan = planner.plan(b.plan_input(WANTED, seen, orders=[ORDER]))
+        return [getattr(one.action, "older", None) for one in plan.actions]
+
+    assert older("/storage/nas") == [OlderBackups.KEEP]
+    assert older("/storage/other") == [OlderBackups.KEEP_OR_FAIL]
 
 
 def test_start_does_not_wait_for_the_backup() -> None:
