@@ -66,6 +66,12 @@ def test_backups_of_a_guest_from_the_manifest_to_the_report(
         assert server.cluster.world.jobs["qlop-web"]["prune-backups"] == "keep-last=1"
 
         assert re.search(r"web +good", guide.run(shell, "qlop backups"))
+        assert re.search(
+            r"web: 2 backups\n.* default for",
+            guide.run(
+                Shell(directory=tmp_path, replace={"backups lab": "backups web"}), "backups lab"
+            ),
+        )
         (row,) = json.loads(qlop(capsys, "backups", "--json")[1])
         assert (row["guest"], row["state"], row["storage"]) == ("web", "good", "nas")
         _, out, _ = qlop(capsys, "explain", "backup-job/web")
