@@ -22,6 +22,7 @@ from tests.laws.support.trials import (
     RISKY,
     VM,
     Case,
+    Disruption,
     Event,
     TrialRun,
     cases,
@@ -52,6 +53,26 @@ WITH_DISKS = Case(
     foreign_snapshots=(),
 )
 """The change makes the guest unhealthy, and its disks are rolled back."""
+
+DESTROYED_AS_IT_MIGRATES = Case(
+    kind=VM,
+    replicas=3,
+    rollback=Rollback(
+        mode=RollbackMode.AUTO, memory=True, disks=True, watch=timedelta(seconds=90)
+    ),
+    update=Update(batch_size=2, canary=1, max_unavailable=2, ready_after=timedelta(seconds=60)),
+    asks_agent=True,
+    needs=("other", "other", "new"),
+    disruptions=(
+        Disruption(at_s=13.3, what=Event.HAND_MIGRATES, index=1),
+        Disruption(at_s=13.3, what=Event.HAND_MIGRATES, index=2),
+        Disruption(at_s=13.3, what=Event.DESTROYED, index=1),
+    ),
+    kills=(2,),
+    second_change=None,
+    foreign_snapshots=("mine",),
+)
+"""A guest is destroyed before the first step of its migration."""
 
 
 def judgments(trial: TrialRun) -> list[TrialJudged]:
@@ -272,6 +293,7 @@ async def _played(case: Case) -> None:
 @requires_cases(COUNTER, bad=3, restored=2, disks=1, was_disrupted=2, killed=1)
 @given(cases())
 @hypothesis.example(WITH_DISKS)
+@hypothesis.example(DESTROYED_AS_IT_MIGRATES)
 @hypothesis.settings(max_examples=max(50, hypothesis.settings().max_examples // 4))
 def test_risky_change_ends_healthy_or_held_with_a_reason(case: Case) -> None:
     COUNTER.note("drawn")

@@ -327,7 +327,7 @@ MUTANTS = (
     Mutant(
         name="a failed clone is deleted",
         module="qemu.clone",
-        rule="        world.guests.pop(newid, None)\n",
+        rule="        world.forget(copy)\n",
         instead="",
         catcher="story: clone-fails-halfway",
     ),

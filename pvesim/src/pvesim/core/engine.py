@@ -109,6 +109,8 @@ class World:
     rules: dict[str, list[dict[str, str]]] = field(default_factory=dict)
     locks: dict[str, dict[str, bool]] = field(default_factory=dict)
     """Held lock files: the holders by key, and whether each holds it as a shared lock."""
+    loaded: dict[str, dict[int, Guest]] = field(default_factory=dict)
+    """The guests that each running task works on, by UPID and VMID. It fails if one vanishes."""
     vmlist_version: int = 1
     file_versions: dict[str, int] = field(default_factory=dict)
     forced_quorum: bool | None = None
@@ -260,6 +262,8 @@ class World:
         PVE knows a guest's process and its last status by VMID alone. A new file with the
         VMID of a deleted guest therefore shows the old process and status.
         """
+        if self.guests.get(guest.vmid) is not guest:
+            return  # A task cleans up after its guest has vanished.
         if guest.run is None and self.left_running:
             guest.run = self.left_running.pop((guest.node, guest.kind, guest.vmid), None)
         if guest.seen is None and guest.vmid in self.left_seen:
@@ -272,6 +276,8 @@ class World:
 
     def forget(self, guest: Guest) -> None:
         """Remove the guest's configuration file. A process that still runs is left running."""
+        if self.guests.get(guest.vmid) is not guest:
+            return
         self.leave_running(guest)
         if guest.seen is not None:
             self.left_seen[guest.vmid] = (self.now, guest.seen)
@@ -348,6 +354,8 @@ class World:
         Raises:
             TaskError: the lock was not free for ``wait_s`` seconds.
         """
+        if (vmid := locked_vmid(key)) in self.guests:
+            self.load(task, self.guests[vmid])
         waited_s = 0.0
         while not self._is_free(key, shared=shared, holder=task.upid):
             if waited_s >= wait_s:
@@ -356,6 +364,12 @@ class World:
             waited_s += _POLL_S
         self.locks.setdefault(key, {})[task.upid] = shared
         task.held.add(key)
+
+    def load(self, task: Task, guest: Guest) -> None:
+        """Record that a task works on a guest, and no longer on those that it has unlocked."""
+        before = self.loaded.get(task.upid, {})
+        kept = {vmid: one for vmid, one in before.items() if guest_lock(vmid) in task.held}
+        self.loaded[task.upid] = kept | ({guest.vmid: guest} if guest.node == task.node else {})
 
     def release_lock(self, task: Task, key: str) -> None:
         """Release a lock file."""
@@ -381,6 +395,12 @@ class World:
 def guest_lock(vmid: int) -> str:
     """Return the key of a guest's lock file."""
     return f"guest/{vmid}"
+
+
+def locked_vmid(key: str) -> int:
+    """Return the VMID in the key of a guest's lock file. 0 for other keys."""
+    kind, _, name = key.partition("/")
+    return int(name) if kind == "guest" else 0
 
 
 def migration_lock(vmid: int, node: str) -> str:

@@ -1,10 +1,16 @@
-"""Run tasks: start a worker, run it step by step, record how it ended."""
+"""Run tasks: start a worker, run it step by step, record how it ended.
+
+A guest can vanish between any two steps, because a person deletes or moves its configuration file.
+A worker that has locked or loaded this guest then gets the error of PVE's ``load_config`` instead
+of its next step, and cleans up as after any other error.
+"""
 
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 
-from pvesim.core.engine import World
+from pvesim.core.engine import World, locked_vmid
 from pvesim.core.faults import Effect
-from pvesim.core.state import Task, Worker
+from pvesim.core.state import Guest, Task, Worker
 from pvesim.messages import ApiError, TaskError
 
 _FIRST_STEP_S = 0.01
@@ -67,13 +73,44 @@ def _step(world: World, task: Task) -> None:
         return
     try:
         with world.seen_from(task.node):
-            wait_s = next(task.worker)
+            wait_s = _resume(world, task, task.worker)
     except StopIteration:
         _end(world, task, f"WARNINGS: {task.warnings}" if task.warnings else "OK")
     except (TaskError, ApiError) as error:
         _end(world, task, str(error))
     else:
         world.schedule(wait_s, lambda: _step(world, task))
+
+
+def need_guest(world: World, task: Task, guest: Guest) -> None:
+    """Load a guest that was found before the task began, and that it does not lock.
+
+    Raises:
+        TaskError: the guest has vanished since.
+    """
+    if not _has(world, task, guest):
+        raise _missing(task, guest)
+    world.load(task, guest)
+
+
+def _resume(world: World, task: Task, worker: Worker) -> float:
+    loaded = world.loaded.get(task.upid, {}).values()
+    gone = next((guest for guest in loaded if not _has(world, task, guest)), None)
+    wait_s = next(worker) if gone is None else worker.throw(_missing(task, gone))
+    # The step may have created, moved or deleted guests itself.
+    vmids = [*world.loaded.get(task.upid, ()), *sorted(map(locked_vmid, task.held))]
+    guests = (world.guests[vmid] for vmid in vmids if vmid in world.guests)
+    world.loaded[task.upid] = {one.vmid: one for one in guests if one.node == task.node}
+    return wait_s
+
+
+def _has(world: World, task: Task, guest: Guest) -> bool:
+    return world.guests.get(guest.vmid) is guest and guest.node == task.node
+
+
+def _missing(task: Task, guest: Guest) -> TaskError:
+    path = replace(guest, node=task.node).conf_path
+    return TaskError(f"Configuration file '{path}' does not exist")
 
 
 def kill(world: World, task: Task, text: str, *, exit_status: str = "") -> None:
@@ -115,6 +152,7 @@ def _end(world: World, task: Task, text: str) -> None:
     task.end_at = world.stamp()
     task.exit = text
     task.worker = None
+    world.loaded.pop(task.upid, None)
     for key in list(task.held):
         world.release_lock(task, key)
     is_good = text == "OK" or text.startswith("WARNINGS: ")

@@ -202,8 +202,6 @@ def start_vm(world: World, task: Task, guest: Guest) -> Worker:
     if any("cloudinit" in value for value in guest.config.values()):
         task.say("generating cloud-init ISO")
     yield world.spec.timing.start_s
-    if world.guests.get(guest.vmid) is not guest:
-        raise TaskError(f"Configuration file '{guest.conf_path}' does not exist")
     launch(world, guest, boot_s=0.0 if resumes else None)
     if resumes:
         task.say("Resumed VM, removing state")
@@ -300,6 +298,7 @@ def autostart(world: World, guest: Guest, user: str) -> str:
 
 
 def _autostart_vm(world: World, task: Task, guest: Guest) -> Worker:
+    task_workers.need_guest(world, task, guest)
     yield from world.hold(task, guest_lock(guest.vmid))
     if guest.lock not in {None, "suspended"}:
         raise TaskError(f"VM is locked ({guest.lock})")
@@ -312,6 +311,7 @@ def start_ct(world: World, task: Task, guest: Guest) -> Worker:
     Raises:
         TaskError: it is a template, locked, or can't start.
     """
+    task_workers.need_guest(world, task, guest)
     yield from world.hold(task, guest_lock(guest.vmid))
     if guest.is_template:
         raise TaskError("you can't start a CT if it's a template")

@@ -151,6 +151,7 @@ def _fork(job: _Job, what: str, work: _Work, then: Callable[[], None] | None = N
     def watched(task: Task) -> Worker:
         result = "error"
         try:
+            task_workers.need_guest(job.world, task, job.guest)
             yield from work(task)
             result = "ok"
         finally:

@@ -2,6 +2,7 @@
 
 import re
 
+from pvesim.core import task_workers
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import World, guest_lock
 from pvesim.core.state import Guest, Kind, Task, Volume, Worker
@@ -100,9 +101,11 @@ def _clone(
 ) -> Worker:
     world, timing = call.world, call.world.spec.timing
     made: list[Volume] = []
-    yield from world.hold(task, guest_lock(call.vmid), shared=True)
-    config = _own_config(world, section)
     try:
+        yield from world.hold(task, guest_lock(call.vmid), shared=True)
+        call.guest()
+        task_workers.need_guest(world, task, copy)
+        config = _own_config(world, section)
         for key in [key for key in config if drives.is_mount(key)]:
             mount = drives.parse(config[key])
             source = volumes.need(world, mount["file"], call.node)
@@ -117,9 +120,8 @@ def _clone(
     except (ApiError, TaskError) as error:
         for volume in made:
             volumes.drop(world, volume)
-        world.guests.pop(copy.vmid, None)
+        world.forget(copy)
         firewall_file.remove(world, copy.vmid)
-        world.vmlist_version += 1
         raise TaskError(f"clone failed: {error}") from error
     if hostname := call.get("hostname"):
         config["hostname"] = hostname

@@ -2,6 +2,7 @@
 
 import re
 
+from pvesim.core import task_workers
 from pvesim.core.access import denied
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import guest_lock
@@ -251,10 +252,11 @@ def make_template(call: Call) -> None:
         raise ApiError("you can't convert a template to a template")
     if guest.is_running:
         raise ApiError("you can't convert a CT to template if the CT is running")
-    call.fork("vztemplate", call.vmid, lambda _: _make_template(call, guest))
+    call.fork("vztemplate", call.vmid, lambda task: _make_template(call, task, guest))
 
 
-def _make_template(call: Call, guest: Guest) -> Worker:
+def _make_template(call: Call, task: Task, guest: Guest) -> Worker:
+    task_workers.need_guest(call.world, task, guest)
     yield call.world.spec.timing.config_s
     completion.turn_into_template(call, guest)
 

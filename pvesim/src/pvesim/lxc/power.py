@@ -163,9 +163,9 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
         TaskError: ``migration aborted``.
     """
     target = call.params["target"]
-    yield from world.hold(task, migration_lock(vmid, world.guests[vmid].node))
+    yield from world.hold(task, migration_lock(vmid, task.node))
     yield from world.hold(task, guest_lock(vmid))
-    guest = world.guests[vmid]
+    guest = call.guest()
     check_lock(guest)
     log, was_running = qemu_migrate.Log(world, task), guest.is_running
     if was_running and not call.flag("restart"):
@@ -196,6 +196,7 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
     if was_running:
         log.say("start container on target node")
         yield world.spec.timing.lxc_start_s
+        qemu_migrate.check_arrived(world, vmid, target, log)
         power.launch(world, guest)
     log.say(f"migration finished successfully (duration {log.duration()})")
 

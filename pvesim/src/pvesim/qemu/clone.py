@@ -173,9 +173,8 @@ def _clone(call: Call, task: Task, newid: int, target: str, *, running: bool) ->
     except (ApiError, TaskError) as error:
         for volume in made:
             volumes.drop(world, volume)
-        world.guests.pop(newid, None)
+        world.forget(copy)
         firewall_file.remove(world, newid)
-        world.vmlist_version += 1
         raise TaskError(f"clone failed: {error}") from error
 
 

@@ -171,7 +171,7 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
         TaskError: ``migration aborted`` or ``migration problems``.
     """
     target = call.params["target"]
-    source = world.guests[vmid].node
+    source = task.node
     yield from world.hold(task, migration_lock(vmid, source))
     yield from world.hold(task, guest_lock(vmid))
     guest = world.guests.get(vmid)
@@ -206,9 +206,22 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
     _arrive(world, guest, target, moves)
     if run is not None and moves:
         yield _POSTMIGRATE_S
+        check_arrived(world, vmid, target, log)
     guest.config.pop("lock", None)
     world.wrote(guest)
     log.say(f"migration finished successfully (duration {log.duration()})")
+
+
+def check_arrived(world: World, vmid: int, target: str, log: Log) -> None:
+    """Fail if the guest has vanished on the target, where PVE runs the last commands.
+
+    Raises:
+        TaskError: ``migration problems``.
+    """
+    found = world.guests.get(vmid)
+    if found is None or found.node != target:
+        log.say(f"ERROR: migration finished with problems (duration {log.duration()})")
+        raise TaskError("migration problems")
 
 
 def _check_devices(guest: Guest) -> None:
