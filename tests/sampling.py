@@ -93,5 +93,5 @@ def pytest_terminal_summary(
     if left_out:
         terminalreporter.write_line(
             f"{count - left_out:,} of {count:,} alternatives were tested, selected by the seed;"
-            " scripts/check --night tests all"
+            " scripts/check --explore tests others"
         )
