@@ -61,14 +61,17 @@ def test_databases_arrive_unchanged_after_a_kill_in_each_step(move: Move) -> Non
 @pytest.mark.alternative("engine")
 def test_server_that_does_not_stop_cleanly_is_not_copied(move: Move, engine: str) -> None:
     getattr(old_server, f"add_{engine}")(move.old)
-    move.old.sh(f"echo KillSignal=SIGKILL >> /etc/systemd/system/{engine}.service")
-    move.check(WHOLE)
+    move.old.sh(
+        f"cd /etc/systemd/system; systemctl disable --now {engine}; mv {engine}.service lamp.service;"
+        " echo KillSignal=SIGKILL >> lamp.service; systemctl start lamp"
+    )
+    move.check(replace(WHOLE, units=("simrs.service", "lamp.service")))
 
-    with pytest.raises(CopyError, match=f"undone. .*{engine}.service has not shut down cleanly"):
+    with pytest.raises(CopyError, match=r"undone. .*lamp.service has not shut down cleanly"):
         move.run(forward)
 
     await_answer(OLD, "metal")
-    assert is_active(move.old, engine)
+    assert is_active(move.old, "lamp")
 
 
 def test_switch_that_began_with_dumps_continues_with_the_files(move: Move) -> None:

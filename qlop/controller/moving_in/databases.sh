@@ -2,8 +2,8 @@
 
 # ---- Servers and their files ----
 
-# Print the engine, unit, program and data folder of each server that a unit of its own runs.
-# Lines with "file" follow: the files and folders that the server uses, also outside its data folder.
+# Print the engine, unit, program and data folder of each server. Its unit has the name of a database
+# server, or is an argument. Lines with "file" follow: what the server uses outside its data folder.
 databases() {
     database_processes | while read -r name id; do
         case $name in
@@ -12,22 +12,28 @@ databases() {
         mysqld) engine=mysql ;;
         *) continue ;;
         esac
-        unit=$(unit_of "$id")
-        if [ -n "$unit" ] && systemctl is-active --quiet "$unit"; then
-            program=$(tr '\0 ' '\n\n' < "/proc/$id/cmdline" | sed -n 1p)
-            data=$(links_of "$id" cwd)
-            [ -e "$data/PG_VERSION" ] || [ -d "$data/mysql" ] || fail "The data folder of $unit was not found."
-            echo "$engine $unit $program $data"
-            used_files "$id" "$data" | sed 's/^/file /'
+        unit=$(unit_of "$id" "$@")
+        data=$(links_of "$id" cwd) || continue
+        if [ -n "$unit" ] && { [ -e "$data/PG_VERSION" ] || [ -d "$data/mysql" ]; }; then
+            echo "$engine $unit $(tr '\0 ' '\n\n' < "/proc/$id/cmdline" | sed -n 1p) $data"
+            used_files "$id" "$data" | while read -r path; do
+                case $path in "$data"/*) ;; *) echo "file $path" ;; esac
+            done
         fi
     done
 }
 
+# Print the unit of a process. Arguments: its id, and more units that may run it.
 unit_of() {
-    grep -Eo '/(postgres|maria|mysql)[^/]*\.service$' "/proc/$1/cgroup" | sed -n '1s|/||p' | grep . && return
-    systemctl list-units --plain --no-legend --full 'postgres*' 'maria*' 'mysql*' | while read -r unit _; do
-        if [ "$(systemctl show -p MainPID "$unit")" = "MainPID=$1" ]; then echo "$unit"; fi
-    done
+    id=$1
+    shift
+    systemctl list-units --plain --no-legend --full --state=active 'postgres*' 'maria*' 'mysql*' "$@" |
+        while read -r unit _; do
+            if awk -F/ '{ print $NF }' "/proc/$id/cgroup" | grep -qxF "$unit" ||
+                [ "$(systemctl show -p MainPID "$unit")" = "MainPID=$id" ]; then
+                echo "$unit"
+            fi
+        done | sed -n 1p
 }
 
 # Print the targets of the links in a folder of a process. In a container, only its owner may read them.

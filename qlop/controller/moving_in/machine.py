@@ -79,10 +79,10 @@ class Machine:
             is_used=bool(found["used"]),
         )
 
-    async def databases(self, facts: Facts) -> tuple[Database, ...]:
-        """Return the running database servers that have a unit of their own."""
+    async def databases(self, facts: Facts, units: Iterable[str] = ()) -> tuple[Database, ...]:
+        """Return the database servers that run in a unit with their name, or in ``units``."""
         found: list[tuple[str, list[str]]] = []
-        for text in await self.do("databases"):
+        for text in await self.do("databases", *units):
             if text.startswith("file "):
                 found[-1][1].append(text.removeprefix("file "))
             else:

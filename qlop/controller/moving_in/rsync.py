@@ -81,7 +81,7 @@ async def copy_database(
             f"{min(missing)} is no longer mounted on {source.name}. Mount it: {database.unit} has data there."
         )
     own = {"estimate": ["--dry-run"], "prepare": [], "exact": ["--checksum"]}[purpose]
-    options = ("--delete", "--delete-missing-args", "--numeric-ids", "--filter=- lost+found/")
+    options = ("--delete", "--ignore-missing-args", "--numeric-ids", "--filter=- lost+found/")
     allowed = () if purpose == "exact" else (_VANISHED, _PARTIAL)
     return await run(source, guest, [*own, *options, *database.paths], say, allowed=allowed)
 

@@ -35,7 +35,11 @@ async def checked_record(
     """
     source, guest = machines
     old, new = await source.facts([*request.units, *_CRON]), await guest.facts()
-    servers = await source.databases(old) if request.is_whole else await _dumpable(source, old)
+    servers = (
+        await source.databases(old, request.units)
+        if request.is_whole
+        else await _dumpable(source, old)
+    )
     copy_id = earlier if isinstance(earlier, str) else earlier.id
     before = earlier if isinstance(earlier, ServerRecord) and new.copy_id else None
     mounts = {
