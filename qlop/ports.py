@@ -264,6 +264,10 @@ class GuestProcess(Protocol):
         """
         ...
 
+    def end_input(self) -> None:
+        """Close its standard input. Its output can still be read."""
+        ...
+
     async def wait(self) -> CommandResult:
         """Close its standard input, discard the rest of its output, and return its result.
 

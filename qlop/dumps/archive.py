@@ -6,6 +6,7 @@ renamed when it is complete.
 """
 
 import contextlib
+import re
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
@@ -24,6 +25,7 @@ CHECKSUMS: Final = "SHA256SUMS"
 PARTIAL: Final = ".partial-"
 _TIME: Final = "%Y-%m-%dT%H-%M-%SZ"
 """File servers of Windows allow no colon."""
+_NAME: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ")
 CLOCK_TOLERANCE: Final = timedelta(minutes=10)
 _DUMP: Final = TypeAdapter(StoredDump)
 
@@ -59,7 +61,7 @@ class DumpFolder:
         return f"{self.path}/{dump.began_at.astimezone(UTC):{_TIME}}"
 
     async def read(self) -> Archive:
-        """Return all dumps.
+        """Return all dumps. Files and folders of other programs are ignored.
 
         Raises:
             PortError: if the storage can't be read. Then it is unknown which dumps exist.
@@ -69,10 +71,16 @@ class DumpFolder:
         for name in await self._names():
             if name.startswith("."):
                 continue
+            is_foreign = not _NAME.fullmatch(name)
             try:
                 dump = await self._described(f"{self.path}/{name}")
+            except PortError:
+                if is_foreign:
+                    continue
+                raise
             except ValidationError:
-                problems.append(f"{self.title}/{name} has no valid {DESCRIPTION}")
+                if not is_foreign:
+                    problems.append(f"{self.title}/{name} has no valid {DESCRIPTION}")
                 continue
             if self.path_of(dump) != f"{self.path}/{name}":
                 problems.append(f"{self.title}/{name} has the description of another dump")
@@ -164,12 +172,13 @@ async def parts_of(file: FileReader) -> AsyncIterator[bytes]:
 def kept(dumps: Sequence[StoredDump], keep: Retention, zone: str) -> frozenset[datetime]:
     """Return the start times of the dumps to keep.
 
-    The rules apply to all dumps, and again to the verified ones. So an unverified dump never
-    replaces a verified one. The newest verified dump is always kept.
+    The rules apply to all dumps, again to the restorable ones, and again to the verified ones. So a
+    worse dump never replaces a better one. The newest restorable and verified dumps are always kept.
     """
-    good = [one.began_at for one in dumps if one.is_verified]
-    return (
-        retention.kept([one.began_at for one in dumps], keep, zone)
-        | retention.kept(good, keep, zone)
-        | frozenset(good[-1:])
-    )
+    found = retention.kept([one.began_at for one in dumps], keep, zone)
+    for better in (
+        [one.began_at for one in dumps if one.is_restorable],
+        [one.began_at for one in dumps if one.is_verified],
+    ):
+        found |= retention.kept(better, keep, zone) | frozenset(better[-1:])
+    return found

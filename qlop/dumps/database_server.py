@@ -2,15 +2,16 @@
 
 import asyncio
 import contextlib
+import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Any, Final, Protocol, TypeVar
 
 from qlop.dumps.encrypted_stream import Write
 from qlop.dumps.failure import DumpError, failed_command
-from qlop.dumps.sql_session import RowCounts
-from qlop.ports import GuestProcess, GuestShell
+from qlop.dumps.sql_session import Contents
+from qlop.ports import CommandResult, GuestProcess, GuestShell
 
 First = TypeVar("First")
 Second = TypeVar("Second")
@@ -26,15 +27,17 @@ LONGEST_S: Final = 24 * 3600.0
 """The longest time for a dump or a restore."""
 
 _COMPRESSED: Final = ("bash", "-c", 'set -o pipefail; "$@" | nice zstd --quiet --stdout', "bash")
-_EXPANDED: Final = ("bash", "-c", 'set -o pipefail; zstd -d --quiet --stdout | "$@"', "bash")
 """Without ``pipefail``, the exit status would only show whether the last program succeeded."""
+EXPAND: Final = "zstd -d --quiet --stdout"
+TEST_ROLE: Final = "qlop_restore_test"
+"""Accounts that a test has created are members of this role, which has no privileges."""
 
 
 class Purpose(Enum):
     """The purpose of a restored database."""
 
     TEST = "test"
-    """It is only read. Owners and privileges are omitted, because the guest may lack these accounts."""
+    """It is only read, and then deleted."""
     USE = "use"
 
 
@@ -48,13 +51,31 @@ class DumpedDatabase:
 
     rows: Mapping[str, tuple[int, int]]
     properties: str
+    checksums: Mapping[str, str]
+    comment: str = ""
+    flaws: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Load:
+    """The compressed dump of database ``original``, to be restored as ``name``."""
+
+    original: str
+    name: str
+    feed: Feed
+    purpose: Purpose
 
 
 class DatabaseServer(Protocol):
     """A database server in a guest. Each method raises ``DumpError`` or ``PortError``."""
 
+    @property
+    def shell(self) -> GuestShell:
+        """Return the shell of its guest."""
+        ...
+
     async def version(self) -> str:
-        """Return its version, ``15.18``."""
+        """Return its version, ``15.18``. A server that qlop does not support is an error."""
         ...
 
     async def databases(self) -> tuple[str, ...]:
@@ -69,12 +90,23 @@ class DatabaseServer(Protocol):
         """Store a compressed script that creates the accounts and their privileges."""
         ...
 
-    async def load_accounts(self, feed: Feed) -> None:
-        """Run the script of ``dump_accounts``. Accounts that already exist are not an error."""
+    async def create_accounts(self, script: str, purpose: Purpose) -> None:
+        """Create the accounts in a script of ``dump_accounts``, before the databases are loaded.
+
+        A test changes no existing account, and nobody can log in with the accounts that it creates.
+        """
         ...
 
-    async def comment(self, database: str) -> str | None:
-        """Return the comment on ``database``, None if this database does not exist."""
+    async def grant(self, script: str, purpose: Purpose) -> None:
+        """Give these accounts the privileges that need the loaded databases."""
+        ...
+
+    async def drop_test_accounts(self) -> None:
+        """Delete the accounts that a test has created."""
+        ...
+
+    async def comments(self) -> Mapping[str, str]:
+        """Return all databases, with their comments."""
         ...
 
     async def create(self, database: str, *, properties: str, comment: str) -> None:
@@ -85,12 +117,16 @@ class DatabaseServer(Protocol):
         """Delete ``database`` with its data."""
         ...
 
-    async def load(self, database: str, feed: Feed, purpose: Purpose) -> None:
-        """Restore a compressed dump into the empty ``database``."""
+    async def load(self, load: Load) -> None:
+        """Restore the tables of a dump into an empty database. No other database is changed."""
         ...
 
-    async def count(self, database: str) -> RowCounts:
-        """Return the number of rows of each table of ``database``."""
+    async def finish(self, load: Load) -> None:
+        """Restore the rest of a database, after all databases are loaded."""
+        ...
+
+    async def contents(self, database: str) -> Contents:
+        """Return the content of each table of ``database``."""
         ...
 
 
@@ -100,25 +136,53 @@ async def store_output(
     """Store the compressed output of ``command``, which has to succeed."""
     async with shell.start([*_COMPRESSED, *command], timeout_s=LONGEST_S) as process:
         await store(output_of(process, idle_timeout_s))
-        await check_end(process, command[0])
+        checked(command[0], await process.wait())
 
 
-def compressed(command: Sequence[str]) -> list[str]:
-    """Return a command that compresses the output of ``command``."""
-    return [*_COMPRESSED, *command]
-
-
-async def feed_input(shell: GuestShell, command: Sequence[str], feed: Feed) -> None:
-    """Send a compressed stream to ``command``, which has to succeed."""
-    async with shell.start([*_EXPANDED, *command], timeout_s=LONGEST_S) as process:
+async def exchange(shell: GuestShell, script: str, *arguments: str, feed: Feed) -> CommandResult:
+    """Send a stream to a script of bash, and return its result with its output."""
+    command = ["bash", "-c", f"set -o pipefail; {script}", "bash", *arguments]
+    async with shell.start(command, timeout_s=LONGEST_S) as process:
 
         async def write(data: bytes) -> None:
             if not await process.write(data):
                 raise _StoppedReadingError
 
-        with contextlib.suppress(_StoppedReadingError):
-            await feed(write)
-        await check_end(process, command[0])
+        async def send() -> None:
+            with contextlib.suppress(_StoppedReadingError):
+                await feed(write)
+            process.end_input()
+
+        async def receive() -> bytes:
+            return b"".join([part async for part in output_of(process, LONGEST_S)])
+
+        _, output = await together(send(), receive())
+        return replace(await process.wait(), output=output.decode(errors="surrogateescape"))
+
+
+def feed_of(text: str) -> Feed:
+    """Return the feed of a text, which may come from ``exchange`` and have any encoding."""
+
+    async def feed(write: Write) -> None:
+        await write(text.encode(errors="surrogateescape"))
+
+    return feed
+
+
+def checked(program: str, result: CommandResult) -> str:
+    """Return the output of ``program``.
+
+    Raises:
+        DumpError: if it did not succeed.
+    """
+    if result.status != 0:
+        raise failed_command(program, result)
+    return result.output
+
+
+def version_numbers(version: str) -> tuple[int, ...]:
+    """Return the numbers of a version such as ``10.11.19``, to compare it."""
+    return tuple(int(part) for part in re.findall(r"\d+", version))
 
 
 async def output_of(
@@ -143,17 +207,6 @@ async def next_part(process: GuestProcess, idle_timeout_s: float) -> bytes:
     except TimeoutError:
         message = f"The database server hangs: it has sent nothing for {idle_timeout_s:.0f} s."
         raise DumpError(message) from None
-
-
-async def check_end(process: GuestProcess, program: str) -> None:
-    """Wait for the end of ``process``.
-
-    Raises:
-        DumpError: if it did not succeed.
-    """
-    result = await process.wait()
-    if result.status != 0:
-        raise failed_command(program, result)
 
 
 async def together(

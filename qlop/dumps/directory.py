@@ -96,7 +96,7 @@ class Directory(FileStorage):
         except OSError as error:
             kind = (
                 ErrorKind.NOT_FOUND
-                if isinstance(error, FileNotFoundError)
+                if isinstance(error, FileNotFoundError | NotADirectoryError)
                 else ErrorKind.TRANSIENT
             )
             raise PortError(kind, f"{error.filename or self.title}: {error.strerror}") from None

@@ -11,11 +11,12 @@ from qlop.ports import CommandResult
 _NOT_FOUND: Final = 127
 """What a shell returns if a program does not exist."""
 _MESSAGE: Final = re.compile(
-    r"(?:ERROR|FATAL|(?:psql|pg_dump|pg_dumpall|pg_restore|mariadb|mariadb-dump|zstd|bash|timeout):) .*"
+    r"(?:(?:ERROR|FATAL):?|(?:psql|pg_dump|pg_dumpall|pg_restore|mariadb|mariadb-dump|mysqldump"
+    r"|zstd|sed|bash|timeout):) .*"
 )
 """An error message. Other lines contain statements and rows."""
-_VALUE: Final = re.compile(r"""(entry|value:?|type [\w ]+:) (?:'.*'|".*")""")
-_STATEMENT: Final = re.compile(r" near '.*")
+_VALUE: Final = re.compile(r"""(entry|value:?|(?:type|enum) [\w ."]+:) ['"].*""")
+_STATEMENT: Final = re.compile(r"""(?: at or)? near ['"].*""")
 _SHOWN: Final = 2
 
 

@@ -1,32 +1,38 @@
 """Dump and restore databases of PostgreSQL.
 
-A snapshot is exported, so that rows are counted in exactly what is dumped.
+A snapshot is exported, so that the checksums are those of exactly what is dumped.
 """
 
 import json
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Final
 
 from typing_extensions import override
 
-from qlop.dumps import sql_session
+from qlop.dumps import postgresql_scripts, postgresql_tables, sql_session
 from qlop.dumps.database_server import (
+    EXPAND,
     IDLE_TIMEOUT_S,
     LONGEST_S,
+    TEST_ROLE,
     DatabaseServer,
     DumpedDatabase,
-    Feed,
+    Load,
     Purpose,
     Store,
-    feed_input,
+    checked,
+    exchange,
+    feed_of,
     store_output,
     together,
 )
-from qlop.dumps.sql_session import RowCounts, SqlSession, unhex
+from qlop.dumps.failure import DumpError
+from qlop.dumps.sql_session import Contents, SqlSession, unhex
 from qlop.ports import GuestShell
 
+OLDEST: Final = 13
 _MAINTENANCE: Final = "postgres"
 """A database that exists on each server."""
 _LOCK_WAIT: Final = "60s"
@@ -37,27 +43,27 @@ _SETTINGS: Final = (
     "SET statement_timeout = 0",
     f"SET lock_timeout = '{_LOCK_WAIT}'",
     "SET row_security = off",  # An error is better than a count of some rows.
+    "SET idle_in_transaction_session_timeout = 0",
+    "SET default_transaction_read_only = off",
+    *postgresql_tables.SETTINGS,
 )
 _DATABASES: Final = """
 SELECT encode(convert_to(datname, 'UTF8'), 'hex') FROM pg_database
 WHERE datallowconn AND NOT datistemplate ORDER BY datname
 """
-_TABLES: Final = """
-SELECT encode(convert_to(format('%I.%I', nspname, relname), 'UTF8'), 'hex')
-FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE relkind = 'r' AND nspname !~ '^pg_' AND nspname <> 'information_schema' AND NOT EXISTS (
-    SELECT FROM pg_depend d
-    WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype = 'e'
-) ORDER BY 1
-"""
-"""Tables that an extension creates are created by it again."""
 _ACCOUNTS_SCRIPT: Final = (
     f"set -o pipefail; pg_dumpall --no-password --globals-only --database={_MAINTENANCE}"
     ' | grep --invert-match --fixed-strings -e "ROLE $1;" -e "ROLE $1 WITH"'
 )
 """All roles but the one that dumps. Where dumps are restored, it has more privileges, and would
 lose them."""
-_LARGE_OBJECTS: Final = "pg_catalog.pg_largeobject_metadata"
+_TEST_ACCOUNTS: Final = f"""
+SELECT encode(convert_to(quote_ident(r.rolname), 'UTF8'), 'hex')
+FROM pg_auth_members JOIN pg_roles r ON r.oid = member JOIN pg_roles mark ON mark.oid = roleid
+WHERE mark.rolname = '{TEST_ROLE}' AND NOT r.rolcanlogin
+"""
+_DEFINITIONS: Final = f'{{ {EXPAND} || true; }} | pg_restore --schema-only --file=- "$@"'
+"""pg_restore reads only the beginning of the dump for this."""
 _PROVIDERS: Final = {"i": "icu", "b": "builtin"}
 
 
@@ -72,13 +78,18 @@ class Postgresql(DatabaseServer):
     async def version(self) -> str:
         async with self._connected(_MAINTENANCE) as session:
             number = int(await session.value("SHOW server_version_num"))
+        if number // 10_000 < OLDEST:
+            raise DumpError(
+                f"PostgreSQL {number // 10_000} is not supported. Dumps need PostgreSQL {OLDEST}"
+                " or newer. Upgrade the server, or use only backups of the guest."
+            )
         return f"{number // 10_000}.{number % 10_000}"
 
     @override
     async def databases(self) -> tuple[str, ...]:
         async with self._connected(_MAINTENANCE) as session:
             found = [unhex(row[0]) for row in await session.rows(_DATABASES)]
-            is_empty = not await session.rows(_TABLES)
+            is_empty = not await postgresql_tables.tables(session)
         return tuple(one for one in found if one != _MAINTENANCE or not is_empty)
 
     @override
@@ -93,10 +104,15 @@ class Postgresql(DatabaseServer):
                 "pg_dump", "--no-password", "--format=custom", "--compress=0", f"--snapshot={snapshot}",
                 f"--lock-wait-timeout={_LOCK_WAIT}", f"--dbname={_connection(database)}",
             )  # fmt: skip
-            dumping = store_output(self.shell, command, store, self.idle_timeout_s)
-            rows, _ = await together(self._count(session), dumping)
+            tables = await postgresql_tables.lock(session)
+            found, _ = await together(
+                postgresql_tables.measure_and_unlock(session, tables),
+                store_output(self.shell, command, store, self.idle_timeout_s),
+            )
         return DumpedDatabase(
-            rows={table: (count, count) for table, count in rows.items()}, properties=properties
+            rows={table: (one.rows, one.rows) for table, one in found.items()},
+            checksums={table: one.checksum for table, one in found.items()},
+            properties=properties,
         )
 
     @override
@@ -111,24 +127,35 @@ class Postgresql(DatabaseServer):
         )
 
     @override
-    async def load_accounts(self, feed: Feed) -> None:
-        command = (
-            "psql",
-            "--no-psqlrc",
-            "--no-password",
-            "--quiet",
-            f"--dbname={_connection(_MAINTENANCE)}",
-        )
-        await feed_input(self.shell, command, feed)
+    async def create_accounts(self, script: str, purpose: Purpose) -> None:
+        async with self._connected(_MAINTENANCE) as session:
+            server = postgresql_scripts.Server(
+                roles=await _names(session, "rolname", "pg_roles"),
+                tablespaces=await _names(session, "spcname", "pg_tablespace"),
+                own_role=await session.value("SELECT quote_ident(current_user)"),
+                version=int(await session.value("SHOW server_version_num")) // 10_000,
+            )
+        await self._run(_MAINTENANCE, postgresql_scripts.accounts(script, server, purpose))
 
     @override
-    async def comment(self, database: str) -> str | None:
+    async def grant(self, script: str, purpose: Purpose) -> None:
+        """Do nothing: the dump of a database has its privileges."""
+
+    @override
+    async def drop_test_accounts(self) -> None:
+        async with self._connected(_MAINTENANCE) as session:
+            if TEST_ROLE in await _names(session, "rolname", "pg_roles"):
+                roles = {unhex(row[0]) for row in await session.rows(_TEST_ACCOUNTS)}
+                await session.rows(f"DROP ROLE {', '.join([*roles, TEST_ROLE])}")
+
+    @override
+    async def comments(self) -> Mapping[str, str]:
         async with self._connected(_MAINTENANCE) as session:
             found = await session.rows(
-                "SELECT encode(convert_to(coalesce(shobj_description(oid, 'pg_database'), ''),"
-                f" 'UTF8'), 'hex') FROM pg_database WHERE datname = {_text(database)}"
+                "SELECT encode(convert_to(datname, 'UTF8'), 'hex'), encode(convert_to(coalesce("
+                "shobj_description(oid, 'pg_database'), ''), 'UTF8'), 'hex') FROM pg_database"
             )
-        return unhex(found[0][0]) if found else None
+        return {unhex(name): unhex(comment) for name, comment in found}
 
     @override
     async def create(self, database: str, *, properties: str, comment: str) -> None:
@@ -143,22 +170,45 @@ class Postgresql(DatabaseServer):
             await session.rows(f"DROP DATABASE {_name(database)} WITH (FORCE)")
 
     @override
-    async def load(self, database: str, feed: Feed, purpose: Purpose) -> None:
-        without = ("--no-owner", "--no-privileges", "--no-subscriptions")
-        command = (
-            "pg_restore", "--no-password", "--exit-on-error", f"--dbname={_connection(database)}",
-            *(without if purpose is Purpose.TEST else ()),
-        )  # fmt: skip
-        await feed_input(self.shell, command, feed)
+    async def load(self, load: Load) -> None:
+        command = [
+            "pg_restore", "--no-password", "--exit-on-error", f"--dbname={_connection(load.name)}",
+            *(["--no-subscriptions"] if load.purpose is Purpose.TEST else []),
+            *([] if await self._uses_tablespaces(load) else ["--no-tablespaces"]),
+        ]  # fmt: skip
+        result = await exchange(self.shell, f'{EXPAND} | "$@"', *command, feed=load.feed)
+        checked("pg_restore", result)
+
+    async def _uses_tablespaces(self, load: Load) -> bool:
+        """Return whether tables go to their tablespaces. This needs all of them on the server."""
+        if load.purpose is Purpose.TEST:
+            return False
+        script = f"{_DEFINITIONS} | sed -n 's/^SET default_tablespace = \\(.*\\);$/\\1/p'"
+        wanted = checked("pg_restore", await exchange(self.shell, script, feed=load.feed))
+        async with self._connected(_MAINTENANCE) as session:
+            existing = await _names(session, "spcname", "pg_tablespace")
+        return {*wanted.splitlines()} <= {"''", *existing}
 
     @override
-    async def count(self, database: str) -> RowCounts:
-        async with self._connected(database) as session:
-            return await self._count(session)
+    async def finish(self, load: Load) -> None:
+        # No schema can have this name, so only the statements about the database are printed.
+        only_database = ("--create", "--schema=pg_none")
+        result = await exchange(self.shell, _DEFINITIONS, *only_database, feed=load.feed)
+        script = checked("pg_restore", result)
+        await self._run(load.name, postgresql_scripts.database(script, load.purpose))
 
-    async def _count(self, session: SqlSession) -> RowCounts:
-        tables = [unhex(row[0]) for row in await session.rows(_TABLES)]
-        return await session.count([*tables, _LARGE_OBJECTS], "ONLY {}")
+    @override
+    async def contents(self, database: str) -> Contents:
+        async with self._connected(database) as session:
+            return await postgresql_tables.measure(
+                session, await postgresql_tables.tables(session)
+            )
+
+    async def _run(self, database: str, statements: Sequence[str]) -> None:
+        """Run ``statements``. The first error ends this."""
+        command = ("psql", "-Xqw", "--set=ON_ERROR_STOP=1", f"--dbname={_connection(database)}")
+        result = await exchange(self.shell, '"$@"', *command, feed=feed_of("\n".join(statements)))
+        checked("psql", result)
 
     @asynccontextmanager
     async def _connected(self, database: str) -> AsyncIterator[SqlSession]:
@@ -167,9 +217,20 @@ class Postgresql(DatabaseServer):
             "--field-separator=\t", "--set=ON_ERROR_STOP=1", f"--dbname={_connection(database)}",
         )  # fmt: skip
         async with sql_session.connected(
-            self.shell, command, _SETTINGS, idle_timeout_s=self.idle_timeout_s, timeout_s=LONGEST_S
+            self.shell,
+            command,
+            _SETTINGS,
+            program="psql",
+            idle_timeout_s=self.idle_timeout_s,
+            timeout_s=LONGEST_S,
         ) as session:
             yield session
+
+
+async def _names(session: SqlSession, column: str, table: str) -> frozenset[str]:
+    """Return the names in a column of a catalog, quoted like in a dump."""
+    query = f"SELECT encode(convert_to(quote_ident({column}), 'UTF8'), 'hex') FROM {table}"
+    return frozenset(unhex(row[0]) for row in await session.rows(query))
 
 
 def _options(properties: str) -> list[str]:

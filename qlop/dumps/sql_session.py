@@ -1,7 +1,7 @@
 """Run SQL statements in a guest, with the command-line client of the database server."""
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Final
@@ -11,8 +11,17 @@ from qlop.ports import GuestProcess, GuestShell
 
 _END: Final = "qlop: end of the answer"
 
-RowCounts = Mapping[str, int]
-"""The number of rows of each table. The names are quoted for SQL."""
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Content:
+    """What a table contains. The checksum does not depend on the order of the rows."""
+
+    rows: int
+    checksum: str
+
+
+Contents = Mapping[str, Content]
+"""The content of each table. The names are quoted for SQL."""
 
 
 @dataclass(slots=True)
@@ -49,13 +58,6 @@ class SqlSession:
             raise DumpError(f"{self.program} printed {len(rows)} rows instead of one value")
         return rows[0][0]
 
-    async def count(self, tables: Iterable[str], source: str = "{}") -> RowCounts:
-        """Return the number of rows of ``tables``; ``source`` is how FROM names a table."""
-        return {
-            one: int(await self.value(f"SELECT count(*) FROM {source.format(one)}"))
-            for one in tables
-        }
-
 
 @asynccontextmanager
 async def connected(
@@ -63,23 +65,22 @@ async def connected(
     command: Sequence[str],
     settings: Sequence[str],
     *,
+    program: str,
     idle_timeout_s: float,
     timeout_s: float,
 ) -> AsyncIterator[SqlSession]:
-    """Connect with the client ``command``, and run the statements ``settings``.
+    """Connect with ``command``, which runs the client ``program``, and run the statements ``settings``.
 
     Raises:
         DumpError: if the server refuses, or does not answer within ``idle_timeout_s``.
     """
     async with shell.start(command, timeout_s=timeout_s) as process:
-        session = SqlSession(process, command[0])
+        session = SqlSession(process, program)
         try:
             async with asyncio.timeout(idle_timeout_s):
                 await session.rows(*settings)
         except TimeoutError:
-            message = (
-                f"The database server does not answer {command[0]} in {idle_timeout_s:.0f} s."
-            )
+            message = f"The database server does not answer {program} in {idle_timeout_s:.0f} s."
             raise DumpError(message) from None
         yield session
 

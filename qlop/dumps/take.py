@@ -35,8 +35,9 @@ async def take(request: Request, server: DatabaseServer, folder: DumpFolder) -> 
         PortError: if the guest or the storage does not respond.
     """
     _check_room(await folder.read(), folder)
+    version = await server.version()
     databases = _chosen(request, await server.databases())
-    version, began_at = await server.version(), folder.now()
+    began_at = folder.now()
     async with folder.new_dump() as path:
         files: dict[str, StoredFile] = {}
 
@@ -58,6 +59,9 @@ async def take(request: Request, server: DatabaseServer, folder: DumpFolder) -> 
                     file=files[name],
                     rows=dumped.rows,
                     properties=dumped.properties,
+                    checksums=dumped.checksums,
+                    comment=dumped.comment,
+                    flaws=dumped.flaws,
                 )
             )
         await server.dump_accounts(store_as(ACCOUNTS))

@@ -41,6 +41,7 @@ from qlop.dumps.postgresql import Postgresql
 from qlop.dumps.restore import Restorer
 from qlop.dumps.take import Request, take
 from qlop.model.desired.database_dump import DatabaseEngine, DesiredDump, LocalFolder, RemoteFolder
+from qlop.model.local_time import local_text
 from qlop.model.stored_dump import RestoreTest, StoredDump
 from qlop.ports import PortError
 from qlop.remote.guest_identity import check_guest
@@ -146,7 +147,7 @@ async def _do(step: Step, job: Job, folder: DumpFolder, report: Report) -> None:
                 databases=dump.databases,
                 recipients=(dump.test_recipient, dump.offline_recipient),
             )
-            async with _server(dump, guest) as server:
+            async with database_server(dump, guest) as server:
                 await take(request, server, folder)
         case RemoveExpired():
             await folder.remove_expired(dump.keep, dump.schedule.zone)
@@ -172,7 +173,7 @@ async def _test(job: Job, guest: ReachableGuest | str, folder: DumpFolder, repor
         else await _timed_test(job, guest, folder, dumps[-1], report)
     )
     if isinstance(test, str):
-        if dumps[-1].is_verified:
+        if dumps[-1].is_restorable:
             raise DumpError(f"The dump was not tested again: {test}")
         test = RestoreTest(at=folder.now(), guest=job.dump.test_on, problem=test)
     await folder.note_test(dumps[-1], test)
@@ -187,8 +188,10 @@ async def _timed_test(
     report(f"testing the dump in {job.dump.test_on}")
     began = time.monotonic()
     try:
-        async with _server(job.dump, guest) as server:
-            test = await _restorer(job, folder, dump, server, job.dump.test_on).test()
+        async with database_server(job.dump, guest) as server:
+            restorer = _restorer(job, folder, dump, server, job.dump.test_on)
+            await restorer.check_same_version()
+            test = await restorer.test()
     except (DumpError, PortError) as error:
         return str(error)
     return (
@@ -200,18 +203,17 @@ async def _restore(job: Job, step: Restore, folder: DumpFolder, report: Report) 
     request = step.request
     found = [one for one in (await folder.read()).dumps if one.began_at == request.began_at]
     if not found:
-        raise DumpError(f"There is no dump from {request.began_at}.")
+        at = local_text(request.began_at, job.dump.schedule.zone)
+        raise DumpError(f"There is no dump from {at}.")
     databases = {one.name: one for one in found[0].databases}
     if missing := [old for old, _ in request.databases if old not in databases]:
         raise DumpError(f"The dump has no database {missing[0]}.")
-    async with _server(job.dump, step.guest) as server:
+    async with database_server(job.dump, step.guest) as server:
         restorer = _restorer(job, folder, found[0], server, request.into)
-        if request.accounts:
-            report(f"restoring the accounts in {request.into}")
-            await restorer.restore_accounts()
-        for old, new in request.databases:
-            report(f"restoring {old} as {new} in {request.into}")
-            await restorer.restore(databases[old], new, replace=request.replace)
+        wanted = [(databases[old], new) for old, new in request.databases]
+        await restorer.restore(
+            wanted, replace=request.replace, accounts=request.accounts, report=report
+        )
 
 
 def _restorer(
@@ -227,7 +229,9 @@ def _restorer(
 
 
 @asynccontextmanager
-async def _server(dump: DesiredDump, guest: ReachableGuest) -> AsyncIterator[DatabaseServer]:
+async def database_server(
+    dump: DesiredDump, guest: ReachableGuest
+) -> AsyncIterator[DatabaseServer]:
     """Yield the database server of a guest, after a check of the guest's identity."""
     shell = SshGuestShell(guest.login)
     try:

@@ -1,7 +1,7 @@
 """The description of a dump in its folder: its contents, and the result of its test."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from qlop.model.desired.database_dump import DatabaseEngine
@@ -28,13 +28,19 @@ class StoredDatabase:
     file: StoredFile
     rows: Mapping[str, tuple[int, int]]
     properties: str
+    checksums: Mapping[str, str] = field(default_factory=dict)
+    """The checksum of each table whose exact contents in the dump are known."""
+    comment: str = ""
+    """The comment on a database of MariaDB. PostgreSQL has it in the dump."""
+    flaws: tuple[str, ...] = ()
+    """Why the dump is not an exact copy of the database at one time, each with its remedy."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RestoreTest:
     """The result of the last test of a dump.
 
-    ``problem`` is empty if all databases were restored, with all rows.
+    ``problem`` is empty if the dump has no flaw, and all databases were restored unchanged.
     """
 
     at: datetime
@@ -42,6 +48,8 @@ class RestoreTest:
     problem: str = ""
     took: timedelta | None = None
     """How long a successful test took. None in the dumps of older versions."""
+    only_flaws: bool = False
+    """Whether all databases were restored, and ``problem`` only names the flaws of the dump."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,6 +72,16 @@ class StoredDump:
     def is_verified(self) -> bool:
         """Return whether the dump was restored in a test. Only then it counts as a backup."""
         return self.test is not None and not self.test.problem
+
+    @property
+    def is_restorable(self) -> bool:
+        """Return whether the dump was restored in a test, even if it has flaws."""
+        return self.is_verified or (self.test is not None and self.test.only_flaws)
+
+    @property
+    def flaws(self) -> tuple[str, ...]:
+        """Return the flaws of all databases. A dump with a flaw is never verified."""
+        return tuple(flaw for one in self.databases for flaw in one.flaws)
 
     @property
     def size(self) -> int:

@@ -132,9 +132,13 @@ class _SshProcess(GuestProcess):
         return True
 
     @override
-    async def wait(self) -> CommandResult:
+    def end_input(self) -> None:
         with contextlib.suppress(OSError):  # The command has closed its input.
             self._process.stdin.write_eof()
+
+    @override
+    async def wait(self) -> CommandResult:
+        self.end_input()
         while await self.read():
             pass
         errors = (await self._errors).decode(errors="replace")

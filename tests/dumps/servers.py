@@ -26,7 +26,7 @@ LOG_SIZE = "--innodb-log-file-size=8M"
 
 READ_ONLY = {
     "postgresql": f'GRANT pg_read_all_data TO "{USER}"',
-    "mariadb": f"GRANT SELECT, SHOW VIEW, TRIGGER, EVENT ON *.* TO '{USER}'@localhost",
+    "mariadb": f"GRANT SELECT, SHOW VIEW, TRIGGER, EVENT, EXECUTE ON *.* TO '{USER}'@localhost",
 }
 """What the account needs where databases are dumped."""
 ALL = {

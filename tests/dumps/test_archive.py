@@ -103,6 +103,17 @@ def test_dump_that_fails_leaves_nothing(folder: DumpFolder, tmp_path: Path) -> N
     assert [*(tmp_path / "hospital/lis").iterdir()] == []
 
 
+def test_files_of_other_programs_are_ignored(folder: DumpFolder, tmp_path: Path) -> None:
+    add(folder, dump(0))
+    (tmp_path / "hospital/lis/Thumbs.db").touch()
+    (tmp_path / "hospital/lis/@eaDir").mkdir()
+    (tmp_path / "hospital/lis/loop").symlink_to("loop")
+
+    archive = asyncio.run(folder.read())
+
+    assert (archive.dumps, archive.problems) == ((dump(0),), ())
+
+
 def damaged(path: Path) -> None:
     (path / "dump.json").write_text("{")
 
@@ -165,6 +176,7 @@ def test_expired_dumps_are_removed(folder: DumpFolder) -> None:
 
 
 BAD = RestoreTest(at=NOW, guest="lis-test", problem="a row is missing")
+FLAWED = RestoreTest(at=NOW, guest="lis-test", problem="not consistent", only_flaws=True)
 
 
 @pytest.mark.parametrize(
@@ -177,6 +189,8 @@ BAD = RestoreTest(at=NOW, guest="lis-test", problem="a row is missing")
                      {0, 1, 2, 3}, id="dumps-without-a-test-push-out-no-good-ones"),
         pytest.param([dump(2, None), dump(1, None), dump(0, None)], Retention(last=2), {0, 1},
                      id="without-any-good-one-the-rules-apply"),
+        pytest.param([dump(3), dump(2, FLAWED), dump(1, FLAWED), dump(0, BAD)], Retention(last=1),
+                     {0, 1, 3}, id="a-worse-dump-pushes-out-no-better-one"),
     ],
 )  # fmt: skip
 def test_retention(dumps: list[StoredDump], keep: Retention, days: set[int]) -> None:

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from qlop.dumps.database_server import DatabaseServer
+from qlop.dumps.database_server import DatabaseServer, Purpose
 from qlop.dumps.failure import DumpError
-from qlop.dumps.restore import TEST_COMMENT, TEST_DATABASE
+from qlop.dumps.restore import TEST_COMMENT
 from qlop.model.stored_dump import RestoreTest, StoredDump
 from qlop.ports import PortError
 from tests.dumps import servers, site
@@ -117,11 +117,10 @@ def test_restored_data_is_that_of_the_dump(pair: Pair, tmp_path: Path) -> None:
     expected = source.sql(CONTENT[source.engine], "lis")
     database = dump.databases[0]
 
-    def restore(**options: bool) -> None:
-        given = {"replace": False, **options}
+    def restore(*, replace: bool = False) -> None:
         pair.test.using(
             lambda server: restorer(tmp_path, chosen, server, OFFLINE_KEY).restore(
-                database, "lis2", **given
+                [(database, "lis2")], replace=replace
             )
         )
 
@@ -166,7 +165,7 @@ def test_damaged_dump_is_not_verified(
     assert (
         "No such file" if damage is Path.unlink else "can't be decrypted: the encrypted data"
     ) in problem
-    assert TEST_DATABASE not in names(pair.test.server)
+    assert TEST_COMMENT not in pair.test.using(lambda server: server.comments()).values()
 
 
 @pytest.mark.parametrize("damage", [cut_off, change_a_byte, Path.unlink])
@@ -184,7 +183,7 @@ def test_damaged_dump_does_not_replace_a_database(
         with pytest.raises((DumpError, PortError)):
             pair.test.using(
                 lambda server: restorer(root, verified, server).restore(
-                    dump.databases[0], "live", replace=True
+                    [(dump.databases[0], "live")], replace=True
                 )
             )
         assert "live" in names(pair.test.server)
@@ -205,17 +204,54 @@ def test_failed_replacement_says_that_the_old_database_is_deleted(
     pair: Pair, taken: tuple[Path, StoredDump]
 ) -> None:
     root, dump = taken
-    database = replace(dump.databases[0], rows={"another": (1, 1)})
+    unknown = re.sub(r"C\.UTF-8|latin1|utf8mb4", "unknown", dump.databases[0].properties)
+    wanted = [(replace(dump.databases[0], properties=unknown), "live")]
     verified = replace(dump, test=RestoreTest(at=dump.ended_at, guest="lis-test"))
     pair.test.server.sql("CREATE DATABASE live")
 
-    with pytest.raises(DumpError, match=r"live was deleted, but .* table another is missing"):
+    with pytest.raises(DumpError, match=r"live was deleted, but .* ERROR.*unknown"):
         pair.test.using(
-            lambda server: restorer(root, verified, server).restore(database, "live", replace=True)
+            lambda server: restorer(root, verified, server).restore(wanted, replace=True)
         )
 
 
-def test_dump_needs_a_server_of_the_same_major_version(
+def test_restored_database_that_differs_is_reported_and_kept(
+    pair: Pair, taken: tuple[Path, StoredDump]
+) -> None:
+    root, dump = taken
+    wanted = [(replace(dump.databases[0], rows={"another": (1, 1)}), "differs")]
+
+    with pytest.raises(DumpError, match=r"was restored, but differs .* table another is missing"):
+        pair.test.using(lambda server: restorer(root, dump, server).restore(wanted))
+
+    assert int(pair.test.server.sql("SELECT count(*) FROM names", "differs")) > 0
+
+
+def test_dump_of_an_earlier_version_is_verified_and_restored_on_a_newer_server(pair: Pair) -> None:
+    stored, test = Path(__file__).parent / "written_by_0_2", pair.test.server
+    root, key = stored / test.engine, (stored / "key").read_text()
+    (dump,) = dumps_in(root)
+    wanted = [(dump.databases[0], "archived")]
+
+    async def restore(server: DatabaseServer) -> None:
+        def from_version(version: str) -> StoredDump:
+            return replace(dump, server_version=version, test=passed)
+
+        passed = None
+        passed = await restorer(root, from_version(await server.version()), server, key).test()
+        assert passed.problem == ""
+        with pytest.raises(DumpError, match=r"version 99\.1\. Use this version or a newer one"):
+            await restorer(root, from_version("99.1"), server, key).restore(wanted)
+        await server.create("archived", properties=dump.databases[0].properties, comment="")
+        older = restorer(root, from_version("9.6"), server, key)
+        await older.restore(wanted, accounts=True, replace=True)
+
+    pair.test.using(restore)
+
+    assert test.sql("SELECT name FROM names ORDER BY 1", "archived") == "Ani\nBudi"
+
+
+def test_test_needs_a_server_of_the_same_major_version(
     pair: Pair, taken: tuple[Path, StoredDump]
 ) -> None:
     root, dump = taken
@@ -231,25 +267,27 @@ def test_wrong_key_is_reported(pair: Pair, taken: tuple[Path, StoredDump]) -> No
     assert pair.verify(root, dump, site.OTHER_KEY).endswith("no matching keys found.")
 
 
-def test_only_the_database_of_an_interrupted_test_is_removed(
+def test_only_what_an_interrupted_test_has_left_is_removed(
     pair: Pair, taken: tuple[Path, StoredDump]
 ) -> None:
     root, dump = taken
-    properties = dump.databases[0].properties
+    test, properties = pair.test.server, dump.databases[0].properties
+    script, accounts = {
+        "postgresql": ("CREATE ROLE left_over;", "SELECT rolname FROM pg_roles"),
+        "mariadb": ("CREATE USER IF NOT EXISTS `left_over`@`%`;", "SELECT user FROM mysql.user"),
+    }[test.engine]
 
-    def create(comment: str) -> None:
-        pair.test.using(
-            lambda server: server.create(TEST_DATABASE, properties=properties, comment=comment)
-        )
+    async def interrupted(server: DatabaseServer) -> None:
+        await server.create("left_over", properties=properties, comment=TEST_COMMENT)
+        await server.create("qlop_restore_test_1", properties=properties, comment="of a colleague")
+        await server.create_accounts(script, Purpose.TEST)
 
-    create(TEST_COMMENT)
+    before = {*names(test), "qlop_restore_test_1"}, test.sql(accounts)
+    pair.test.using(interrupted)
+    assert "left_over" in test.sql(accounts)
+
     assert pair.verify(root, dump) == ""
-    assert TEST_DATABASE not in names(pair.test.server)
-
-    create("of a colleague")
-    assert "that is not from qlop" in pair.verify(root, dump)
-    assert TEST_DATABASE in names(pair.test.server)
-    pair.test.server.sql(f"DROP DATABASE {TEST_DATABASE}")
+    assert ({*names(test)}, test.sql(accounts)) == before
 
 
 def names(server: Server) -> list[str]:
@@ -332,8 +370,8 @@ def test_accounts_are_restored_and_the_account_of_qlop_keeps_its_privileges(
     dump = pair.take(tmp_path, "lis")
 
     async def restore(server: DatabaseServer) -> None:
-        await restorer(tmp_path, dump, server).restore_accounts()
-        await restorer(tmp_path, dump, server).restore(dump.databases[0], "lis3", replace=False)
+        wanted = [(dump.databases[0], "lis3")]
+        await restorer(tmp_path, dump, server).restore(wanted, accounts=True)
 
     pair.test.using(restore)
 

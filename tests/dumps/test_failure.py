@@ -24,7 +24,13 @@ PATIENT = "3404011212990001"
         ),
         (
             f'ERROR:  invalid input syntax for type integer: "{PATIENT}x"\nLINE 1: {PATIENT}\n',
-            "",
+            "ERROR:  invalid input syntax for type integer: …",
+        ),
+        (f'ERROR:  syntax error at or near "{PATIENT}"', "ERROR:  syntax error"),
+        (f'ERROR:  invalid input value for enum a.b: "{PATIENT}\nx"', "for enum a.b: …"),
+        (
+            'ERROR:  invalid locale name: "id_ID.UTF-8"',
+            'ERROR:  invalid locale name: "id_ID.UTF-8"',
         ),
         (
             (

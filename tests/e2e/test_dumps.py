@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -141,6 +142,9 @@ def test_dumps_are_taken_verified_shown_and_restored(guide: Guide, hospital: Hos
         shown = place.qlop("dumps", "lis")
         assert shown.returncode == 0, shown.stderr
         assert "verified in lis-test" in shown.stdout
+
+        checked = " ".join(place.qlop("doctor").stdout.split())
+        assert re.search(r"Dump lis: lis-db has postgresql (\S+), and lis-test has \1\.", checked)
 
         names = {"--into simrs-db": "--into lis-test", "simrs-db": "lis", "simrs": "lis"}
         shell = Shell(directory=place.home, environment=place.environment, replace=names)

@@ -1,14 +1,30 @@
 """The reports about dumps, as text and as JSON."""
 
 import json
+from dataclasses import replace
 
 from qlop.render.formats import line
 from qlop.render.recovery import dumps
+from tests.dumps.test_archive import FLAWED, dump
 from tests.render import golden, worlds
 
 
 def test_dumps_are_listed_with_what_is_wrong() -> None:
     golden.check("dumps.txt", line.plain(dumps.dumps_lines(worlds.DUMPS, worlds.NOW)))
+
+
+def test_dump_with_flaws_is_not_shown_as_good() -> None:
+    database = replace(dump(0).databases[0], flaws=("Table a changed.", "Column b is rounded."))
+    status = replace(worlds.DUMPS[0], dumps=(replace(dump(0, FLAWED), databases=(database,)),))
+
+    text = line.plain(dumps.dumps_lines([status], worlds.NOW))
+    (document,) = json.loads(json.dumps(dumps.dumps_document([status])))
+
+    assert "no verified dump" in text
+    assert "not verified, but restorable: Table a changed." in text
+    assert "Column b is rounded." in text
+    assert document["verified_at"] is None
+    assert [(one["verified"], one["restorable"]) for one in document["dumps"]] == [(False, True)]
 
 
 def test_without_manifests_the_list_says_so() -> None:

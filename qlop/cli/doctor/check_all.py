@@ -6,6 +6,7 @@ import contextlib
 from qlop.cli.doctor import (
     cluster,
     connection,
+    dumps,
     firewall,
     fleet,
     guest_agents,
@@ -110,8 +111,12 @@ async def _cluster_areas(
         privileges = await _privilege_results(api, settings, connected, manifests)
         rules = await firewall.check(api, settings, manifests.desired)
         agents: list[CheckResult] = []
+        servers: list[CheckResult] = []
         if manifests.desired is not None:
-            agents = await guest_agents.check(api, manifests.desired, observed)
+            agents, servers = await asyncio.gather(
+                guest_agents.check(api, manifests.desired, observed),
+                dumps.check(api, settings, manifests.desired, observed),
+            )
     areas = [
         CheckedArea(
             name="the cluster",
@@ -126,6 +131,8 @@ async def _cluster_areas(
         areas.append(CheckedArea(name="the firewall", results=tuple(rules)))
     if agents:
         areas.append(CheckedArea(name="guest agents", results=tuple(agents)))
+    if servers:
+        areas.append(CheckedArea(name="database dumps", results=tuple(servers)))
     return areas, observed
 
 

@@ -19,7 +19,7 @@ class Due(Enum):
     NOTHING = auto()
     TAKE = auto()
     TEST = auto()
-    """The newest dump is not verified."""
+    """The newest dump has not been restored in a test."""
 
 
 def due(dump: DesiredDump, dumps: Sequence[StoredDump], now: datetime) -> Due:
@@ -27,7 +27,7 @@ def due(dump: DesiredDump, dumps: Sequence[StoredDump], now: datetime) -> Due:
     scheduled = schedule_times.last_due(dump.schedule, now)
     if scheduled is not None and (not dumps or dumps[-1].began_at < scheduled):
         return Due.TAKE
-    return Due.TEST if dumps and not dumps[-1].is_verified else Due.NOTHING
+    return Due.TEST if dumps and not dumps[-1].is_restorable else Due.NOTHING
 
 
 def pause_after(failures: int) -> timedelta:

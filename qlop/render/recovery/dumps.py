@@ -26,6 +26,8 @@ def dumps_lines(dumps: Sequence[DumpStatus], now: datetime) -> list[Line]:
         )
         lines += [line("  ", problem)] if problem.text else []
         lines += [line("  ", Span(remark, Tone.WARN)) for remark in status.remarks]
+        flaws = status.dumps[-1].flaws if status.dumps else ()
+        lines += [line("  ", Span(flaw, Tone.BAD)) for flaw in flaws if flaw not in problem.text]
         lines += table([_row(one, status.zone) for one in reversed(status.dumps)], indent="  ")
         lines.append(line())
     return lines[:-1] or [
@@ -58,6 +60,8 @@ def _problem(status: DumpStatus) -> Span:
 def _row(dump: StoredDump, zone: str) -> tuple[Span, ...]:
     if dump.test is None:
         result = Span("not verified yet", Tone.WARN)
+    elif dump.test.only_flaws:
+        result = Span(f"not verified, but restorable: {dump.flaws[0]}", Tone.BAD)
     elif dump.test.problem:
         result = Span(f"not verified: {dump.test.problem}", Tone.BAD)
     else:
@@ -101,7 +105,11 @@ def _dump_document(dump: StoredDump) -> Document:
         "size_bytes": dump.size,
         "rows": dump.row_count,
         "databases": [one.name for one in dump.databases],
+        "tables": sum(len(one.rows) for one in dump.databases),
+        "tables_with_checksum": sum(len(one.checksums) for one in dump.databases),
         "verified": dump.is_verified,
+        "restorable": dump.is_restorable,
+        "flaws": [*dump.flaws],
         "test": json_value(dump.test),
     }
 

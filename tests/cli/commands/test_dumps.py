@@ -90,7 +90,9 @@ def restored(home: Path, *arguments: str) -> RestoreRequest | None:
     return request
 
 
-def test_newest_verified_dump_is_restored(tmp_path: Path) -> None:
+def test_newest_verified_dump_is_restored(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     expected = RestoreRequest(
         dump="old-lis",
         began_at=NOW - timedelta(hours=53),
@@ -99,11 +101,20 @@ def test_newest_verified_dump_is_restored(tmp_path: Path) -> None:
     )
 
     assert restored(tmp_path, "old-lis", "--confirm", "db") == expected
+    assert (
+        "A newer dump exists, but it is not verified. To use it: --at " in capsys.readouterr().err
+    )
 
 
 @pytest.mark.parametrize(
     ("at", "hours_ago"),
-    [("2026-03-01 10:00", 5), ("2026-03-01 09:59", 29), ("2026-02-28T10:00", 29)],
+    [
+        ("2026-03-01 10:00", 5),
+        ("2026-03-01 09:59", 29),
+        ("2026-02-28T10:00", 29),
+        ("2026-03-01 10:00:00 WIB", 5),
+        ("2026-03-01T03:00Z", 5),
+    ],
 )
 def test_time_is_that_of_the_site(tmp_path: Path, at: str, hours_ago: int) -> None:
     request = restored(tmp_path, "lis", "--at", at, "--confirm", "db")
@@ -116,7 +127,7 @@ def test_before_the_first_dump_nothing_can_be_restored(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert restored(tmp_path, "lis", "--at", "2026-01-01 00:00", "--confirm", "db") is None
-    assert "There is no dump from 2026-01-01 00:00 WIB or before." in capsys.readouterr().err
+    assert "There is no dump from 2026-01-01 00:00:00 WIB or before." in capsys.readouterr().err
 
 
 def test_nothing_is_restored_without_the_name_of_the_guest(

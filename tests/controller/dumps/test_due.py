@@ -12,7 +12,7 @@ from qlop.model.desired.schedule import parse_schedule
 from qlop.model.finding import Origin
 from qlop.model.ids import GuestName
 from qlop.model.stored_dump import RestoreTest, StoredDump
-from tests.dumps.test_archive import dump
+from tests.dumps.test_archive import FLAWED, dump
 
 NIGHTLY = DesiredDump(
     name="lis",
@@ -47,6 +47,8 @@ def taken(at: datetime, problem: str | None = "") -> StoredDump:
         pytest.param([taken(SCHEDULED)], 1, Due.NOTHING, id="only-once"),
         pytest.param([taken(SCHEDULED, None)], 1, Due.TEST, id="not-tested-yet"),
         pytest.param([taken(SCHEDULED, "guest is off")], 1, Due.TEST, id="the-test-failed"),
+        pytest.param([replace(taken(SCHEDULED), test=FLAWED)], 1, Due.NOTHING,
+                     id="another-test-mends-no-flaw"),
         pytest.param([taken(SCHEDULED - timedelta(days=1), "x")], 0, Due.TAKE,
                      id="a-new-dump-comes-before-an-old-test"),
     ],

@@ -13,16 +13,16 @@ from qlop.cli.support.recovery import dump_tasks
 from qlop.cli.support.terminal import CommandError
 from qlop.model.dump_status import RestoreRequest
 from qlop.model.ids import GuestName
-from qlop.model.local_time import local_text
+from qlop.model.local_time import local_text, parse_typed
 from qlop.render.formats.json_value import Plain, texts_in
 from qlop.render.formats.line import Span, Tone, line
 
 Name = Annotated[str, typer.Argument(help="Name of a DatabaseDump.")]
 At = Annotated[
-    datetime | None,
+    str | None,
     typer.Option(
         "--at",
-        formats=["%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M"],
+        metavar="TIME",
         help="Use the newest dump of this minute or before, in the time zone of the site."
         " [default: the newest verified one]",
         show_default=False,
@@ -41,7 +41,8 @@ Replace = Annotated[
     bool,
     typer.Option(
         "--replace",
-        help="Delete databases that exist under these names, with their data. Needs a verified dump.",
+        help="Delete databases that exist under these names, with their data. Needs a dump"
+        " that was restored in a test.",
     ),
 ]
 Accounts = Annotated[
@@ -83,25 +84,42 @@ def restore_dump(
         raise typer.BadParameter("--as needs --database")
     socket = options.socket_of(config, overrides)
     dumps, zone = dump_tasks.dumps_of(name, socket)
-    chosen = _chosen(dumps, None if at is None else at.replace(tzinfo=zone))
+    chosen = _chosen(dumps, None if at is None else _time(at, zone), zone)
     names = [database] if database is not None else texts_in(chosen.get("databases"))
     request = RestoreRequest(
         dump=name,
-        began_at=datetime.fromisoformat(str(chosen["began_at"])),
+        began_at=_began_at(chosen),
         into=GuestName(into),
         databases=tuple((one, new_name or one) for one in names),
         replace=replace,
         accounts=accounts,
     )
-    _show(request, zone, is_verified=bool(chosen.get("verified")))
+    _show(request, zone, chosen)
+    if at is None and chosen is not dumps[-1]:
+        newest = local_text(_began_at(dumps[-1]), zone.key)
+        _warn(f'A newer dump exists, but it is not verified. To use it: --at "{newest}"')
     _confirm(request, confirm)
     dump_tasks.do(request, socket)
     text = f": {', '.join(new for _, new in request.databases)} in {into}, with all rows"
+    text += " of this dump, which has flaws" if chosen.get("flaws") else ""
     terminal.show([line(Span("restored", Tone.GOOD), text)])
     return options.CONVERGED
 
 
-def _chosen(dumps: Sequence[Mapping[str, Plain]], at: datetime | None) -> Mapping[str, Plain]:
+def _time(text: str, zone: ZoneInfo) -> datetime:
+    try:
+        return parse_typed(text, lambda: zone)
+    except ValueError as error:
+        raise typer.BadParameter(f"--at {text}: {error}") from None
+
+
+def _began_at(dump: Mapping[str, Plain]) -> datetime:
+    return datetime.fromisoformat(str(dump["began_at"]))
+
+
+def _chosen(
+    dumps: Sequence[Mapping[str, Plain]], at: datetime | None, zone: ZoneInfo
+) -> Mapping[str, Plain]:
     """Return the newest verified dump, or the newest one of the minute ``at`` or before.
 
     Raises:
@@ -109,24 +127,28 @@ def _chosen(dumps: Sequence[Mapping[str, Plain]], at: datetime | None) -> Mappin
     """
     if at is None:
         good = [one for one in dumps if one.get("verified")]
-        return (good or dumps)[-1]
-    end = at + timedelta(minutes=1)
-    older = [one for one in dumps if datetime.fromisoformat(str(one["began_at"])) < end]
+        return (good or [one for one in dumps if one.get("restorable")] or dumps)[-1]
+    end = at + (timedelta(seconds=1) if at.second else timedelta(minutes=1))
+    older = [one for one in dumps if _began_at(one) < end]
     if not older:
-        raise CommandError(f"There is no dump from {at:%Y-%m-%d %H:%M %Z} or before.")
+        raise CommandError(f"There is no dump from {local_text(at, zone.key)} or before.")
     return older[-1]
 
 
-def _show(request: RestoreRequest, zone: ZoneInfo, *, is_verified: bool) -> None:
+def _show(request: RestoreRequest, zone: ZoneInfo, dump: Mapping[str, Plain]) -> None:
     """Show what will be restored."""
     when = Span(local_text(request.began_at, zone.key), Tone.STRONG)
     terminal.show_on_stderr([line("Dump from ", when, f", into guest {request.into}:")])
     for old, new in request.databases:
         terminal.show_on_stderr([line(f"  {old}" if old == new else f"  {old} as {new}")])
-    if not is_verified:
-        terminal.show_on_stderr(
-            [line(Span("This dump is not verified. It may be incomplete.", Tone.WARN))]
-        )
+    if not dump.get("verified"):
+        _warn("This dump is not verified. It may be incomplete.")
+    for flaw in texts_in(dump.get("flaws")):
+        _warn(flaw)
+
+
+def _warn(text: str) -> None:
+    terminal.show_on_stderr([line(Span(text, Tone.WARN))])
 
 
 def _confirm(request: RestoreRequest, given: str | None) -> None:

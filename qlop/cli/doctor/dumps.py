@@ -1,0 +1,68 @@
+"""Check that qlop supports the database servers that it dumps, and those that test the dumps."""
+
+import asyncio
+
+from qlop.controller.dumps import reachable_guest
+from qlop.dumps.failure import DumpError
+from qlop.dumps.restore import major_version
+from qlop.dumps.worker import database_server
+from qlop.model.check_result import CheckResult, failure, passed, skipped
+from qlop.model.desired.database_dump import DesiredDump
+from qlop.model.desired.state import Desired
+from qlop.model.guest.guest import Power
+from qlop.model.history.records import History
+from qlop.model.ids import GuestName
+from qlop.model.observed.state import Observed
+from qlop.planner.ownership import ownership
+from qlop.ports import PortError, PveApi
+from qlop.settings.settings import Settings
+
+TIMEOUT_S = 15.0
+_GUIDE = "See docs/dumps.md, 'Set it up'."
+
+
+async def check(
+    api: PveApi, settings: Settings, desired: Desired, observed: Observed
+) -> list[CheckResult]:
+    """Return the results for each DatabaseDump."""
+    if not desired.dumps:
+        return []
+    ssh = settings.guest_ssh
+    if ssh is None or settings.dumps is None:
+        return [failure("The settings guest_ssh and dumps are missing: no dump is taken.", _GUIDE)]
+    owned = ownership.identify(desired.cluster.name, observed, History()).owned
+
+    async def version(dump: DesiredDump, name: GuestName) -> str | CheckResult:
+        """Return the version of the server in a guest, or the problem."""
+        want, about = desired.guests.get(name), f"Dump {dump.name}, guest {name}"
+        guest = None if want is None else owned.get((want.service, want.index))
+        if want is None or guest is None or guest.power is not Power.RUNNING:
+            return skipped(f"{about}: the guest is not running, so its server is not checked.")
+        reached = await reachable_guest.reach(api, ssh, want, guest)
+        if isinstance(reached, str):
+            return failure(f"{about}: {reached}", _GUIDE)
+        try:
+            async with asyncio.timeout(TIMEOUT_S), database_server(dump, reached) as server:
+                return await server.version()
+        except (DumpError, PortError) as error:
+            return failure(f"{about}: {error}", _GUIDE)
+        except TimeoutError:
+            return failure(f"{about}: the server does not answer in {TIMEOUT_S:.0f} s.", _GUIDE)
+
+    async def results(dump: DesiredDump) -> list[CheckResult]:
+        source, test = await asyncio.gather(version(dump, dump.guest), version(dump, dump.test_on))
+        if isinstance(source, str) and isinstance(test, str):
+            return [_compared(dump, source, test)]
+        return [one for one in (source, test) if not isinstance(one, str)]
+
+    return [one for found in await asyncio.gather(*map(results, desired.dumps)) for one in found]
+
+
+def _compared(dump: DesiredDump, source: str, test: str) -> CheckResult:
+    text = (
+        f"Dump {dump.name}: {dump.guest} has {dump.engine.value} {source},"
+        f" and {dump.test_on} has {test}."
+    )
+    if major_version(dump.engine, source) == major_version(dump.engine, test):
+        return passed(text)
+    return failure(text, f"Install the same major version in {dump.test_on}.")

@@ -1,0 +1,1 @@
+"""Schemas with every feature that makes a restore hard, in real servers."""
