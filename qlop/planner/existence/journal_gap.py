@@ -20,7 +20,7 @@ from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import ObservedTask
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.plan.verdict import Held, Hold, held_in
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.existence import deleted_guests, unrecorded_creation
 
@@ -40,7 +40,10 @@ def hold(builder: PlanBuilder) -> None:
     waiting = builder.first_actions(
         lambda planned: traits_of(planned.action).is_final and not _is_ordered(builder, planned)
     )
-    evidence = _evidence(builder, is_needed=bool(waiting))
+    # The backups under a fixed VMID may be those of the very guest that seems to be new.
+    holds = (held_in(found.verdict) for found in builder.verdicts.values())
+    lacks_vmid = any(held is not None and held.reason is Hold.NO_FREE_VMID for held in holds)
+    evidence = _evidence(builder, is_needed=bool(waiting) or lacks_vmid)
     if not evidence or _is_confirmed(builder, waiting):
         return
     held = _held(evidence)
