@@ -41,6 +41,8 @@ class BackupStatus:
     """The median size of the backups before. 0 if there are too few."""
     left_out: tuple[str, ...] = ()
     """Disks of the guest that are in no backup."""
+    needs_root: tuple[str, ...] = ()
+    """Why only root can restore the guest. Empty if qlop can."""
     data_loss_max: timedelta | None = None
     is_guest_missing: bool = False
     needs_qlop: bool = False

@@ -36,7 +36,7 @@ from qlop.planner.placement import choose_node, find_template
 from qlop.planner.preconditions import availability
 from qlop.planner.replacement import handover, predecessor, replace_guest
 from qlop.planner.restore import swap, undo
-from qlop.planner.rollback import rollback_snapshot, trial
+from qlop.planner.rollback import replication_base, rollback_snapshot, trial
 from qlop.planner.software import run_trial
 
 
@@ -148,7 +148,8 @@ def _changes(
     if not steps:
         steps += rollback_snapshot.cleanup(builder, want, guest, have)
     if not steps and not holds:
-        taken = snapshots.plan_snapshots(want, guest, have)
+        needed = replication_base.needed(builder, want, guest)
+        taken = snapshots.plan_snapshots(want, guest, have, needed)
         steps += taken.steps
         holds += [taken.held] if taken.held is not None else []
     return Proposal(

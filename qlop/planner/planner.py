@@ -33,7 +33,7 @@ from qlop.planner.access import first_start, plan_access
 from qlop.planner.adoption import adopt_guest, claim, cluster_rename, hint, release, renaming
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
-from qlop.planner.copies import plan_copies
+from qlop.planner.copies import plan_copies, restore_warnings
 from qlop.planner.creation import create_guest
 from qlop.planner.drain import move_order, plan_moves, progress
 from qlop.planner.existence import journal_gap, last_seen, unreadable_guest
@@ -103,6 +103,7 @@ def plan(source: PlanInput) -> Plan:
     move_order.hold_later_moves(builder, moves)
     drains, balance = progress.drains(builder, moves), rebalance.plan_move(builder)
     balancers.plan_servers(builder)
+    restore_warnings.warn(builder)
     software.set_verdicts()
     guest_files.set_verdicts(builder, differing_files)
     duties.hold_unprotected(builder)

@@ -115,14 +115,15 @@ def _recreate(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
 def _restore(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     """``restore web`` restores a missing guest from its newest backup.
 
-    ``restore web=BACKUP`` replaces an existing guest by a backup.
+    ``restore web=BACKUP`` replaces an existing guest by a backup. ``@STORAGE`` may follow.
     """
+    what, _, storage = what.partition("@")
     name, _, volume = what.partition("=")
     want = restore_orders.wanted_guest(seen, GuestName(name))
     if volume:
-        return [restore_orders.replace_by_backup(sign(), seen, want, volume, "")]
+        return [restore_orders.replace_by_backup(sign(), seen, want, volume, storage)]
     newest = restore_orders.choose(seen, want).backup
-    return [restore_orders.restore_missing(sign(), seen, want, newest.volume, "")]
+    return [restore_orders.restore_missing(sign(), seen, want, newest.volume, storage)]
 
 
 def _test_copy(sign: Sign, what: str, seen: CycleResult) -> list[Order]:

@@ -13,12 +13,13 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.local_time import local_text
 from qlop.model.observed.archive import Archive
 from qlop.model.observed.reading import Known
-from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.units import rounded_size
 from qlop.planner.builder import schedule_times
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
+from qlop.planner.creation import root_restore
 from qlop.planner.facets import backup_jobs
 from qlop.planner.lost_answers import SKEW
 from qlop.planner.removal.backup_check import is_in_backups
@@ -46,6 +47,13 @@ def backups(source: PlanInput, plan: Plan) -> tuple[BackupStatus, ...]:
     builder = PlanBuilder(source)
     found = (_status(builder, plan, want) for _, want in sorted(source.desired.guests.items()))
     return tuple(filter(None, found))
+
+
+def _needs_root(source: PlanInput, guest: ObservedGuest) -> tuple[str, ...]:
+    if not isinstance(guest.config, Known):
+        return ()
+    content = BackupContent(kind=guest.kind, config=guest.config.value)
+    return tuple(root_restore.reasons(content, lambda: source.observed.token_rights))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -87,6 +95,7 @@ def _status(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> BackupStatu
         left_out=tuple(_left_out(guest)) if guest is not None else (),
         data_loss_max=policy.data_loss_max if policy is not None else None,
         is_guest_missing=is_missing,
+        needs_root=_needs_root(source, guest) if guest is not None else (),
         needs_qlop=guest is not None
         and backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid),
     )

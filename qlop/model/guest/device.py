@@ -60,10 +60,10 @@ def new_disk_text(storage: str, size_bytes: int, properties: Properties) -> str:
     """Return the property string of a disk for which PVE allocates a new volume.
 
     The size is a number of GiB, which may have a fraction (``NEW_DISK_RE`` in qemu-server's
-    ``PVE/QemuServer/Drive.pm``).
+    ``PVE/QemuServer/Drive.pm``). Ten digits are exact for MiB, to which PVE may round down.
     """
     gib = size_bytes / GIB
-    amount = str(int(gib)) if gib == int(gib) else f"{gib:.6f}".rstrip("0")
+    amount = str(int(gib)) if gib == int(gib) else f"{gib:.10f}".rstrip("0")
     tail = render_properties(properties)
     return f"{storage}:{amount},{tail}" if tail else f"{storage}:{amount}"
 

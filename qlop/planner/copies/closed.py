@@ -44,7 +44,7 @@ def closed_nic(kind: GuestKind, nic: Nic, mac: str, bridge: str) -> str:
 
 def closing(kind: GuestKind, vmid: VmId, have: GuestConfig, bridge: str) -> Closing:
     """Return the write that still separates a copy from everything else, before it may start."""
-    if keys := sorted(key for key, value in have.options.items() if _needs_root(key, value)):
+    if keys := for_root(have):
         tool = "qm" if kind is GuestKind.VM else "pct"
         return Closing(
             refusal=f"the backup contains {', '.join(keys)}, which only root can remove",
@@ -67,10 +67,13 @@ def uses_node(key: str, value: OptionValue) -> bool:
     return is_node_port or key in _ROOT_ONLY or _DEVICES.fullmatch(key) is not None
 
 
+def for_root(have: GuestConfig) -> list[str]:
+    """Return the options that a copy must lose, and that a token can't delete."""
+    return sorted(key for key, value in have.options.items() if _needs_root(key, value))
+
+
 def _needs_root(key: str, value: OptionValue) -> bool:
-    """Return whether a copy must lose an option, and a token can't delete it."""
-    is_mapped = base_of(key) in {"hostpci", "usb", "virtiofs"}
-    if is_mapped:
+    if base_of(key) in {"hostpci", "usb", "virtiofs"}:
         return root_restore.is_raw_device(key, value)
     return bool(value) and uses_node(key, value)
 

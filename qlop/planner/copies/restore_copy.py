@@ -13,7 +13,7 @@ from qlop.model.history.restore_tests import EXPECTS_BACKUP, EXPECTS_RUN, EXPECT
 from qlop.model.ids import NodeName, VmId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.reading import Known, Unknown
-from qlop.model.observed.state import BackupContent, ObservedGuest
+from qlop.model.observed.state import BackupContent, Observed, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
@@ -133,17 +133,25 @@ def _capacity_hold(
             remedy="Write backups to a shared storage.",
         )
     observed = builder.source.observed
-    storage = storage_on(observed, network.storage, runner.node)
-    kind = "images" if content.kind is GuestKind.VM else "rootdir"
-    if storage is not None and kind not in storage.content:
-        return Held(
-            reason=Hold.NO_STORAGE,
-            message=f"Storage {network.storage} (testNetwork.storage) does not allow {kind}.",
-            remedy=f"Add the content type {kind} to it in PVE, or choose another storage.",
-        )
+    if held := content_hold(observed, network, content.kind):
+        return held
     layout = restored_disks.layout(content, network.storage)
     needed = restored_disks.bytes_needed(observed, layout, runner.node)
     return room_hold(builder, runner.node, network, sum(needed.values()), _memory(content))
+
+
+def content_hold(observed: Observed, network: TestNetwork, kind: GuestKind) -> Held | None:
+    """Return the hold if the storage for copies does not allow this kind of guest, else None."""
+    runner = observed.guests.get(network.runner)
+    storage = storage_on(observed, network.storage, runner.node) if runner is not None else None
+    content = "images" if kind is GuestKind.VM else "rootdir"
+    if storage is None or content in storage.content:
+        return None
+    return Held(
+        reason=Hold.NO_STORAGE,
+        message=f"Storage {network.storage} (testNetwork.storage) does not allow {content}.",
+        remedy=f"Add the content type {content} to it in PVE, or choose another storage.",
+    )
 
 
 def room_hold(

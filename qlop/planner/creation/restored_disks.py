@@ -10,11 +10,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from qlop.model.desired.state import DesiredDisk
-from qlop.model.guest.device import disk_text, is_cloud_init_drive, is_local_path
+from qlop.model.guest.device import is_cloud_init_drive, is_local_path, new_disk_text
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.state import BackupContent, Observed
-from qlop.model.units import GIB
 from qlop.planner.builder.capacity import THIN_PLUGINS, storage_on
 
 _FALLBACK = StorageId("local")
@@ -52,7 +51,10 @@ def layout(
     targets = {slot: name or only or _FALLBACK for slot, name in wanted.items()}
     if only is not None and not paths and all(disk.size_bytes is not None for disk in disks):
         return Layout(content=content, targets=targets, storage=only)
-    mounts = {disk.slot: _new_mount(disk, targets[disk.slot]) for disk in disks}
+    mounts = {
+        disk.slot: new_disk_text(targets[disk.slot], disk.size_bytes or 0, disk.properties)
+        for disk in disks
+    }
     return Layout(content=content, targets=targets, storage=only, mounts=mounts)
 
 
@@ -80,12 +82,6 @@ def _is_created(content: BackupContent, disk: Disk, paths: Mapping[str, Disk]) -
         return is_cloud_init_drive(disk)
     is_dropped = content.kind is GuestKind.VM and disk.slot in content.left_out
     return not is_dropped and disk.slot not in paths
-
-
-def _new_mount(disk: Disk, storage: StorageId) -> str:
-    """Return the request for a new volume. Ten digits are exact, and PVE rounds down to MiB."""
-    gib = f"{(disk.size_bytes or 0) / GIB:.10f}".rstrip("0").removesuffix(".")
-    return disk_text(f"{storage}:{gib}", None, disk.properties)
 
 
 def bytes_needed(

@@ -107,7 +107,7 @@ def _privileges(content: BackupContent) -> Iterator[tuple[str, str, str, tuple[i
         if options.get("unprivileged") != "1":
             yield "a privileged container", "Sys.Modify", "/", (9,)
         return
-    for key, value in options.items():
+    for key, value in sorted(options.items()):
         if key.startswith("virtiofs"):
             parts = (part.removeprefix("dirid=") for part in str(value).split(","))
             name = next((part for part in parts if "=" not in part), "")
@@ -149,4 +149,6 @@ def command(
 
 
 def _line(words: list[str], options: Mapping[str, str]) -> str:
-    return shlex.join([*words, *(word for key in options for word in (f"--{key}", options[key]))])
+    return shlex.join(
+        [*words, *(word for key in sorted(options) for word in (f"--{key}", options[key]))]
+    )

@@ -27,7 +27,7 @@ from qlop.model.history.records import EXPECTS_COMPLETION, EXPECTS_DIGEST
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import OtherGuest, Precondition, ProposedAction
-from qlop.model.plan.verdict import Held
+from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.capacity import promised_bytes
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import (
@@ -99,7 +99,9 @@ def begin_replacement(
         return marking
     creation = _create_successor(builder, want, guest, have)
     if not creation.steps:
-        return creation
+        # Root creates the successor. It counts as one only if the old guest has this mark.
+        is_for_root = creation.held is not None and creation.held.reason is Hold.DENIED
+        return replace(creation, steps=marking.steps) if is_for_root else creation
     return Proposal(steps=(*marking.steps, *creation.steps))
 
 
@@ -208,6 +210,13 @@ def _with_successor(
         return Proposal(held=held)
     slots = disks_to_move(guest)
     present = replace(_until_active(want, slots), change_policy=UNUSED_GUEST_POLICY)
+    if isinstance(want.source, BackupSource):
+        # A person may have chosen another storage. That is reported when the guest is in use.
+        restored = config_of(successor).disks
+        disks = (
+            replace(one, storage=None) if one.slot in restored else one for one in present.disks
+        )
+        present = replace(present, disks=tuple(disks))
     writes = allowed_changes.plan_writes(builder, present, successor, config_of(successor))
     if writes.holds:
         return Proposal(held=writes.holds[0])

@@ -69,6 +69,7 @@ def _restore(
         line=line,
         reason=f"{order.by} ordered to restore it",
         over_remains=remains is not None,
+        last_node=known.node,
     )
 
     def refuses(node: NodeName) -> choose_node.Refusal:
@@ -106,6 +107,7 @@ def _vmid_hold(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) -> H
     is_own = creation is not None and creation.verb is Verb.RESTORE
     if is_own and interrupted_creation.is_empty_vm(other):
         return None
+    builder.reread.add(known.vmid)  # Root may restore it, and write its owner mark last.
     return Held(
         reason=Hold.NOT_OURS,
         message=f"{want.name} can't be restored: its VMID {known.vmid} is used by"

@@ -98,7 +98,8 @@ def _row(found: BackupStatus, now: datetime) -> tuple[Span, ...]:
         size = rounded_size(found.size_bytes)
     left_out = f"not in backups: {', '.join(found.left_out)}" if found.left_out else ""
     missing = "the guest is missing" if found.is_guest_missing else ""
-    remarks = "; ".join(filter(None, (missing, found.message, left_out)))
+    root = f"only root can restore it: {', '.join(found.needs_root)}" if found.needs_root else ""
+    remarks = "; ".join(filter(None, (missing, found.message, left_out, root)))
     return (
         Span(found.guest),
         Span(found.state.value, _TONES[found.state]),

@@ -97,6 +97,15 @@ def test_backups_on_a_silent_storage_are_unknown_not_missing() -> None:
     assert status(is_readable=False).state is BackupState.UNKNOWN
 
 
+def test_guest_that_only_root_can_restore_is_marked() -> None:
+    config = b.config(b.mark(), options={"usb0": {"host": "1-2"}})
+    plan_input = source(OPTIONS, guests=(b.guest(config=config),), archives=(LAST,))
+
+    (found,) = backups(plan_input, planner.plan(plan_input))
+
+    assert found.needs_root == ("usb0 is a device of the node",)
+
+
 def test_disks_without_backups_are_listed() -> None:
     config = b.config(b.mark(), disks=(b.disk("scsi0"), b.disk("scsi1", backup="0")))
     plan_input = source(OPTIONS, guests=(b.guest(config=config),), archives=(LAST,))

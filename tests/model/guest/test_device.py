@@ -53,7 +53,7 @@ def test_existing_disk_has_its_volume_first(
         (8 * GIB, "nas:8"),
         (0, "nas:0"),
         (GIB // 2, "nas:0.5"),
-        (4 * MIB, "nas:0.003906"),
+        (4 * MIB, "nas:0.00390625"),
         (TIB, "nas:1024"),
     ],
 )

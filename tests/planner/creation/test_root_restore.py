@@ -37,10 +37,10 @@ def _rights(version: tuple[int, ...] = (9, 2), **by_path: frozenset[str]) -> Obs
         (VM + "hostpci1: mapping=gpu", "Mapping.Use on /mapping/pci/gpu"),
         (VM + "virtiofs0: cache=auto,dirid=share", "Mapping.Use on /mapping/dir/share"),
         (VM + "rng0: source=/dev/hwrng", "Mapping.Use on /mapping/hwrng"),
-        (VM + "scsi1: /dev/sdb,backup=0,size=9G", "&& qm set 10000 --scsi1 /dev/sdb,backup=0 "),
+        (VM + "scsi1: /dev/sdb,backup=0,size=9G", "' --scsi1 /dev/sdb,backup=0`"),
         (
             CT + "mp1: /srv/a b,mp=/a",
-            "&& pct set 10000 --mp1 '/srv/a b,mp=/a' --description 'qlop",
+            "' --mp1 '/srv/a b,mp=/a'`",
         ),
         (CT + "lxc.idmap: u 0 1 2\nlxc.idmap = g 0 1 2", "raw lines (lxc.idmap)"),
         (PRIVILEGED, "Sys.Modify on / for a privileged container"),

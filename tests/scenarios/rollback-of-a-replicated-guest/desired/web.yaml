@@ -17,4 +17,5 @@ spec:
   changes: {impact: {reboot: do}}
   health:
     - {http: {port: 8080, path: /healthz}, interval: 10s, failures: 3, startPeriod: 60s}
+  snapshots: {prune: true}
   rollback: {mode: auto, watch: 3m, disks: true}
