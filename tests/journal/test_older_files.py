@@ -19,6 +19,7 @@ from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.drains import Home
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.records import GuestsSeen, JournalRecord, Outcome
+from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName, VmId
@@ -158,6 +159,7 @@ RESTART = Restart(
     reset=True,
 )
 BACK_UP = order_json.decode((OLD_0_2 / "backup_orders.jsonl").read_text("utf-8"))
+RETENTION = record_json.decode((OLD_0_2 / "retention.jsonl").read_text("utf-8"))
 ORDERS: tuple[Order, ...] = (*ALL_ORDERS, APPROVE_LATER, *IDENTITIES, CONFIRM_MISSING)
 
 
@@ -200,6 +202,11 @@ def test_backup_order_of_0_2_is_read() -> None:
     assert (BACK_UP.name, BACK_UP.vmid, BACK_UP.storage) == ("web", 10001, "nas")
 
 
+def test_retention_of_0_2_is_read() -> None:
+    assert isinstance(RETENTION, RetentionApproved)
+    assert (RETENTION.keys, RETENTION.policy.keep.daily) == (("backup/10001",), 3)
+
+
 def test_probes_of_0_2_are_read() -> None:
     assert record_json.decode((OLD_0_2 / "access.jsonl").read_text("utf-8")) == PROBED
 
@@ -212,9 +219,9 @@ def test_drains_of_0_2_are_read() -> None:
 
 
 def test_old_files_have_every_kind_of_record_and_order() -> None:
-    assert {type(one) for one in (*RECORDS, *NEW_IN_0_2, HOME, PROBED, *restores.RECORDS)} == set(
-        JournalRecord.__args__
-    )
+    assert {
+        type(one) for one in (*RECORDS, *NEW_IN_0_2, HOME, PROBED, RETENTION, *restores.RECORDS)
+    } == set(JournalRecord.__args__)
     assert {kind_of(one) for one in (*ORDERS, RESTART, BACK_UP, *DRAINS, *restores.ORDERS)} == set(
         OrderKind
     )
