@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from qlop.cli.commands.ownership import adopt
-from qlop.cli.support import options, order_options, read_cluster
+from qlop.cli.support import options, order_options, read_cluster, typed_name
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.model.desired.state import DesiredGuest
@@ -46,7 +46,9 @@ def claim(name: Name, vmid: Vmid, *, given: OrderOptions) -> int:
     with the usual approvals.
     """
     settings = options.settings_of(given.config, given.overrides)
-    source, cache = read_cluster.read_complete(settings)
+    seen, cache = read_cluster.read(settings)
+    source, _ = read_cluster.complete(seen, cache)
+    name = typed_name.found_in(seen, name).name
     builder = PlanBuilder(source)
     want = source.desired.guests.get(GuestName(name))
     if want is None:

@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, order_options, read_cluster, terminal
+from qlop.cli.support import options, order_options, read_cluster, terminal, typed_name
 from qlop.cli.support.order_options import EndOptions, OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
@@ -48,7 +48,7 @@ def recreate(
             "qlop must read the whole cluster, with a quorum, to be sure that the"
             " guest is missing",
         )
-    missing = missing_guests(result)
+    name, missing = typed_name.found_in(result, name).name, missing_guests(result)
     held = missing.get(GuestName(name))
     if held is None:
         listed = ", ".join(sorted(missing)) or "none"
