@@ -319,6 +319,7 @@ def _stop_first(call: Call, task: Task, guest: Guest) -> Worker:
 
 
 def _shut_down(world: World, task: Task, guest: Guest, timeout_s: int) -> Worker:
+    task_workers.need_guest(world, task, guest)
     yield from world.hold(task, guest_lock(guest.vmid))
     if guest.is_running:
         yield from power.ask_down(world, task, guest, timeout_s, force=False)
