@@ -13,6 +13,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
+from qlop.planner import ordered_backups
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of, replica_of
 from qlop.planner.config import (
@@ -25,7 +26,6 @@ from qlop.planner.creation import vmid_owner
 from qlop.planner.existence import interrupted_creation
 from qlop.planner.facets import (
     migration,
-    ordered_backups,
     power,
     reboot,
     routine_copies,

@@ -36,7 +36,7 @@ from qlop.planner.builder.proposal import replica_of
 from qlop.planner.copies import plan_copies, restore_warnings
 from qlop.planner.creation import create_guest
 from qlop.planner.drain import move_order, plan_moves, progress
-from qlop.planner.existence import journal_gap, last_seen, unreadable_guest
+from qlop.planner.existence import journal_gap, last_seen, own_backups, unreadable_guest
 from qlop.planner.facets import cluster_objects, guest_files, last_backup
 from qlop.planner.gates import (
     address_conflicts,
@@ -59,7 +59,7 @@ from qlop.planner.preconditions import (
 from qlop.planner.removal import rename_check
 from qlop.planner.replacement import duties, predecessor
 from qlop.planner.restore import missing as restore_missing
-from qlop.planner.restore import own_backups, undo
+from qlop.planner.restore import undo
 from qlop.planner.rollback import bad_revision
 from qlop.planner.software.plan_software import SoftwarePlan
 from qlop.planner.traffic import balancers

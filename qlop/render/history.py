@@ -38,8 +38,8 @@ from qlop.render.formats.duration import age_text, duration_text
 from qlop.render.formats.json_value import Document, json_value
 from qlop.render.formats.line import Line, Span, Tone, line
 from qlop.render.load_tests.report import record_text
+from qlop.render.lost_guests import LostGuest, lost_guests
 from qlop.render.order import names_of, order_document, order_text
-from qlop.render.recovery.lost_guests import LostGuest, lost_guests
 
 _NOTICE_NAMES: Mapping[type[Notice], str] = {
     Tombstone: "tombstone",

@@ -69,8 +69,10 @@ def test_backup_of_another_guest_with_the_same_vmid_is_not_restored(
 
     code, _, err = qlop(capsys, "restore", "app")
 
-    assert code == 1
-    assert "is not of app. It is of an unmanaged guest" in err
+    assert code == 0
+    assert "does not count: it is of an unmanaged guest" in err
+    assert qlop(capsys, "apply")[0] == 0
+    assert "BC:24:11:00:00:99" not in app.cluster.world.guests[10000].config.get("net0", "")
 
 
 def test_guest_is_replaced_by_its_backup_and_back(

@@ -9,7 +9,7 @@ from qlop.model.observed.verification import Verification
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.restore.own_backups import Judged, OwnBackups
+from qlop.planner.existence.own_backups import Judged, OwnBackups
 
 
 def judged(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> list[Judged[Archive]] | None:

@@ -20,10 +20,10 @@ from qlop.planner.builder import schedule_times
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.creation import root_restore
+from qlop.planner.existence.own_backups import Judged
 from qlop.planner.facets import backup_jobs
 from qlop.planner.lost_answers import SKEW
 from qlop.planner.removal.backup_check import is_in_backups
-from qlop.planner.restore.own_backups import Judged
 from qlop.render.formats.duration import age_text
 
 COMPARED_MAX = 7

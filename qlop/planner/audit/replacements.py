@@ -37,7 +37,12 @@ Managed = dict[VmId, ManagedGuest]
 
 def check_replacements(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield actions that would lose a disk, create a second guest, or replace a guest unasked."""
-    managed = managed_guests(source)
+    excluded = source.orders.not_ours
+    managed = {
+        vmid: one
+        for vmid, one in managed_guests(source).items()
+        if vmid not in excluded or one.mark.hardware_id == one.config.hardware_id
+    }
     shut_down: set[VmId] = set()
     moved: set[tuple[VmId, str]] = set()
     created: dict[VmId, OwnerMark] = {}

@@ -17,7 +17,7 @@ from qlop.model.orders import MakeCopy
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.builder.schedule_times import last_due, next_due
-from qlop.planner.restore import own_backups
+from qlop.planner.existence import own_backups
 
 LATE_MAX = timedelta(hours=12)
 """How late a regular test may begin, for instance after an outage of qlop. Later it waits for the

@@ -16,9 +16,8 @@ from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
-from qlop.planner.existence import last_seen
+from qlop.planner.existence import last_seen, own_backups
 from qlop.planner.ownership import ownership
-from qlop.planner.restore import own_backups
 
 RESTORES = frozenset({"qmrestore", "vzrestore"})
 

@@ -64,6 +64,8 @@ def _remedy(builder: PlanBuilder, want: DesiredGuest, found: Sequence[Lookalike]
     if cluster is not None:
         new = builder.source.desired.cluster.name
         return f"If the cluster was renamed: `qlop rename-cluster {cluster} {new}`. {not_ours}"
+    if (want.service, want.index) in builder.ownership.owned:
+        return f"If it is left over from this replacement, destroy it in PVE. {not_ours}"
     claims = [
         f"`qlop claim {want.name} {match.guest.vmid}`"
         for match in found

@@ -20,8 +20,8 @@ from qlop.model.orders import MakeCopy, Restore, UndoRestore
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Hold, held_in
 from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.existence import own_backups
 from qlop.planner.ownership.ownership import config_of, mark_of, previous
-from qlop.planner.restore import own_backups
 
 LISTED_MAX = 10
 """How many backups a message lists, the newest first."""
