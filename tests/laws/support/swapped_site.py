@@ -1,0 +1,484 @@
+"""One service with backups, and all that people and accidents do to its guests.
+
+The site keeps its own record of which guest is in use, and of what each backup is worth.
+"""
+
+import asyncio
+import re
+from collections import Counter
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from datetime import timedelta
+from functools import cache
+
+from typing_extensions import override
+
+from pvesim import cluster_spec
+from pvesim.accidents import commands
+from pvesim.core.state import Guest
+from pvesim.messages import ScriptError
+from qlop.cli.commands.ownership import rename
+from qlop.cli.support.recovery import restore_orders
+from qlop.cli.support.terminal import CommandError
+from qlop.controller.cycle import CycleResult
+from qlop.manifest.load import load
+from qlop.model.action.action_id import approval_key
+from qlop.model.desired.state import Desired
+from qlop.model.history.records import JournalRecord
+from qlop.model.ids import GuestName, OrderId, ServiceName
+from qlop.model.order_head import Head
+from qlop.model.orders import Approve, Order, Restore, Revoke, UndoRestore, approval_id
+from qlop.model.plan.verdict import Held, Hold, held_in
+from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.ports import Method, PveCall
+from tests.laws.support.closed_loop import GivenManifests, Simulation
+from tests.manifest import trees
+from tests.scenarios import orders
+from tests.scenarios.invariants import Invariants
+from tests.simulated.api import InProcessApi
+from tests.simulated.prober import SimProber
+from tests.virtual_time import VirtualClock
+from tests.whole_daemon import WholeDaemon
+
+FIRST = 10000
+_TOKEN = "qlop@pve!daemon=22222222-3333-4444-5555-666666666666"
+_CLUSTER = """
+base: hospital
+guests:
+  - {vmid: 9100, node: pve1, os: agent, config: {template: 1, name: debian-13-cloud, memory: 2048,
+     agent: 1, scsi0: "nas:3", boot: "order=scsi0"}}
+users: [{userid: qlop@pve, tokens: {daemon: 22222222-3333-4444-5555-666666666666}}]
+roles:
+  Guests: [Sys.Audit, Sys.Syslog, VM.Audit, VM.Backup, VM.Allocate, VM.Clone, VM.PowerMgmt,
+           VM.Config.CDROM, VM.Config.CPU, VM.Config.Cloudinit, VM.Config.Disk, VM.Config.HWType,
+           VM.Config.Memory, VM.Config.Network, VM.Config.Options, Datastore.Audit,
+           Datastore.AllocateSpace, SDN.Use, Pool.Audit]
+acl: [{path: /, who: qlop@pve, role: Guests}]
+"""
+_LINE = re.compile(r" line=\S*?(\d+):(\d+)(?:@\w+)? ")
+_COMMAND = re.compile(r"`qlop (?!explain|status|backups|plan)([^`]+)`")
+"""A command that changes something."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Manifest:
+    """The parts of the manifest that differ between sites, or that people edit."""
+
+    name: str = "web"
+    is_vm: bool = True
+    has_vmid: bool = False
+    has_data_disk: bool = False
+    is_new_source: bool = False
+    keep: int = 3
+
+
+@cache
+def _desired(manifest: Manifest) -> Desired:
+    template = "debian-13-cloud" if manifest.is_new_source else "debian-12-cloud"
+    data = ", {slot: scsi1, storage: nas, size: 1GiB, persistent: true}" * manifest.has_data_disk
+    vm = f"""
+        type: vm
+        source: {{clone: {{template: {template}, storage: nas}}}}
+        disks: [{{slot: scsi0, size: 3GiB}}{data}]"""
+    container = f"""
+        type: container
+        source: {{archive: "local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst"}}
+        container: {{unprivileged: true, arch: {"i386" if manifest.is_new_source else "amd64"}}}
+        rootfs: {{storage: local-lvm, size: 1GiB}}"""
+    spec = f"""{vm if manifest.is_vm else container}
+        memory: 1GiB
+        onBoot: true
+        networks: [{{bridge: vmbr0{"" if manifest.is_vm else ", address: 10.0.20.11/24"}}}]
+        {f"vmid: {FIRST}" * manifest.has_vmid}
+        backup: {{schedule: hourly, storage: nas, keep: {{last: {manifest.keep}}}}}
+    """
+    cluster = trees.cluster(f"vmidRange: {FIRST}-10999\n")
+    found = load(trees.tree(cluster, trees.service(spec, manifest.name)))
+    assert found.desired is not None, found.findings
+    return found.desired
+
+
+@cache
+def _spec() -> cluster_spec.ClusterSpec:
+    return cluster_spec.load(_CLUSTER)
+
+
+@dataclass(slots=True)
+class _Backup:
+    volume: str
+    vmid: int
+    ctime: int
+    was_in_use: bool
+    keep: int
+    """So many newer backups have to exist before this one may go."""
+
+
+class _Watched(Invariants):
+    """Also tells the site about each change, before it is sent."""
+
+    on_call: Callable[[PveCall], None]
+
+    @override
+    def check(self, call: PveCall, desired: Desired | None) -> None:
+        super().check(call, desired)
+        self.on_call(call)
+
+
+class Site:
+    """A cluster with qlop. ``step`` does one thing, lets qlop work, and checks the laws."""
+
+    def __init__(self, manifest: Manifest, *, has_jobs: bool) -> None:
+        self.manifest = manifest
+        token = cluster_spec.DEFAULT_TOKEN if has_jobs else _TOKEN
+        self._sim = Simulation(_desired(manifest), spec=_spec(), token=token)
+        self._world = self._sim.cluster.world
+        watched = _Watched(self._world, self._sim.records, lambda: self._claimed)
+        watched.on_call = self._note_call
+        self._sim.invariants = watched
+        self._claimed: set[int] = set()
+        self._in_use, self._generation = FIRST, 0
+        self._decisions: set[str] = set()
+        """What people have decided that may put another guest into use, once each."""
+        self._keep = manifest.keep
+        """The shortest retention that may be in force for new backups."""
+        self._backups: dict[str, _Backup] = {}
+        self.reached: Counter[str] = Counter()
+        self.log: list[str] = []
+
+    async def step(self, event: str, kill_after: int | None = None) -> None:
+        """Do ``event``. Then qlop works to the end, or until it has written so many records."""
+        self.log.append(f"{event}, killed after {kill_after}" if kill_after else event)
+        await EVENTS[event](self)
+        self._note_backups()
+        if kill_after is None:
+            await self._settle()
+        else:
+            await self._sim.run(kill_after=len(self._sim.records) + kill_after)
+        self._check()
+
+    async def end(self) -> None:
+        """Check that the commands of the holds lead to a running guest."""
+        await self._settle()
+        for _ in range(8):
+            if not await self._follow():
+                break
+        held = self._hold(self._status())
+        assert held is None or self._has_no_command(held), f"still held: {held}"
+        await self._check_choice()
+        self._check()
+
+    async def _settle(self) -> None:
+        await self._wait(11)  # PVE's list of guests is ten seconds late.
+        for _ in range(5):
+            assert await self._sim.run(), self._sim.problems()
+            seen = self._status()
+            assert seen.plan is not None
+            assert seen.source is not None
+            held = self._hold(seen)
+            waits = held is not None and held.reason is Hold.BACKOFF
+            if not (seen.plan.actions or seen.source.history.all_in_flight or waits):
+                break
+            await self._sim.run(min_s=60)
+        self._note_backups()
+        seen, guest = self._status(), self._world.guests.get(self._in_use)
+        assert not [one for one in seen.status.findings if one.code.startswith("audit")]
+        if seen.plan is not None and not seen.plan.awaiting_approval and self._hold(seen) is None:
+            self._keep = self.manifest.keep
+            for one in self._backups.values():
+                one.keep = max(one.keep, self._keep) if one.vmid == self._in_use else one.keep
+        if guest is not None and f" service={self.manifest.name} " in self._notes(guest):
+            is_whole = " carries=" not in self._notes(guest) or "scsi1" in guest.config
+            assert guest.is_running or not is_whole, f"{guest.vmid} is in use, but stays down"
+            starts = guest.config.get("onboot") == "1" or " carries=" in self._notes(guest)
+            assert starts, f"{guest.vmid} is in use, but does not start with its node"
+
+    def _check(self) -> None:
+        running = {guest.vmid for guest in self._guests() if guest.is_running and not guest.lock}
+        assert running <= {self._in_use}, f"{running} run, {self._in_use} is in use"
+        assert (self._sim.invariants.broken, self._sim.errors) == ([], [])
+        self._note_backups()
+
+    def _note_call(self, call: PveCall) -> None:
+        self._note_backups()
+        found = _LINE.search(str(call.params.get("description", "")))
+        if found is not None and int(found[1]) > self._generation:
+            assert self._decisions, f"{found[2]} comes into use, which nobody has decided"
+            self._decisions.discard(min(self._decisions))
+            self._generation, self._in_use = int(found[1]), int(found[2])
+            self.reached["turn"] += 1
+        elif found is None and not self._generation and call.route.endswith(("/lxc", "/clone")):
+            self._in_use = int(call.params.get("newid") or call.params["vmid"])
+
+    def _note_backups(self) -> None:
+        """Add new backups, and check that the approved retention allows the loss of others."""
+        volumes = {
+            one.volid: one for one in self._world.volumes.values() if one.content == "backup"
+        }
+        for name, one in volumes.items():
+            if name not in self._backups and one.vmid is not None:
+                self._backups[name] = _Backup(
+                    name, one.vmid, one.ctime, one.vmid == self._in_use, self._keep
+                )
+        for lost in [one for one in self._backups.values() if one.volume not in volumes]:
+            newer = [
+                one
+                for one in self._backups.values()
+                if one.vmid == lost.vmid and one.ctime > lost.ctime
+                if one.was_in_use or one.vmid == self._in_use
+            ]
+            is_due = len(newer) >= lost.keep or not lost.was_in_use
+            assert is_due, f"{lost.volume} is gone, but {lost.keep} backups are to be kept"
+            self.reached["pruned"] += 1
+        self._backups = {name: one for name, one in self._backups.items() if name in volumes}
+
+    async def _check_choice(self) -> str:
+        """Check which backup `qlop restore` takes, and return it. Empty if it takes none."""
+        seen = await self._look(with_backups=True)
+        want = restore_orders.wanted_guest(seen, GuestName(self.manifest.name))
+        good = [one for one in self._backups.values() if one.was_in_use]
+        own = [one for one in good if one.vmid == self._in_use]
+        try:
+            chosen = restore_orders.choose(seen, want).backup.volume
+        except CommandError:
+            assert not own or self._hold(seen) is not None, "no backup is offered"
+            return ""
+        assert self._backups[chosen].was_in_use, f"{chosen} is of a guest that was not in use"
+        assert not own or chosen == max(own, key=lambda one: one.ctime).volume
+        self.reached["choice"] += 1
+        return chosen
+
+    async def _look(self, *, with_backups: bool = False) -> CycleResult:
+        """Read the cluster as a command does."""
+        clock = VirtualClock()
+        runner = WholeDaemon(
+            api=InProcessApi(self._sim.cluster, clock, token=self._sim.token),
+            prober=SimProber(self._sim.cluster, clock),
+            journal=self,
+            manifests=GivenManifests(lambda: self._sim.desired),
+            clock=clock,
+            caller=self._sim.token.partition("=")[0],
+            on_cycle=lambda _: None,
+            on_error=lambda _: None,
+            book=self._sim.book,
+        ).cycle_runner
+        seen = await runner.cycle(read_manifests=True, act=False)
+        while with_backups:
+            asked = restore_orders.backup_question(seen, GuestName(self.manifest.name))
+            if asked.is_answered_by(runner.also_read):
+                break
+            runner.also_read = runner.also_read.joined(asked)
+            seen = await runner.cycle(read_manifests=False, act=False)
+        return seen
+
+    def records(self) -> tuple[JournalRecord, ...]:
+        return tuple(self._sim.records)
+
+    def append(self, record: JournalRecord) -> None:
+        raise AssertionError(f"a command has written {record}")
+
+    def _status(self) -> CycleResult:
+        assert self._sim.last is not None
+        return self._sim.last
+
+    def _hold(self, seen: CycleResult) -> Held | None:
+        """Return the hold of the guest, or else of its backup job."""
+        verdicts = seen.plan.all_verdicts if seen.plan is not None else ()
+        names = (self.manifest.name, f"backup-job/{self.manifest.name}")
+        holds = {str(one.subject): held_in(one.verdict) for one in verdicts}
+        return next(filter(None, map(holds.get, names)), None)
+
+    def _has_no_command(self, held: Held) -> bool:
+        """Return whether a hold asks for an edit of the manifest.
+
+        A replacement needs another ``vmid``, and a claimed guest is never replaced.
+        """
+        if held.reason is Hold.UNSUPPORTED_CHANGE:
+            return bool(self._claimed) and not self.manifest.is_vm
+        return self.manifest.has_vmid and held.reason in {Hold.REPLACEMENT, Hold.NOT_OURS}
+
+    async def _follow(self, choice: int = 0) -> bool:
+        """Run a command that the hold recommends, and check that the hold ends."""
+        held = self._hold(self._status())
+        found = _COMMAND.findall(held.remedy) if held is not None else []
+        found = [one.split() for one in found]
+        if held is None or not found:
+            return False
+        verb, *words = found[choice % len(found)]
+        self.log.append(f"  qlop {verb} {' '.join(words)}")
+        self.reached[verb] += 1
+        await self._command(verb, words)
+        await self._settle()
+        assert self._hold(self._status()) != held, f"`qlop {verb}` does not end: {held}"
+        return True
+
+    async def _command(self, verb: str, words: list[str]) -> None:
+        seen = await self._look(with_backups=verb == "restore")
+        if verb == "approve":
+            assert seen.plan is not None
+            keys = [approval_key(one.action) for one in seen.plan.awaiting_approval]
+            (key,) = {key for key in keys if approval_id(key) == words[0]}
+            if "/replace/" in key:
+                self._decisions.add("replace")
+            else:
+                for one in self._backups.values():
+                    one.keep = min(one.keep, self.manifest.keep)
+            self._order(Approve(**self._head(), action=key))
+            return
+        if verb in {"recreate", "claim", "confirm-missing"}:
+            self._decisions.add(f"{verb} {len(self.log)}")
+        if verb == "claim":
+            words[1] = words[1].replace("VMID", str(self._in_use))
+            self._claimed.add(int(words[1]))
+            self._in_use = self._in_use if self._generation else int(words[1])
+        if verb == "rename":
+            self._claimed |= {guest.vmid for guest in self._guests()}
+        if verb == "restore":
+            await self._check_choice()
+        for what in words if verb == "not-ours" else ["=".join(words) or "all"]:
+            self._order(*orders.parse_orders(f"{verb} {what} 3h", seen, VirtualClock().now()))
+
+    def _head(self) -> Head:
+        now = VirtualClock().now()
+        return Head(id=OrderId(""), at=now, by="siti", reason="", until=now + timedelta(hours=3))
+
+    def _order(self, *given: Order) -> None:
+        for order in given:
+            self._sim.book.append(replace(order, id=OrderId(f"o{len(self._sim.book.records())}")))
+
+    def _guests(self) -> list[Guest]:
+        return [guest for vmid, guest in sorted(self._world.guests.items()) if vmid >= FIRST]
+
+    def _notes(self, guest: Guest) -> str:
+        return guest.config.get("description", "")
+
+    async def _do(self, command: str, wait_s: float = 15) -> None:
+        """Change the cluster by hand, unless PVE refuses it."""
+        with suppress(ScriptError):
+            commands.do(self._sim.cluster, command, VirtualClock().now().timestamp())
+        await self._wait(wait_s)
+
+    async def _wait(self, seconds: float) -> None:
+        await asyncio.sleep(seconds)
+        self._sim.cluster.advance(VirtualClock().now().timestamp())
+        self._note_backups()
+
+    def _edit(self, **changes: object) -> None:
+        self.manifest = replace(self.manifest, **changes)  # type: ignore[arg-type]
+        self._sim.desired = _desired(self.manifest)
+
+    async def nothing(self) -> None:
+        await self._wait(1)
+
+    async def backup(self) -> None:
+        """A person backs up all guests, also those that are not in use."""
+        api = InProcessApi(self._sim.cluster, VirtualClock())
+        for guest in self._guests():
+            params = {"vmid": str(guest.vmid), "storage": "nas", "remove": "0"}
+            route = f"/nodes/{guest.node}/vzdump"
+            await api.call(PveCall(method=Method.POST, route=route, params=params))
+        await self._wait(300)
+
+    async def night(self) -> None:
+        """The next scheduled backup is due. Nights last an hour, which is quicker to simulate."""
+        await self._wait(3600)
+
+    async def swap(self) -> None:
+        volume, seen = await self._check_choice(), await self._look()
+        if volume and not restore_orders.is_missing(seen, GuestName(self.manifest.name)):
+            want = restore_orders.wanted_guest(seen, GuestName(self.manifest.name))
+            self._order(restore_orders.replace_by_backup(self._head(), seen, want, volume, ""))
+            self._decisions.add("order")
+            self.reached["swap"] += 1
+
+    async def undo(self) -> None:
+        seen = await self._look()
+        with suppress(CommandError):
+            want = restore_orders.wanted_guest(seen, GuestName(self.manifest.name))
+            self._order(restore_orders.undo_restore(self._head(), seen, want))
+            self._decisions.add("order")
+            self.reached["undo"] += 1
+
+    async def revoke(self) -> None:
+        for order in (await self._look()).status.orders:
+            if isinstance(order, Restore | UndoRestore):
+                self._order(Revoke(**self._head(), order=order.id))
+                self._decisions.discard("order")
+                self.reached["revoke"] += 1
+
+    async def replace_source(self) -> None:
+        self._edit(is_new_source=not self.manifest.is_new_source)
+        held = self._hold(await self._look())
+        if held is not None and held.reason is Hold.APPROVAL and "replace" in held.message:
+            await self._command("approve", _COMMAND.findall(held.remedy)[0].split()[1:])
+
+    async def rename_service(self) -> None:
+        before = self.manifest.name
+        after = f"{before}x"
+        self._edit(name=after)
+        seen = await self._look()
+        assert seen.source is not None
+        builder, old, new = PlanBuilder(seen.source), ServiceName(before), ServiceName(after)
+        if rename.why_not_renamed(builder, old, new, rename.guests_of(builder, old)):
+            self._edit(name=before)
+        else:
+            await self._command("rename", [before, after])
+            self.reached["rename"] += 1
+
+    async def change_keep(self) -> None:
+        self._edit(keep={3: 1, 1: 2, 2: 3}[self.manifest.keep])
+        self._keep = min(self._keep, self.manifest.keep)
+
+    async def delete(self) -> None:
+        await self._do(f"guest {self._in_use} delete by anna@pve")
+
+    async def delete_other(self) -> None:
+        await self._settle()
+        for guest in [one for one in self._guests() if one.vmid != self._in_use][-1:]:
+            await self._do(f"guest {guest.vmid} delete purge by anna@pve")
+
+    async def wipe_notes(self) -> None:
+        await self._do(f"guest {self._in_use} notes hello")
+
+    async def crash(self) -> None:
+        await self._do(f"guest {self._in_use} crash")
+
+    async def lose_journal(self) -> None:
+        self._sim.records.clear()
+        self._sim.invariants.forget()
+
+    async def reboot(self) -> None:
+        await self._wait(60)
+        for node in {guest.node for guest in self._guests()}:
+            await self._do(f"node {node} down")
+            await self._do(f"node {node} up", 120)
+        self._check()
+
+    async def follow_first(self) -> None:
+        await self._settle()
+        await self._follow()
+
+    async def follow_last(self) -> None:
+        await self._settle()
+        await self._follow(-1)
+
+
+EVENTS: dict[str, Callable[[Site], Awaitable[None]]] = {
+    "nothing": Site.nothing,
+    "backup": Site.backup,
+    "night": Site.night,
+    "swap": Site.swap,
+    "undo": Site.undo,
+    "revoke": Site.revoke,
+    "replace": Site.replace_source,
+    "rename": Site.rename_service,
+    "keep": Site.change_keep,
+    "delete": Site.delete,
+    "delete-other": Site.delete_other,
+    "wipe-notes": Site.wipe_notes,
+    "crash": Site.crash,
+    "lose-journal": Site.lose_journal,
+    "reboot": Site.reboot,
+    "first-remedy": Site.follow_first,
+    "last-remedy": Site.follow_last,
+}
