@@ -31,7 +31,8 @@ from qlop.planner.facets import (
     routine_copies,
     snapshots,
 )
-from qlop.planner.ownership.ownership import config_of, generations, mark_of
+from qlop.planner.ownership.marks import config_of, mark_of
+from qlop.planner.ownership.ownership import generations
 from qlop.planner.placement import choose_node, find_template
 from qlop.planner.preconditions import availability
 from qlop.planner.replacement import handover, predecessor, replace_guest

@@ -18,7 +18,7 @@ from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of, replica_of
 from qlop.planner.facets import backups
-from qlop.planner.ownership.ownership import config_of, mark_of
+from qlop.planner.ownership.marks import config_of, mark_of
 from qlop.planner.preconditions import availability
 
 NOTES = "{{guestname}} (qlop backup)"

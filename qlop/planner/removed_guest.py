@@ -25,7 +25,8 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of
 from qlop.planner.facets import power
 from qlop.planner.ownership import ownership
-from qlop.planner.ownership.ownership import config_of, needs_hardware_id
+from qlop.planner.ownership.marks import config_of
+from qlop.planner.ownership.ownership import needs_hardware_id
 from qlop.planner.preconditions import availability, in_flight
 from qlop.planner.removal import backup_check, removal_delay, waiting_for_deletion
 from qlop.planner.replacement import predecessor

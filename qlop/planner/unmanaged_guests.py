@@ -7,7 +7,7 @@ from qlop.model.observed.unmanaged import Unmanaged
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.existence import interrupted_creation
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 
 
 def unmanaged(builder: PlanBuilder) -> tuple[Unmanaged, ...]:

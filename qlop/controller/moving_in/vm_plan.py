@@ -17,7 +17,7 @@ from qlop.planner.builder.capacity import storage_on
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.drain import targets
 from qlop.planner.ownership import addresses
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 from qlop.planner.placement import choose_node, search
 
 

@@ -15,7 +15,7 @@ from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.planner.access import probe_paths
 from qlop.planner.access_rules import balancer_lists, security_group
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 
 PROOF_PERIOD = timedelta(hours=1)
 RETRY_PERIOD = timedelta(minutes=5)

@@ -34,7 +34,8 @@ from qlop.planner.access_rules import security_group
 from qlop.planner.builder import approvals
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.facets.cluster_objects import object_hold
-from qlop.planner.ownership.ownership import config_of, mark_of, unread_hold
+from qlop.planner.ownership.marks import config_of, mark_of
+from qlop.planner.ownership.ownership import unread_hold
 from qlop.planner.preconditions import suspend
 
 

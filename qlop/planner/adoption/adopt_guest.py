@@ -28,7 +28,7 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, replica_of
 from qlop.planner.config.config_diff import change_of
 from qlop.planner.existence import missing_guest
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 
 _TEMPORARY = frozenset(
     {Hold.IS_TEMPLATE, Hold.LOCKED, Hold.NODE_OFFLINE, Hold.POWER_UNKNOWN, Hold.TASK_RUNNING}

@@ -21,7 +21,7 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, replica_of
 from qlop.planner.existence import unreadable_guest
 from qlop.planner.ownership import ownership
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 from qlop.planner.replacement import handover
 
 

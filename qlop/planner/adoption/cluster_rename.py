@@ -10,7 +10,7 @@ from qlop.model.ids import ClusterName
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import counted
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 
 
 def hold(builder: PlanBuilder) -> Held | None:

@@ -12,7 +12,7 @@ from qlop.planner.adoption.mark_write import option_text
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal
 from qlop.planner.config.config_diff import change_of
-from qlop.planner.ownership.ownership import config_of, mark_of
+from qlop.planner.ownership.marks import config_of, mark_of
 
 
 def plan_guest(

@@ -8,7 +8,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.planner.adoption import mark_write
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, relying_on
-from qlop.planner.ownership.ownership import config_of, mark_of
+from qlop.planner.ownership.marks import config_of, mark_of
 
 
 def plan_replica(

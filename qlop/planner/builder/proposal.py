@@ -11,7 +11,7 @@ from qlop.model.ids import GuestName, ServiceName
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.plan.plan import OtherGuest, PlannedAction, Precondition, ProposedAction
 from qlop.model.plan.verdict import Held
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

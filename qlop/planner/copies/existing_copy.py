@@ -25,7 +25,7 @@ from qlop.planner.copies import closed, recoveries, restore_copy, result, try_co
 from qlop.planner.copies.wanted import WantedCopy
 from qlop.planner.creation import root_restore
 from qlop.planner.ownership import addresses
-from qlop.planner.ownership.ownership import config_of, mark_of
+from qlop.planner.ownership.marks import config_of, mark_of
 from qlop.planner.preconditions import availability
 
 BOOT_MAX = timedelta(minutes=30)

@@ -29,7 +29,7 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of
 from qlop.planner.copies import result
 from qlop.planner.copies.wanted import WantedCopy
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 
 WAIT_MAX = timedelta(minutes=30)
 """How long all recoveries of a copy may take together. Then the next guest is tested."""

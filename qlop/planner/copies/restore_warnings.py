@@ -9,7 +9,7 @@ from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.copies import closed, restore_copy
 from qlop.planner.creation import restored_disks, root_restore
-from qlop.planner.ownership.ownership import config_of, mark_of
+from qlop.planner.ownership.marks import config_of, mark_of
 
 
 def warn(builder: PlanBuilder) -> None:

@@ -16,7 +16,7 @@ from qlop.planner.builder.proposal import Proposal
 from qlop.planner.config import config_actions, config_diff, root_only
 from qlop.planner.copies import closed, restore_copy
 from qlop.planner.copies.wanted import WantedCopy
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 
 _KEPT = frozenset(
     {

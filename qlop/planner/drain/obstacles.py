@@ -18,7 +18,7 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.drain.move import Move, blocked, waiting
 from qlop.planner.facets import migration, power
 from qlop.planner.ownership import ownership
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 from qlop.planner.preconditions import availability
 
 _UNCERTAIN = frozenset(

@@ -21,7 +21,7 @@ from qlop.planner.config import allowed_changes
 from qlop.planner.drain import homes, obstacles, targets
 from qlop.planner.drain.move import Move, blocked
 from qlop.planner.facets import migration, power
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 from qlop.planner.placement import search
 from qlop.planner.preconditions import suspend
 

@@ -15,7 +15,7 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.config import node_check
 from qlop.planner.drain.move import Move, blocked
 from qlop.planner.facets import migration
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 from qlop.planner.placement import choose_node
 from qlop.planner.placement.search import Demand, Room
 

@@ -33,7 +33,7 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of, replica_of
 from qlop.planner.config import allowed_changes
 from qlop.planner.facets import balancer_certificates, vpn_peers
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 
 
 def plan_files(builder: PlanBuilder) -> Mapping[ObjectId, GuestName]:

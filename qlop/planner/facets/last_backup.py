@@ -30,7 +30,7 @@ from qlop.planner.builder.proposal import Proposal, precondition_of
 from qlop.planner.facets import backup_jobs, backups, job_guests, job_retention
 from qlop.planner.lost_answers import SKEW
 from qlop.planner.ownership.line import was_used
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 
 NOTE = "Last backup of "
 """The notes of the backup begin with this."""

@@ -20,6 +20,7 @@ from qlop.planner.builder.proposal import Proposal
 from qlop.planner.config import allowed_changes, node_check
 from qlop.planner.facets.power import is_ha_managed
 from qlop.planner.ownership import ownership
+from qlop.planner.ownership.marks import config_of
 from qlop.planner.placement import choose_node
 
 
@@ -152,7 +153,7 @@ def migration_step(
     reason: str,
 ) -> ProposedAction:
     """Return the migration of a guest. A container may take ``grace`` to shut down."""
-    mode, have = mode_of(guest), ownership.config_of(guest)
+    mode, have = mode_of(guest), config_of(guest)
     action = MigrateGuest(
         subject=name,
         vmid=guest.vmid,

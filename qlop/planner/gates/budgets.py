@@ -15,7 +15,7 @@ from qlop.model.plan.plan import PlannedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
-from qlop.planner.ownership.ownership import mark_of
+from qlop.planner.ownership.marks import mark_of
 from qlop.planner.preconditions.readiness import is_coming_up, is_down, is_uncertain
 
 _STOPS_OR_STARTS = frozenset(

@@ -12,7 +12,7 @@ from qlop.model.orders import ScopeKind
 from qlop.model.plan.plan import PlannedAction, PlannedObject, TrippedFuse
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 from qlop.planner.removal import waiting_for_deletion
 
 _WORDS: Mapping[Disruption, str] = {

@@ -29,7 +29,7 @@ from qlop.planner.healing import next_step
 from qlop.planner.healing.healing_actions import healing_action
 from qlop.planner.healing.next_step import NextStep
 from qlop.planner.healing.shared_failure import COOLDOWN, SharedFailures
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 
 SILENCE = timedelta(minutes=2)
 """How long a VM must have written and sent nothing before it is reset."""

@@ -14,7 +14,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.planner.builder.proposal import precondition_of
 from qlop.planner.healing.next_step import NextStep
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 
 
 def healing_action(

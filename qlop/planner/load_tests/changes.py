@@ -27,7 +27,7 @@ from qlop.planner.builder.proposal import Proposal, replica_of
 from qlop.planner.copies import try_commit
 from qlop.planner.existence.interrupted_creation import never_started
 from qlop.planner.facets import routine_copies
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 
 Changes = Mapping[GuestName, PlannedAction]
 """The first action of each guest that needs the load test."""

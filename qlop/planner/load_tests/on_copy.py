@@ -26,7 +26,7 @@ from qlop.planner.copies import try_commit
 from qlop.planner.copies.wanted import TEST_MAX, WantedCopy, newest_backup
 from qlop.planner.facets import guest_files
 from qlop.planner.load_tests.due_test import ENDS_BY_ITSELF, DueTest, blocked, working
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 
 
 def has_copies(builder: PlanBuilder, due: DueTest) -> bool:

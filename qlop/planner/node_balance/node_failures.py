@@ -22,7 +22,7 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.drain import targets
 from qlop.planner.drain.move import Move, moves_of
 from qlop.planner.facets import migration
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 from qlop.planner.placement import search
 from qlop.planner.placement.search import Demand, Placed, Room
 

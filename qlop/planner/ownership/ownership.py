@@ -21,9 +21,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.ownership.line import Generations, generations_of
-from qlop.planner.ownership.marks import config_of as config_of  # noqa: PLC0414
-from qlop.planner.ownership.marks import disks_to_move as disks_to_move  # noqa: PLC0414
-from qlop.planner.ownership.marks import mark_of as mark_of  # noqa: PLC0414
+from qlop.planner.ownership.marks import mark_of
 from qlop.planner.ownership.renames import Renames
 
 

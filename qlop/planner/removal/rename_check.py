@@ -25,7 +25,7 @@ from qlop.planner.builder import approvals
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.ownership import addresses
-from qlop.planner.ownership.ownership import mark_of
+from qlop.planner.ownership.marks import mark_of
 from qlop.planner.removal import waiting_for_deletion
 
 _NAMING = frozenset({"name", "hostname", "description", "tags"})

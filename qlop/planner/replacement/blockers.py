@@ -16,7 +16,7 @@ from qlop.planner.builder.proposal import replica_of
 from qlop.planner.existence import interrupted_creation
 from qlop.planner.existence.missing_guest import RESTORES
 from qlop.planner.facets import power
-from qlop.planner.ownership.ownership import config_of, disks_to_move, mark_of
+from qlop.planner.ownership.marks import config_of, disks_to_move, mark_of
 from qlop.planner.placement import find_template
 from qlop.planner.preconditions import availability
 from qlop.planner.replacement import replacement_reason

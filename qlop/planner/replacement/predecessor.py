@@ -22,7 +22,8 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of, replica_of, unchanged_guest
 from qlop.planner.facets import power
 from qlop.planner.ownership.line import was_used
-from qlop.planner.ownership.ownership import config_of, mark_of, previous
+from qlop.planner.ownership.marks import config_of, mark_of
+from qlop.planner.ownership.ownership import previous
 from qlop.planner.preconditions.readiness import readiness_of
 from qlop.planner.replacement import blockers, handover
 

@@ -40,7 +40,8 @@ from qlop.planner.builder.proposal import (
 from qlop.planner.config import allowed_changes
 from qlop.planner.creation import create_guest
 from qlop.planner.facets import power
-from qlop.planner.ownership.ownership import config_of, disks_to_move, generations, mark_of
+from qlop.planner.ownership.marks import config_of, disks_to_move, mark_of
+from qlop.planner.ownership.ownership import generations
 from qlop.planner.replacement import blockers, handover, replacement_reason
 from qlop.planner.replacement.replacement_reason import ReplacementReason
 from qlop.planner.rollback import bad_revision

@@ -14,7 +14,7 @@ from qlop.model.orders import Restore
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.creation import backup_content
-from qlop.planner.ownership.ownership import config_of, mark_of
+from qlop.planner.ownership.marks import config_of, mark_of
 
 
 def with_ordered_backup(

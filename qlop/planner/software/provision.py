@@ -17,7 +17,7 @@ from qlop.model.units import counted
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, replica_of
 from qlop.planner.config import allowed_changes
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 from qlop.planner.preconditions.readiness import condition_of
 from qlop.planner.rollback import trial
 from qlop.planner.software import failed_runs

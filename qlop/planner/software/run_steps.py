@@ -20,7 +20,7 @@ from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 from qlop.planner.preconditions.readiness import is_unprovisioned
 from qlop.planner.rollback import rollback_snapshot
 

@@ -20,7 +20,7 @@ from qlop.model.plan.plan import ProposedAction
 from qlop.model.text import sentence
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 from qlop.planner.preconditions.readiness import condition_of
 from qlop.planner.rollback import trial as trials
 from qlop.planner.rollback import undo

@@ -11,7 +11,7 @@ from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import removed_guest_name
-from qlop.planner.ownership.ownership import config_of, mark_of
+from qlop.planner.ownership.marks import config_of, mark_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -20,7 +20,7 @@ from qlop.model.text import sentence
 from qlop.planner.builder.approvals import approval_hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import in_sequence, precondition_of, replica_of
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 from qlop.planner.preconditions import availability, suspend
 from qlop.planner.traffic import balancer_verdicts, drain_wait, servers
 from qlop.planner.traffic.balancer_guest import BalancerGuest, balancer_guests, name_of

@@ -18,7 +18,7 @@ from qlop.model.observed.state import ObservedTask
 from qlop.model.orders import Recreate
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
-from qlop.planner.ownership.ownership import mark_of
+from qlop.planner.ownership.marks import mark_of
 from tests import builders as b
 from tests.laws.support.owners import is_ours
 from tests.laws.support.world import limit_of, run

@@ -12,7 +12,7 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.units import GIB
 from qlop.planner import planner
 from qlop.planner.audit.audit import audit
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 from tests import builders as b
 
 HEAD: dict[str, Any] = {"at": b.NOW, "by": "siti", "reason": "", "until": NO_END}

@@ -21,7 +21,7 @@ from qlop.model.plan.drain import DrainState, MoveState
 from qlop.model.plan.plan import PlanInput
 from qlop.model.units import GIB
 from qlop.planner.audit.audit import audit
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 from qlop.pve.calls.action_calls import call_for
 from tests import builders as b
 from tests.planner.drain.clusters import DRAIN, HEAD, audited, cluster, ours, targets, theirs

@@ -18,7 +18,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedTask
 from qlop.model.orders import Freeze
 from qlop.model.plan.verdict import Converged, Hold
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 from tests import builders as b
 from tests.journal.records import intended
 from tests.planner import planning

@@ -28,7 +28,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.observer.health.ask import CheckRunner
 from qlop.observer.health.checked_guest import CheckedGuest
 from qlop.observer.health.network import NetworkProber
-from qlop.planner.ownership.ownership import config_of
+from qlop.planner.ownership.marks import config_of
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.secrets.store import SecretStore
 from qlop.settings.settings import Settings

@@ -23,7 +23,7 @@ from qlop.observer.observer import ObserverCache
 from qlop.planner.adoption import mark_write
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.ownership import ownership
-from qlop.planner.ownership.ownership import mark_of
+from qlop.planner.ownership.marks import mark_of
 from qlop.render.formats.line import Span, Tone, line
 from qlop.settings.settings import Settings
 

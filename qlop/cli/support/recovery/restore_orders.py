@@ -21,7 +21,8 @@ from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Hold, held_in
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.existence import own_backups
-from qlop.planner.ownership.ownership import config_of, mark_of, previous
+from qlop.planner.ownership.marks import config_of, mark_of
+from qlop.planner.ownership.ownership import previous
 
 LISTED_MAX = 10
 """How many backups a message lists, the newest first."""
