@@ -248,4 +248,10 @@ async def test_successor_gets_its_rule_before_the_old_guest_stops(tmp_path: Path
             str(one).split("/")[-2] for result in clinic.results[before:] for one in result.started
         ]
 
-        assert verbs[verbs.index("edit") :][:3] == ["edit", "shutdown", "start"]
+        assert verbs[verbs.index("edit") :][:5] == [
+            "edit",
+            "shutdown",
+            "configure",
+            "configure",
+            "start",
+        ]
