@@ -11,6 +11,7 @@ from pvesim.core.faults import Effect, Fault
 from pvesim.core.state import Guest
 from qlop.journal.memory import MemoryJournal
 from qlop.model.action.action import Verb
+from qlop.model.guest import line
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.folds.fold import fold
 from qlop.model.plan.verdict import Held, Hold
@@ -68,8 +69,12 @@ class PreparedCase:
     def calls_of_action(self) -> list[Change]:
         """Return the changes by the action of this case."""
         changes = [one for one in self.changes() if one.route == self.case.route]
-        is_mark = self.case.verb is Verb.REPLACE  # The successor is also configured.
-        return [one for one in changes if VMID in one.vmids] if is_mark else changes
+        if self.case.verb is not Verb.REPLACE:
+            return changes
+        # The successor is also configured, and later writes end the turn of the old guest.
+        later = (" boots ", f" line=0:{VMID},")
+        own = (one for one in changes if VMID in one.vmids)
+        return [one for one in own if not any(word in one.notes for word in later)]
 
 
 async def prepared_case(case: ActionCase, *, seed: int) -> PreparedCase:
@@ -276,6 +281,7 @@ def state_of_guests(cluster: WatchedCluster) -> list[tuple[object, ...]]:
 def _state_of(guest: Guest) -> tuple[object, ...]:
     random_keys = ("vmgenid", "meta", "digest")
     config = {key: value for key, value in guest.config.items() if key not in random_keys}
+    config["description"] = line.TIME.sub("", config.get("description", ""))
     if "net0" in config and guest.kind.value == "qemu":
         config["net0"] = config["net0"].partition(",")[2]
     snapshots = tuple(sorted(guest.snapshots))

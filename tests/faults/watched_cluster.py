@@ -39,6 +39,7 @@ class Change:
     route: str
     path: str
     vmids: frozenset[int]
+    notes: str
     upid: str
 
 
@@ -65,6 +66,7 @@ class WatchedCluster(Cluster):
                     route=f"{request.method} {call.route.template}",
                     path=request.path,
                     vmids=vmids,
+                    notes=str(call.params.get("description", "")),
                     upid=upid if upid.startswith("UPID:") else "",
                 )
             )

@@ -298,6 +298,8 @@ def with_old_guest_running(
         return Proposal(held=held)
     if successor is not None and successor.power is not Power.STOPPED:
         return Proposal(held=held)
+    if held.reason is Hold.DATA_LOSS:
+        return Proposal(held=held)  # A disk is half moved, although the configuration has it.
     steps = power.plan_power(want, guest, config_of(guest)).steps
     if successor is not None:
         steps = tuple(relying_on(successor, step) for step in steps)

@@ -86,7 +86,9 @@ def _records(
 
 def _written(plan: Plan) -> Iterator[str | int]:
     for one in plan.journal_notes:
-        assert not isinstance(one, AccessProbed | RetentionApproved)
+        if isinstance(one, RetentionApproved):
+            continue  # It follows from the manifest, not from what was read of the guest.
+        assert not isinstance(one, AccessProbed)
         yield one.subject if hasattr(one, "subject") else one.vmid
     for judged in plan.trial_results:
         yield judged.subject
