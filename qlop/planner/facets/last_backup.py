@@ -47,9 +47,10 @@ def plan_last_backups(builder: PlanBuilder) -> None:
         found = builder.verdicts.get(name)
         if found is None or found.vmid is None or not isinstance(found.verdict, Held):
             continue
-        guest, held = builder.source.observed.guests[found.vmid], found.verdict
-        is_kept = held.reason in _KEPT and guest.power is Power.STOPPED
-        if is_kept and job_guests.is_out_of_use(builder, guest.vmid):
+        guest, held = builder.source.observed.guests.get(found.vmid), found.verdict
+        if guest is None or held.reason not in _KEPT:
+            continue  # The verdict of an action in flight may name a guest that does not exist.
+        if guest.power is Power.STOPPED and job_guests.is_out_of_use(builder, guest.vmid):
             replica = builder.replicas[guest.vmid]
             proposal = _last_backup(builder, name, replica, guest)
             if proposal.steps:
