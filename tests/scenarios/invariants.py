@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection
 
 import structlog
 
+from pvesim.backup import process
 from pvesim.core.engine import World
 from pvesim.core.state import Guest
 from pvesim.guests import drives
@@ -157,7 +158,8 @@ class Invariants:
             other = _mark(guest)
             if other is None or guest.vmid == vmid or int(other[4]) != guest.vmid:
                 continue
-            if other.group(1, 2, 3) == mark.group(1, 2, 3) and guest.is_running:
+            runs = guest.is_running and not process.waits(guest)
+            if other.group(1, 2, 3) == mark.group(1, 2, 3) and runs:
                 self._report(f"{what}: {guest.vmid} of the same replica runs")
 
     def _check_closed(self, vmid: int, what: str) -> None:

@@ -142,7 +142,7 @@ class OwnBackups:
         if cluster is not None and cluster not in self._builder.cluster_names:
             return Judged(backup=backup, vmid=vmid, refusal=f"it is of cluster {cluster}")
         if isinstance(content, Known):
-            refusal = self._refusal(vmid, content.value.config, was_in_use=vmid in in_use)
+            refusal = self._refusal(vmid, content.value.config, in_use)
             return Judged(backup=backup, vmid=vmid, refusal=refusal)
         if isinstance(backup, Archive):
             if vmid not in in_use:
@@ -152,20 +152,25 @@ class OwnBackups:
         doubt = f"it can't be read: {content.reason}" if isinstance(content, Unknown) else NOT_READ
         return Judged(backup=backup, vmid=vmid, doubt=doubt)
 
-    def _refusal(self, vmid: VmId, config: GuestConfig, *, was_in_use: bool) -> str:
+    def _refusal(self, vmid: VmId, config: GuestConfig, in_use: frozenset[VmId]) -> str:
         """Return why the guest in a backup was not the one in use, empty if it was."""
         is_same = bool(config.hardware_id) and config.hardware_id == self._hardware_ids.get(vmid)
         if config.mark is None or config.mark.vmid != vmid:
             if not is_same:
                 return "it is of an unmanaged guest with the same VMID"
-            return "" if was_in_use else NOT_IN_USE
+            return "" if vmid in in_use else NOT_IN_USE
         mark = config.mark
         if mark.cluster not in self._builder.cluster_names:
             return f"it is of cluster {mark.cluster}"
         if not is_same and (mark.service not in self._names() or mark.index != self._replica[1]):
             return f"it is of {mark.service}, guest {mark.index}, which had the same VMID"
-        had_ended = mark.line[-1].vmid != vmid if mark.line else bool(mark.next_build)
-        return NOT_IN_USE if had_ended else ""
+        if not mark.line:
+            return NOT_IN_USE if mark.next_build else ""
+        # A guest gets its own turn into its mark a moment after the turn has begun.
+        last = mark.line[-1]
+        has_later = any(one.vmid == vmid and one.generation > last.generation for one in self.line)
+        has_begun = has_later and in_use == {vmid}
+        return "" if last.vmid == vmid or has_begun else NOT_IN_USE
 
     def _names(self) -> set[ServiceName]:
         """Return the name of the service, and those that it had before it was renamed."""

@@ -46,6 +46,8 @@ from qlop.planner.replacement import blockers, handover, replacement_reason
 from qlop.planner.replacement.replacement_reason import ReplacementReason
 from qlop.planner.rollback import bad_revision
 
+_LASTING = (Hold.UNSUPPORTED_CHANGE, Hold.DATA_LOSS)
+
 
 def continue_replacement(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
@@ -219,8 +221,10 @@ def _with_successor(
         )
         present = replace(present, disks=tuple(disks))
     writes = allowed_changes.plan_writes(builder, present, successor, config_of(successor))
-    if writes.holds:
-        return Proposal(held=writes.holds[0])
+    # What no write can change must not stop a restore. It is reported when the guest is in use.
+    lasting = _LASTING if isinstance(want.source, BackupSource) else ()
+    if held := next((one for one in writes.holds if one.reason not in lasting), None):
+        return Proposal(held=held)
     written = tuple(relying_on(guest, step) for step in writes.steps)
     precondition = precondition_of(config_of(successor), Power.STOPPED)
     start = _start(want, guest, successor.vmid, successor.node, precondition)

@@ -291,19 +291,26 @@ class Site:
     def _has_no_command(self, held: Held) -> bool:
         """Return whether a hold asks for an edit of the manifest.
 
-        A replacement needs another ``vmid``, and a claimed guest is never replaced.
+        A replacement needs another ``vmid``, and a claimed or restored guest is never replaced.
         """
         if held.reason is Hold.UNSUPPORTED_CHANGE:
-            return bool(self._claimed) and not self.manifest.is_vm
-        return self.manifest.has_vmid and held.reason in {Hold.REPLACEMENT, Hold.NOT_OURS}
+            guest = self._world.guests[self._in_use]
+            return "arch is" in held.message and " build=" not in self._notes(guest)
+        needs_vmid = {Hold.REPLACEMENT, Hold.NOT_OURS, Hold.NO_FREE_VMID}
+        return self.manifest.has_vmid and held.reason in needs_vmid
 
     async def _follow(self, choice: int = 0) -> bool:
         """Run a command that the hold recommends, and check that the hold ends."""
         held = self._hold(self._status())
         found = _COMMAND.findall(held.remedy) if held is not None else []
         found = [one.split() for one in found]
+        if held is not None and (other := re.match(r"Delete or renumber guest (\d+)", held.remedy)):
+            await self._do(f"guest {other[1]} delete by anna@pve")
+            await self._settle()
+            return True
         if held is None or not found:
             return False
+        await self._wait(1)
         verb, *words = found[choice % len(found)]
         self.log.append(f"  qlop {verb} {' '.join(words)}")
         self.reached[verb] += 1
