@@ -101,8 +101,11 @@ def mark_for(
     is_same = old is not None and (old.service, old.index) == replica
     found = builder.ownership.generations.get(replica)
     line = found.line if found is not None else ()
-    if found is not None and line[-1].vmid != guest.vmid:
-        line = extended(line, found.next_generation, guest.vmid, builder.source.cluster_now)
+    if found is None and is_same and old is not None and old.vmid == guest.vmid:
+        line = old.line
+    if line and line[-1].vmid != guest.vmid:
+        generation = found.next_generation if found is not None else line[-1].generation + 1
+        line = extended(line, generation, guest.vmid, builder.source.cluster_now)
     return OwnerMark(
         cluster=cluster,
         service=replica[0],

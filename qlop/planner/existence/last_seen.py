@@ -5,6 +5,7 @@ is found again, or until qlop creates another one because a person ordered it.
 """
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
@@ -38,13 +39,15 @@ def vanished(builder: PlanBuilder) -> Mapping[ReplicaId, VanishedGuest]:
 
 def _vanished(builder: PlanBuilder) -> Mapping[ReplicaId, VanishedGuest]:
     source, lines = builder.source, builder.ownership.generations
-    found = {
-        replica: gone
-        for replica, gone in source.history.vanished.items()
-        if _is_lost(builder, replica, gone.guest.vmid)
-    }
+    found: dict[ReplicaId, VanishedGuest] = {}
+    for recorded, earlier in source.history.vanished.items():
+        known = builder.renames.known(earlier.guest, source.desired.services)
+        replica = known.replica or recorded
+        if _is_lost(builder, replica, known.vmid):
+            found[replica] = replace(earlier, guest=known)
     ignored = {guest.vmid for guest in builder.ownership.unread} | _in_flight(builder)
-    for vmid, known in sorted(source.history.last_known.items()):
+    for vmid, seen in sorted(source.history.last_known.items()):
+        known = builder.renames.known(seen, source.desired.services)
         replica = known.replica
         if replica is None or vmid in ignored or not _is_lost(builder, replica, vmid):
             continue

@@ -30,8 +30,10 @@ def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     if line is not None and line.is_in_doubt:
         return _doubt_hold(want, line.line[-1].vmid)
     gone = last_seen.vanished(builder).get(replica_of(want))
-    if gone is None or not gone.guest.has_run or want.when_missing is WhenMissing.RECREATE:
+    if gone is None or want.when_missing is WhenMissing.RECREATE:
         return None
+    if not gone.guest.has_run and not gone.guest.generation:
+        return None  # A successor stands for a guest that has run, also before its first start.
     can_continue = ownership.previous(builder.ownership, replica_of(want)) is not None
     if recreation(builder, want) and (can_continue or not isinstance(want.source, ExistingSource)):
         return None

@@ -4,11 +4,12 @@ A rename applies to all guests at once, when it is ordered. Their marks are upda
 afterwards. So a service is never renamed in part, even if qlop is killed or a node is offline.
 """
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from dataclasses import replace
 
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.ids import VmId
+from qlop.model.ids import ServiceName, VmId
+from qlop.model.observed.last_known import KnownGuest
 from qlop.model.orders import Rename, RenameCluster
 
 
@@ -17,13 +18,27 @@ class Renames:
 
     def __init__(self, orders: Iterable[Rename | RenameCluster]) -> None:
         """Take the orders, oldest first."""
+        self._names: list[Rename] = []
         self._services: dict[VmId, Rename] = {}
         self._clusters: dict[VmId, RenameCluster] = {}
         for order in orders:
             if isinstance(order, Rename):
+                self._names.append(order)
                 self._services |= dict.fromkeys(order.guests, order)
             else:
                 self._clusters |= dict.fromkeys(order.guests, order)
+
+    def known(self, guest: KnownGuest, services: Container[ServiceName]) -> KnownGuest:
+        """Return a guest of the journal with the name that its service has in the manifests.
+
+        The guest may have lost its owner mark, or may be missing.
+        """
+        if guest.replica is None or guest.replica[0] in services:
+            return guest
+        service, index = guest.replica
+        for order in self._names:
+            service = order.new if order.old == service else service
+        return replace(guest, replica=(service, index))
 
     def current(self, mark: OwnerMark) -> OwnerMark:
         """Return an owner mark with the new names of its service and cluster."""

@@ -37,11 +37,12 @@ from qlop.planner.builder.proposal import (
     replica_of,
     unchanged_guest,
 )
-from qlop.planner.config import allowed_changes
+from qlop.planner.config import allowed_changes, select_fields
 from qlop.planner.creation import create_guest
 from qlop.planner.facets import power
 from qlop.planner.ownership.marks import config_of, disks_to_move, mark_of
-from qlop.planner.ownership.ownership import generations
+from qlop.planner.ownership.ownership import generations, needs_hardware_id
+from qlop.planner.preconditions import availability
 from qlop.planner.replacement import blockers, handover, replacement_reason
 from qlop.planner.replacement.replacement_reason import ReplacementReason
 from qlop.planner.rollback import bad_revision
@@ -58,13 +59,27 @@ def continue_replacement(
         return None
     why = _cancelled(builder, want, guest, have)
     if why:
-        return Proposal(steps=(handover.cancellation(want, guest, found.line, why),))
+        first = _hardware_id_write(builder, want, guest, found.successor)
+        return Proposal(steps=first or (handover.cancellation(want, guest, found.line, why),))
     if found.successor is not None:
         return _with_successor(builder, want, guest, have, found.successor)
     moved_disks = replacement_reason.moved_disks(want, guest, have)
     if (mark.next_build, mark.moved_disks) != (source_name(want.source), moved_disks):
         return None
     return _create_successor(builder, want, guest, have)
+
+
+def _hardware_id_write(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, successor: ObservedGuest | None
+) -> tuple[ProposedAction, ...]:
+    """Return the write that a new clone needs to stay provably managed when it is given up."""
+    if successor is None or not needs_hardware_id(have := config_of(successor)):
+        return ()
+    if availability.hold(builder, want.name, successor) is not None:
+        return ()
+    bare = select_fields.only_fields(replace(want, kind=successor.kind), have, lambda _: False)
+    writes = allowed_changes.plan_writes(builder, bare, successor, have)
+    return tuple(relying_on(guest, step) for step in writes.steps[:1])
 
 
 def _cancelled(

@@ -32,14 +32,36 @@ def play(manifest: Manifest, steps: list[Step], *, has_jobs: bool = True) -> Sit
     return site
 
 
+def steps_of(events: str) -> list[Step]:
+    """Return the steps in a text such as ``swap:9 revoke``."""
+    parts = (event.partition(":") for event in events.split())
+    return [(name, int(kill) if kill else None) for name, _, kill in parts]
+
+
 @settings(max_examples=CASES if CASES > 100 else 40)
 @given(MANIFESTS, st.lists(STEPS, min_size=3, max_size=9), st.booleans())
 @example(Manifest(), [("replace", 9), ("lose-journal", None)], False)
 @example(Manifest(is_vm=False, has_vmid=True), [("delete", None), ("lose-journal", None)], False)
 @example(Manifest(), [("lose-journal", 6), ("swap", None), ("crash", None)], True)
 @example(Manifest(), [("swap", None), ("delete", 21), ("rename", 10)], False)
+@example(Manifest(), steps_of("night:3 replace:5 night:22 night:3 delete"), True)
 def test_line_survives_any_sequence(manifest: Manifest, steps: list[Step], has_jobs: bool) -> None:  # noqa: FBT001
     play(manifest, steps, has_jobs=has_jobs)
+
+
+@pytest.mark.parametrize(
+    ("manifest", "events"),
+    [
+        (Manifest(), "rename:1 wipe-notes"),
+        (Manifest(), "rename:1 delete"),
+        (Manifest(), "replace:7 delete lose-journal"),
+        (Manifest(), "replace:7 swap"),
+        (Manifest(is_vm=False), "replace:3 swap"),
+        (Manifest(is_vm=False), "swap:16 backup:4"),
+    ],
+)
+def test_line_survives_an_accident_after_a_kill(manifest: Manifest, events: str) -> None:
+    play(manifest, steps_of(events), has_jobs=False)
 
 
 @pytest.mark.parametrize("killed_after", range(2, 20, 3))

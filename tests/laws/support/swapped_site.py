@@ -295,7 +295,8 @@ class Site:
         """
         if held.reason is Hold.UNSUPPORTED_CHANGE:
             guest = self._world.guests[self._in_use]
-            return "arch is" in held.message and " build=" not in self._notes(guest)
+            is_unknown = " line=" not in self._notes(guest) and guest.vmid in self._claimed
+            return " build=" not in self._notes(guest) if "arch is" in held.message else is_unknown
         needs_vmid = {Hold.REPLACEMENT, Hold.NOT_OURS, Hold.NO_FREE_VMID}
         return self.manifest.has_vmid and held.reason in needs_vmid
 
@@ -303,9 +304,9 @@ class Site:
         """Run a command that the hold recommends, and check that the hold ends."""
         held = self._hold(self._status())
         found = _COMMAND.findall(held.remedy) if held is not None else []
-        found = [one.split() for one in found]
-        if held is not None and (other := re.match(r"Delete or renumber guest (\d+)", held.remedy)):
-            await self._do(f"guest {other[1]} delete by anna@pve")
+        found = [one.split() for one in found if one != f"not-ours {self._in_use}"]
+        if held is not None and held.remedy.startswith("Restore the manifest."):
+            self._edit(is_new_source=not self.manifest.is_new_source)
             await self._settle()
             return True
         if held is None or not found:
@@ -453,6 +454,10 @@ class Site:
     async def lose_journal(self) -> None:
         self._sim.records.clear()
         self._sim.invariants.forget()
+        if not self._guests() and all(one.vmid != self._in_use for one in self._backups.values()):
+            # Nothing is left of the guest in use. The newest backup shows the end of the line.
+            used = [one for one in self._backups.values() if one.was_in_use]
+            self._in_use = max(used, key=lambda one: one.ctime).vmid if used else FIRST
 
     async def reboot(self) -> None:
         await self._wait(60)

@@ -18,7 +18,7 @@ from qlop.model.plan.verdict import Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.existence import own_backups
 from tests import builders as b
-from tests.laws.data_safety.test_line import play
+from tests.laws.data_safety.test_line import play, steps_of
 from tests.laws.support.swapped_site import Manifest
 from tests.planner import planning
 
@@ -154,15 +154,12 @@ def test_long_line_keeps_its_first_and_its_newest_guests() -> None:
         ("swap wipe-notes first-remedy undo", "claim"),
         ("swap:9 revoke swap undo night swap", "revoke"),
         ("swap delete-other crash rename", "rename"),
+        ("rename:1 delete", "restore"),
     ],
 )
 def test_accident_after_a_swap_is_mended_by_the_command_of_its_hold(
     events: str, reached: str
 ) -> None:
-    parts = (event.partition(":") for event in events.split())
-
-    site = play(
-        Manifest(has_vmid=True), [(name, int(kill) if kill else None) for name, _, kill in parts]
-    )
+    site = play(Manifest(has_vmid=True), steps_of(events))
 
     assert site.reached[reached] == 1
