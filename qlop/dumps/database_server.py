@@ -42,6 +42,16 @@ class Purpose(Enum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Survey:
+    """The version of a server, and the databases of its users."""
+
+    version: str
+    databases: tuple[str, ...]
+    own_account: str = ""
+    """The account that dumps, if ``dump_accounts`` needs to know it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DumpedDatabase:
     """Facts about a dumped database.
 
@@ -78,15 +88,15 @@ class DatabaseServer(Protocol):
         """Return its version, ``15.18``. A server that qlop does not support is an error."""
         ...
 
-    async def databases(self) -> tuple[str, ...]:
-        """Return the databases of its users."""
+    async def survey(self) -> Survey:
+        """Return what a dump needs to know first. The errors are those of ``version``."""
         ...
 
     async def dump(self, database: str, store: Store) -> DumpedDatabase:
         """Store a compressed dump of ``database``, and return what it should contain."""
         ...
 
-    async def dump_accounts(self, store: Store) -> None:
+    async def dump_accounts(self, survey: Survey, store: Store) -> None:
         """Store a compressed script that creates the accounts and their privileges."""
         ...
 

@@ -17,7 +17,7 @@ Found = TypeVar("Found")
 Write = Callable[[bytes], Coroutine[Any, Any, object]]
 
 PART_BYTES: Final = 1024 * 1024
-"""Size of one write."""
+"""How much the thread and the event loop hand over at once. Each handover takes time."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,9 +30,10 @@ class Digest:
 
 async def encrypt(parts: AsyncIterator[bytes], write: Write, recipients: Sequence[str]) -> Digest:
     """Encrypt ``parts`` for ``recipients``, and return what was written."""
-    bridge = _Bridge(parts, write)
+    count = _Count()
+    bridge = _Bridge(parts, lambda part: write(count.passed(part)))
     await bridge.run(lambda: age.encrypt(bridge, bridge, recipients))
-    return bridge.written()
+    return count.digest()
 
 
 async def decrypt(parts: AsyncIterator[bytes], write: Write, key_file: str) -> Digest:
@@ -42,9 +43,10 @@ async def decrypt(parts: AsyncIterator[bytes], write: Write, key_file: str) -> D
         AgeError: if no key fits, or the data is damaged or incomplete. A part of it may have
             been written.
     """
-    bridge = _Bridge(parts, write)
+    count = _Count()
+    bridge = _Bridge((count.passed(part) async for part in parts), write)
     await bridge.run(lambda: age.decrypt(bridge, bridge, key_file))
-    return bridge.read_so_far()
+    return count.digest()
 
 
 class _Bridge:
@@ -54,7 +56,6 @@ class _Bridge:
         self._parts, self._write = parts, write
         self._loop = asyncio.get_running_loop()
         self._input, self._output = memoryview(b""), bytearray()
-        self._read, self._written = _Count(), _Count()
         self._pending: concurrent.futures.Future[Any] | None = None
         self._error: Exception | None = None
         self._closed = False
@@ -72,14 +73,6 @@ class _Bridge:
             self._closed = True
             if self._pending is not None:
                 self._pending.cancel()
-
-    def written(self) -> Digest:
-        """Return what was written."""
-        return self._written.digest()
-
-    def read_so_far(self) -> Digest:
-        """Return what was read."""
-        return self._read.digest()
 
     def read(self, size: int) -> bytes:
         """Return up to ``size`` bytes of the input. Called by the thread."""
@@ -99,13 +92,14 @@ class _Bridge:
         """Do nothing: ``run`` writes the end."""
 
     async def _next(self) -> bytes:
-        part = await anext(self._parts, b"")
-        self._read.add(part)
-        return part
+        parts, size = [], 0
+        while size < PART_BYTES and (part := await anext(self._parts, b"")):
+            parts.append(part)
+            size += len(part)
+        return b"".join(parts)
 
     async def _flushed(self) -> None:
         output, self._output = bytes(self._output), bytearray()
-        self._written.add(output)
         await self._write(output)
 
     def _waited(self, awaitable: Coroutine[Any, Any, Found]) -> Found:
@@ -126,9 +120,10 @@ class _Count:
     def __init__(self) -> None:
         self._size, self._hash = 0, hashlib.sha256()
 
-    def add(self, part: bytes) -> None:
+    def passed(self, part: bytes) -> bytes:
         self._size += len(part)
         self._hash.update(part)
+        return part
 
     def digest(self) -> Digest:
         return Digest(size=self._size, sha256=self._hash.hexdigest())

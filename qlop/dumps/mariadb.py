@@ -21,6 +21,7 @@ from qlop.dumps.database_server import (
     Load,
     Purpose,
     Store,
+    Survey,
     checked,
     exchange,
     feed_of,
@@ -98,9 +99,11 @@ class Mariadb(DatabaseServer):
         return version
 
     @override
-    async def databases(self) -> tuple[str, ...]:
+    async def survey(self) -> Survey:
+        version = await self.version()
         async with self._connected() as session:
-            return tuple(unhex(row[0]) for row in await session.rows(_DATABASES))
+            databases = tuple(unhex(row[0]) for row in await session.rows(_DATABASES))
+        return Survey(version=version, databases=databases)
 
     @override
     async def dump(self, database: str, store: Store) -> DumpedDatabase:
@@ -114,7 +117,7 @@ class Mariadb(DatabaseServer):
             ).dump(store)
 
     @override
-    async def dump_accounts(self, store: Store) -> None:
+    async def dump_accounts(self, survey: Survey, store: Store) -> None:
         command = ("bash", "-c", _ACCOUNTS)
         await store_output(self.shell, command, store, self.idle_timeout_s)
 

@@ -22,6 +22,7 @@ from qlop.dumps.database_server import (
     Load,
     Purpose,
     Store,
+    Survey,
     checked,
     exchange,
     feed_of,
@@ -77,20 +78,17 @@ class Postgresql(DatabaseServer):
     @override
     async def version(self) -> str:
         async with self._connected(_MAINTENANCE) as session:
-            number = int(await session.value("SHOW server_version_num"))
-        if number // 10_000 < OLDEST:
-            raise DumpError(
-                f"PostgreSQL {number // 10_000} is not supported. Dumps need PostgreSQL {OLDEST}"
-                " or newer. Upgrade the server, or use only backups of the guest."
-            )
-        return f"{number // 10_000}.{number % 10_000}"
+            return await _version(session)
 
     @override
-    async def databases(self) -> tuple[str, ...]:
+    async def survey(self) -> Survey:
         async with self._connected(_MAINTENANCE) as session:
+            version = await _version(session)
             found = [unhex(row[0]) for row in await session.rows(_DATABASES)]
             is_empty = not await postgresql_tables.tables(session)
-        return tuple(one for one in found if one != _MAINTENANCE or not is_empty)
+            role = await session.value("SELECT quote_ident(current_user)")
+        databases = tuple(one for one in found if one != _MAINTENANCE or not is_empty)
+        return Survey(version=version, databases=databases, own_account=role)
 
     @override
     async def dump(self, database: str, store: Store) -> DumpedDatabase:
@@ -116,12 +114,10 @@ class Postgresql(DatabaseServer):
         )
 
     @override
-    async def dump_accounts(self, store: Store) -> None:
-        async with self._connected(_MAINTENANCE) as session:
-            role = await session.value("SELECT quote_ident(current_user)")
+    async def dump_accounts(self, survey: Survey, store: Store) -> None:
         await store_output(
             self.shell,
-            ("bash", "-c", _ACCOUNTS_SCRIPT, "pg_dumpall", role),
+            ("bash", "-c", _ACCOUNTS_SCRIPT, "pg_dumpall", survey.own_account),
             store,
             self.idle_timeout_s,
         )
@@ -225,6 +221,16 @@ class Postgresql(DatabaseServer):
             timeout_s=LONGEST_S,
         ) as session:
             yield session
+
+
+async def _version(session: SqlSession) -> str:
+    number = int(await session.value("SHOW server_version_num"))
+    if number // 10_000 < OLDEST:
+        raise DumpError(
+            f"PostgreSQL {number // 10_000} is not supported. Dumps need PostgreSQL {OLDEST}"
+            " or newer. Upgrade the server, or use only backups of the guest."
+        )
+    return f"{number // 10_000}.{number % 10_000}"
 
 
 async def _names(session: SqlSession, column: str, table: str) -> frozenset[str]:

@@ -35,8 +35,8 @@ async def take(request: Request, server: DatabaseServer, folder: DumpFolder) -> 
         PortError: if the guest or the storage does not respond.
     """
     _check_room(await folder.read(), folder)
-    version = await server.version()
-    databases = _chosen(request, await server.databases())
+    survey = await server.survey()
+    databases = _chosen(request, survey.databases)
     began_at = folder.now()
     async with folder.new_dump() as path:
         files: dict[str, StoredFile] = {}
@@ -64,11 +64,11 @@ async def take(request: Request, server: DatabaseServer, folder: DumpFolder) -> 
                     flaws=dumped.flaws,
                 )
             )
-        await server.dump_accounts(store_as(ACCOUNTS))
+        await server.dump_accounts(survey, store_as(ACCOUNTS))
         dump = StoredDump(
             guest=request.guest,
             engine=request.engine,
-            server_version=version,
+            server_version=survey.version,
             began_at=began_at.replace(microsecond=0),
             ended_at=folder.now(),
             databases=tuple(stored),
