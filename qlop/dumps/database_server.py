@@ -135,8 +135,8 @@ class DatabaseServer(Protocol):
         """Restore the rest of a database, after all databases are loaded."""
         ...
 
-    async def contents(self, database: str) -> Contents:
-        """Return the content of each table of ``database``."""
+    async def contents(self, database: str, *, like: Mapping[str, str]) -> Contents:
+        """Return the content of each table, with checksums of the same kind as ``like``."""
         ...
 
 

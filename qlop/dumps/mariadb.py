@@ -264,7 +264,7 @@ class Mariadb(DatabaseServer):
                 await session.rows(f"SET GLOBAL max_allowed_packet = {size}")
 
     @override
-    async def contents(self, database: str) -> Contents:
+    async def contents(self, database: str, *, like: Mapping[str, str]) -> Contents:
         async with self._connected(database) as session:
             tables = await mariadb_tables.tables(session)
             found = await mariadb_tables.measure(session, tables, history=True)

@@ -194,10 +194,10 @@ class Postgresql(DatabaseServer):
         await self._run(load.name, postgresql_scripts.database(script, load.purpose))
 
     @override
-    async def contents(self, database: str) -> Contents:
+    async def contents(self, database: str, *, like: Mapping[str, str]) -> Contents:
         async with self._connected(database) as session:
             return await postgresql_tables.measure(
-                session, await postgresql_tables.tables(session)
+                session, await postgresql_tables.tables(session), like=like
             )
 
     async def _run(self, database: str, statements: Sequence[str]) -> None:

@@ -189,7 +189,8 @@ class Restorer:
                 break
             loaded.append(load)
             with _noting(problems, f"Database {name} was restored, but differs from the dump:"):
-                _compare(database, await self.server.contents(name), checksums=not is_newer)
+                found = await self.server.contents(name, like=database.checksums)
+                _compare(database, found, checksums=not is_newer)
         if accounts:
             with _noting(problems, "The tables were restored, but privileges are missing:"):
                 await self.server.grant(script, purpose)

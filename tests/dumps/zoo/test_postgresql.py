@@ -2,6 +2,7 @@
 
 import shutil
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -91,6 +92,51 @@ def test_dump_with_another_value_is_not_verified(pair: Pair, tmp_path: Path) -> 
     assert steps.problem(dump).endswith(
         "table public.results has other values than the dumped server had."
     )
+
+
+KINDS = """
+CREATE TABLE kinds AS SELECT true a, 1::int2 b, 2 c, 3::int8 d, 4::real e, 5::float8 f, 6.0 g,
+'x'::bytea h, md5('')::uuid i, date '2026-12-19' j, time '02:15' k, timestamp '2026-12-19' l,
+timestamptz '2026-12-19 02:15Z' m, 'text' n;
+SELECT lo_from_bytea(7, 'scan'); GRANT SELECT ON LARGE OBJECT 7 TO PUBLIC
+"""
+STORED_CHECKSUMS = {
+    "by row": {
+        "public.kinds": "7789179744643664902",
+        "public.results": "8172518268311273314",
+        "pg_catalog.pg_largeobject_metadata": "7552937193992229778",
+    },
+    "by column": {
+        "public.kinds": "2:5129342627783298594",
+        "public.results": "2:-3981663267546037126",
+        "pg_catalog.pg_largeobject_metadata": "2:-7386747593374074162",
+    },
+}
+
+
+@pytest.mark.parametrize("kind", STORED_CHECKSUMS)
+def test_stored_checksums_still_verify(pair: Pair, lab: Server, tmp_path: Path, kind: str) -> None:
+    lab.sql(KINDS, "lab")
+    dump = pair.take(tmp_path, "lab")
+    stored = replace(dump.databases[0], checksums=STORED_CHECKSUMS[kind])
+
+    assert pair.verify(tmp_path, replace(dump, databases=(stored,))) == ""
+
+
+def test_different_rows_have_different_checksums(pair: Pair, lab: Server, tmp_path: Path) -> None:
+    rows = [
+        *("(1, 'a'), (2, 'b'), (3, 'c')", "(1, 'b'), (2, 'a'), (3, 'c')"),
+        *("(1, 'c'), (2, 'b'), (3, 'a')", "(1, 'a'), (2, 'c'), (3, 'b')"),
+        *("(5.5, 1)", "(-5.5, 1)", "(1, 2)", "(2, 1)", "(1, 1)", "(2, 2)"),
+        *("(0::real, NULL::real)", "(NULL::real, 0::real)"),
+        *("('infinity'::timestamptz, 1)", "('-infinity'::timestamptz, 1)"),
+        *(f"({'1, ' * 1599}{last})" for last in (1, 2)),
+    ]
+    lab.sql("".join(f"CREATE TABLE t{n} AS VALUES {one};" for n, one in enumerate(rows)), "lab")
+
+    checksums = pair.take(tmp_path, "lab").databases[0].checksums
+
+    assert len({checksums[f"public.t{n}"] for n in range(len(rows))}) == len(rows)
 
 
 def test_error_of_the_server_is_shown(pair: Pair, lab: Server, tmp_path: Path) -> None:
