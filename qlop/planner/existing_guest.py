@@ -11,6 +11,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.orders import Restore
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner import ordered_backups
@@ -114,7 +115,10 @@ def _start_before(
     Gates may hold its replacement for a long time. They don't hold a restore that a person has
     ordered, and the guest may be stopped for the same reason.
     """
-    is_ordered = replica_of(want) in builder.orders.restores and not builder.source.cluster_ahead
+    order = builder.orders.restores.get(replica_of(want))
+    is_unused = order is not None and order.generation == mark_of(guest).generation
+    is_swap = is_unused and (not isinstance(order, Restore) or order.replaces == guest.vmid)
+    is_ordered = is_swap and not builder.source.cluster_ahead
     has_successor = replica_of(want) in builder.ownership.successors
     if guest.power is not Power.STOPPED or is_ordered or has_successor:
         return None

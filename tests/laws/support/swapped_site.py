@@ -143,6 +143,7 @@ class Site:
         self._keep = manifest.keep
         """The shortest retention that may be in force for new backups."""
         self._backups: dict[str, _Backup] = {}
+        self._is_settled = False
         self.reached: Counter[str] = Counter()
         self.log: list[str] = []
 
@@ -151,6 +152,7 @@ class Site:
         self.log.append(f"{event}, killed after {kill_after}" if kill_after else event)
         await EVENTS[event](self)
         self._note_backups()
+        self._is_settled = kill_after is None
         if kill_after is None:
             await self._settle()
         else:
@@ -159,7 +161,8 @@ class Site:
 
     async def end(self) -> None:
         """Check that the commands of the holds lead to a running guest."""
-        await self._settle()
+        if not self._is_settled:
+            await self._settle()
         for _ in range(8):
             if not await self._follow():
                 break
