@@ -26,8 +26,14 @@ IDLE_TIMEOUT_S: Final = 600.0
 LONGEST_S: Final = 24 * 3600.0
 """The longest time for a dump or a restore."""
 
-_COMPRESSED: Final = ("bash", "-c", 'set -o pipefail; "$@" | nice zstd --quiet --stdout', "bash")
-"""Without ``pipefail``, the exit status would only show whether the last program succeeded."""
+_COMPRESSED: Final = (
+    'set -o pipefail; if stdbuf -o64K true 2>/dev/null; then set -- stdbuf -o64K "$@"; fi;'
+    ' "$@" | nice zstd --quiet --stdout'
+)
+"""Without ``pipefail``, the exit status would only show whether the last program succeeded.
+
+Without ``stdbuf``, which not every guest has, pg_dump wakes zstd for each 4 KiB.
+"""
 EXPAND: Final = "zstd -d --quiet --stdout"
 TEST_ROLE: Final = "qlop_restore_test"
 """Accounts that a test has created are members of this role, which has no privileges."""
@@ -144,7 +150,8 @@ async def store_output(
     shell: GuestShell, command: Sequence[str], store: Store, idle_timeout_s: float
 ) -> None:
     """Store the compressed output of ``command``, which has to succeed."""
-    async with shell.start([*_COMPRESSED, *command], timeout_s=LONGEST_S) as process:
+    piped = ["bash", "-c", _COMPRESSED, "bash", *command]
+    async with shell.start(piped, timeout_s=LONGEST_S) as process:
         await store(output_of(process, idle_timeout_s))
         checked(command[0], await process.wait())
 

@@ -5,6 +5,7 @@ After a timeout the process should end, because a thread can't be ended.
 """
 
 import asyncio
+import contextlib
 import errno
 import os
 import shutil
@@ -112,7 +113,14 @@ class _File(FileReader, FileWriter):
 
     @override
     async def write(self, data: bytes) -> None:
-        await self._directory._call(self._file.write, data)  # noqa: SLF001
+        await self._directory._call(_write, self._file, data)  # noqa: SLF001
+
+
+def _write(file: BinaryIO, data: bytes) -> None:
+    """Write, and ask the kernel to begin storing it. So ``_sync`` has little to wait for."""
+    file.write(data)
+    with contextlib.suppress(OSError):  # It is only advice. ``_sync`` gets the errors of the disk.
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def _sync(file: BinaryIO) -> None:

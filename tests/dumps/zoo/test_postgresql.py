@@ -139,6 +139,24 @@ def test_different_rows_have_different_checksums(pair: Pair, lab: Server, tmp_pa
     assert len({checksums[f"public.t{n}"] for n in range(len(rows))}) == len(rows)
 
 
+@pytest.mark.usefixtures("lab")
+def test_guest_without_stdbuf_is_dumped(pair: Pair, tmp_path: Path) -> None:
+    with steps.program(pair.source, "stdbuf", "exit 127"):
+        dump = pair.take(tmp_path, "lab")
+
+    assert pair.verify(tmp_path, dump) == ""
+
+
+@pytest.mark.usefixtures("lab")
+def test_missing_program_is_named(pair: Pair, tmp_path: Path) -> None:
+    without = '[ "$2" = true ] || PATH=/nowhere exec -a stdbuf $real "$@"'
+    with (
+        steps.program(pair.source, "stdbuf", without),
+        pytest.raises(DumpError, match=r"not installed in the guest: .*pg_dump"),
+    ):
+        pair.take(tmp_path, "lab")
+
+
 def test_error_of_the_server_is_shown(pair: Pair, lab: Server, tmp_path: Path) -> None:
     lab.sql(
         f'ALTER TABLE results ENABLE ROW LEVEL SECURITY; ALTER ROLE "{USER}" NOBYPASSRLS', "lab"
