@@ -42,9 +42,9 @@ def _vanished(builder: PlanBuilder) -> Mapping[ReplicaId, VanishedGuest]:
     found: dict[ReplicaId, VanishedGuest] = {}
     for recorded, earlier in source.history.vanished.items():
         known = builder.renames.known(earlier.guest, source.desired.services)
-        replica = known.replica or recorded
-        if _is_lost(builder, replica, known.vmid):
-            found[replica] = replace(earlier, guest=known)
+        current = known.replica or recorded
+        if _is_lost(builder, current, known.vmid):
+            found[current] = replace(earlier, guest=known)
     ignored = {guest.vmid for guest in builder.ownership.unread} | _in_flight(builder)
     for vmid, seen in sorted(source.history.last_known.items()):
         known = builder.renames.known(seen, source.desired.services)
