@@ -5,7 +5,7 @@ is kept already. Periods are those of the local time zone; weeks begin on Monday
 """
 
 import functools
-from collections.abc import Callable, Collection, Hashable, Mapping
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, fields
 from datetime import datetime
 from zoneinfo import ZoneInfo
@@ -77,35 +77,50 @@ def _schedule(line: str, zone: str) -> Schedule:
     return parse_schedule(line, zone)
 
 
-_PERIODS: Mapping[str, Callable[[datetime], Hashable]] = {
-    "last": lambda at: at,
-    "hourly": lambda at: (at.date(), at.hour),
-    "daily": lambda at: at.date(),
-    "weekly": lambda at: at.isocalendar()[:2],
-    "monthly": lambda at: (at.year, at.month),
-    "yearly": lambda at: at.year,
-}
+Periods = tuple[int, int, int, int, int, int]
+"""The number of a copy, and its hour, day, week, month and year: one for each rule."""
+
+
+def periods_of(number: int, local: datetime) -> Periods:
+    """Return the periods of a copy that was made at this local time."""
+    day, year = local.toordinal(), local.year
+    return (
+        number,
+        day * 24 + local.hour,
+        day,
+        day - local.weekday(),
+        year * 12 + local.month,
+        year,
+    )
 
 
 def kept(times: Collection[datetime], retention: Retention, zone: str) -> frozenset[datetime]:
     """Return the times of the copies to keep."""
     if retention.keeps_everything:
         return frozenset(times)
-    local = {at: at.astimezone(ZoneInfo(zone)) for at in sorted(times, reverse=True)}
-    keep: set[datetime] = set()
-    removed: set[datetime] = set()
-    for name, period_of in _PERIODS.items():
-        covered = {period_of(local[at]) for at in keep}
-        chosen: set[Hashable] = set()
-        for at, local_time in local.items():
-            period = period_of(local_time)
-            if at in keep or at in removed or period in covered:
+    listed, local = sorted(set(times), reverse=True), ZoneInfo(zone)
+    copies = [periods_of(number, at.astimezone(local)) for number, at in enumerate(listed)]
+    return frozenset(listed[copy[0]] for copy in kept_periods(copies, retention))
+
+
+def kept_periods(copies: Sequence[Periods], keep: Retention) -> list[Periods]:
+    """Return the copies that the rules keep. Both lists begin with the newest copy."""
+    counts = (keep.last, keep.hourly, keep.daily, keep.weekly, keep.monthly, keep.yearly)
+    found: list[Periods] = []
+    is_kept: dict[int, bool] = {}
+    for rule, count in enumerate(counts):
+        if not count:
+            continue
+        covered = {copy[rule] for copy in found}
+        chosen: set[int] = set()
+        for copy in copies:
+            period = copy[rule]
+            if copy[0] in is_kept or period in covered:
                 continue
-            if period in chosen:
-                removed.add(at)
-                continue
-            if len(chosen) >= getattr(retention, name):
-                break
+            if period not in chosen:
+                if len(chosen) >= count:
+                    break
+                found.append(copy)
+            is_kept[copy[0]] = period not in chosen
             chosen.add(period)
-            keep.add(at)
-    return frozenset(keep)
+    return [copy for copy in copies if is_kept.get(copy[0])]

@@ -24,6 +24,17 @@ def next_due(schedule: Schedule, now: datetime) -> datetime | None:
     return next((at for at in _times(schedule, now, _DAY) if at > now), None)
 
 
+def all_due(schedule: Schedule, now: datetime) -> Iterator[datetime]:
+    """Yield the times after ``now``, until there is none in eight years."""
+    start = None
+    while start != now:
+        start = now
+        for at in _times(schedule, start, _DAY):
+            if at > now:
+                now = at
+                yield at
+
+
 def _times(schedule: Schedule, start: datetime, step: timedelta) -> Iterator[datetime]:
     """Yield the times of the schedule from the day around ``start`` on, forwards or backwards."""
     zone = ZoneInfo(schedule.zone)

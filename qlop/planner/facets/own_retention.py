@@ -128,7 +128,8 @@ def _plan(
         before = approved_policy(retentions, owner.key, wanted)
         names = owner.names() if compare.may_shorten(before, wanted) else {}
         if names is None:
-            if kind is Kept.DUMP and source.dumps is None and not before.keep.keeps_everything:
+            is_shorter = not before.keep.keeps_everything and compare.keeps_less(before, wanted)
+            if kind is Kept.DUMP and source.dumps is None and is_shorter:
                 affected[owner.key] = Affected(vmid=owner.vmid, names={}, before=before, zone=zone)
         elif compare.shortens(names.keys(), before, wanted, zone, source.cluster_now):
             affected[owner.key] = Affected(vmid=owner.vmid, names=names, before=before, zone=zone)

@@ -12,6 +12,7 @@ from qlop.model.desired.maintenance_window import parse_cron
 from qlop.model.desired.retention import RetentionPolicy, kept
 from qlop.model.desired.schedule import PAUSE_DAYS, PAUSE_START
 from qlop.planner.builder import schedule_times
+from qlop.planner.retention import forecast
 
 _WEEK, _MONTH, _YEAR = 7.0, 30.4, 365.25
 _ROUNDING = 0.001
@@ -20,6 +21,20 @@ _ROUNDING = 0.001
 
 def may_shorten(before: RetentionPolicy, after: RetentionPolicy) -> bool:
     """Return whether ``after`` could delete any backup sooner. Then the backups must be known."""
+    if after.keep.keeps_everything:
+        return False
+    return before.keep.keeps_everything or not _only_extends(before, after)
+
+
+def _only_extends(before: RetentionPolicy, after: RetentionPolicy) -> bool:
+    """Return whether only the last rule keeps more, or rules for longer periods are added."""
+    old, new = astuple(before.keep), astuple(after.keep)
+    last = max(rule for rule, count in enumerate(old) if count)
+    return before.cron == after.cron and old[:last] == new[:last] and old[last] <= new[last]
+
+
+def keeps_less(before: RetentionPolicy, after: RetentionPolicy) -> bool:
+    """Return whether ``after`` has a lower number, or reaches less far back."""
     if after.keep.keeps_everything or before == after:
         return False
     has_fewer = after.keep.at_least(before.keep) != after.keep
@@ -41,7 +56,7 @@ def shortens(
     return any(
         (kept(listed, before.keep, zone) - kept(listed, after.keep, zone)).intersection(times)
         for listed in (times, _with_next(times, after, zone, now))
-    )
+    ) or bool(forecast.deleted_sooner(times, before, after, zone, now))
 
 
 def deleted_next(

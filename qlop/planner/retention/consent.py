@@ -15,7 +15,7 @@ from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import counted
 from qlop.planner.builder import approvals
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.retention import compare
+from qlop.planner.retention import compare, forecast
 
 SHOWN_MAX = 3
 """How many backups a message names. The plan lists all of them."""
@@ -52,10 +52,14 @@ def as_data_loss(
         for one in affected
         for at in sorted(compare.deleted_next(one.names.keys(), wanted, one.zone, now))
     ]
-    loss = Impact.DATA_LOSS
+    reason, loss = _reason(kind.value, wanted, affected, first), Impact.DATA_LOSS
+    if sooner := _displaced(wanted, affected, now):
+        change = _change(affected[0].before, wanted, f"keeps other {kind.value}s than")
+        reason = f"{change}. It deletes {counted(len(sooner), kind.value)} sooner: {_some(sooner)}"
+        first = list(dict.fromkeys((*sooner, *first)))
     return replace(
         planned,
-        reason=_reason(kind.value, wanted, affected, first),
+        reason=reason,
         impact=loss,
         changes=(
             *(replace(change, impact=loss) for change in planned.changes),
@@ -63,6 +67,17 @@ def as_data_loss(
         ),
         shortens=frozenset(one.vmid for one in affected if one.vmid is not None),
     )
+
+
+def _displaced(wanted: RetentionPolicy, affected: Sequence[Affected], now: datetime) -> list[str]:
+    """Return the backups that go sooner although the new retention does not keep less."""
+    if any(compare.keeps_less(one.before, wanted) for one in affected):
+        return []
+    return [
+        one.names[at]
+        for one in affected
+        for at in sorted(forecast.deleted_sooner(one.names, one.before, wanted, one.zone, now))
+    ]
 
 
 def _reason(
@@ -80,18 +95,23 @@ def _reason(
         text += f" ({foreign} not made by qlop)"
     if not first:
         return f"{text}. It deletes none of them with the next {noun}, but with later ones"
-    more = f" and {len(first) - SHOWN_MAX} more" if len(first) > SHOWN_MAX else ""
-    names = ", ".join(first[:SHOWN_MAX])
-    return f"{text}. It deletes {len(first)} of them by the next {noun}: {names}{more}"
+    return f"{text}. It deletes {len(first)} of them by the next {noun}: {_some(first)}"
 
 
-def _change(before: RetentionPolicy, wanted: RetentionPolicy) -> str:
+def _some(names: Sequence[str]) -> str:
+    more = f" and {len(names) - SHOWN_MAX} more" if len(names) > SHOWN_MAX else ""
+    return ", ".join(names[:SHOWN_MAX]) + more
+
+
+def _change(
+    before: RetentionPolicy, wanted: RetentionPolicy, verb: str = "is shorter than"
+) -> str:
     old, new = before.keep.pve_text(), wanted.keep.pve_text()
     if before.keep.keeps_everything:
         return f"{new} was not approved yet"
     if before.cron == wanted.cron:
-        return f"{new} is shorter than {old}"
-    return f"{new} at '{wanted.cron}' is shorter than {old} at '{before.cron}'"
+        return f"{new} {verb} {old}"
+    return f"{new} at '{wanted.cron}' {verb} {old} at '{before.cron}'"
 
 
 def hold(builder: PlanBuilder, planned: PlannedObject, kind: Kept, until_then: str) -> Held | None:

@@ -1,12 +1,20 @@
 """A retention is shorter if an existing backup would go sooner, whatever its rules are called."""
 
-from datetime import timedelta
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from qlop.model.action.action import EditObject
+from qlop.model.action.action_id import action_id
 from qlop.model.desired.retention import Retention, RetentionPolicy, parse_retention
 from qlop.model.desired.schedule import cron_line, parse_schedule, pve_calendar_event
+from qlop.model.history.retention import Kept
+from qlop.model.plan.plan import PlannedObject
+from qlop.model.subject import Subject, SubjectKind
+from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.retention.compare import shortens
+from qlop.planner.retention.consent import Affected, as_data_loss
 from tests import builders as b
 
 NIGHTS = [b.NOW - timedelta(days=days, hours=5) for days in range(3)]
@@ -29,10 +37,13 @@ def policy(schedule: str = "02:30", **counts: int) -> RetentionPolicy:
         pytest.param(policy(daily=7), policy(last=7), False, id="other-rule-with-the-same-effect"),
         pytest.param(policy(last=7), policy("hourly", last=7), True, id="denser"),
         pytest.param(policy(last=7), policy("hourly", last=24), True, id="denser-and-more"),
-        pytest.param(policy(daily=7), policy("hourly", daily=7), False, id="denser-by-days"),
+        pytest.param(
+            policy(daily=7), policy("hourly", daily=7), True, id="replaces-that-of-today"
+        ),
         pytest.param(policy("sat 03:00", daily=4), policy(daily=4), True, id="on-more-days"),
         pytest.param(policy("0 3 1 * *", last=6), policy("sat 03:00", last=6), True, id="weeks"),
         pytest.param(policy(last=7), policy("04:00", last=7), False, id="other-time"),
+        pytest.param(policy(last=7), policy("01:00", last=7), False, id="earlier-time"),
         pytest.param(policy(last=7), policy("sat 03:00", last=7), False, id="sparser"),
         pytest.param(policy(last=7), policy("sat 03:00", last=1), True, id="sparser-and-fewer"),
     ],
@@ -42,6 +53,32 @@ def test_retention_is_shorter_if_a_backup_goes_sooner(
 ) -> None:
     assert shortens(NIGHTS, before, after, "UTC", b.NOW) is is_shorter
     assert not shortens([], before, after, "UTC", b.NOW)
+
+
+def test_denser_schedule_is_not_shorter_for_the_backups_of_earlier_days() -> None:
+    night = b.NOW + timedelta(hours=17)
+
+    assert not shortens(NIGHTS, policy(daily=7), policy("hourly", daily=7), "UTC", night)
+
+
+def test_added_weekly_rule_deletes_the_last_backup_of_a_month_and_names_it() -> None:
+    sunday, monday = (datetime(2026, 11, day, 2, 30, tzinfo=UTC) for day in (29, 30))
+    before, after = policy(last=2, monthly=6), policy(last=2, weekly=1, monthly=6)
+    now = monday + timedelta(hours=5)
+    builder = PlanBuilder(replace(b.plan_input(b.desired(), b.observed()), now=now))
+    edit = EditObject(about=Subject(SubjectKind.RETENTION, "web/backups"), options={})
+    request = PlannedObject(id=action_id(edit), action=edit, reason="", found=None, changes=())
+    names = {sunday: "nov-29", monday: "nov-30"}
+    affected = Affected(vmid=b.WEB_VMID, names=names, before=before, zone="UTC")
+
+    planned = as_data_loss(builder, request, Kept.BACKUP, after, [affected])
+
+    assert shortens(names, before, after, "UTC", now)
+    assert planned.reason == (
+        "keep-last=2,keep-weekly=1,keep-monthly=6 keeps other backups than"
+        " keep-last=2,keep-monthly=6. It deletes 1 backup sooner: nov-30"
+    )
+    assert [change.old for change in planned.changes] == ["nov-30"]
 
 
 def test_second_backup_of_a_day_is_not_kept_by_days() -> None:
