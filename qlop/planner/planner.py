@@ -57,7 +57,7 @@ from qlop.planner.preconditions import (
     wrong_clock,
 )
 from qlop.planner.removal import rename_check
-from qlop.planner.replacement import duties, predecessor
+from qlop.planner.replacement import duties, failed_start, predecessor
 from qlop.planner.restore import missing as restore_missing
 from qlop.planner.restore import undo
 from qlop.planner.rollback import bad_revision
@@ -107,6 +107,7 @@ def plan(source: PlanInput) -> Plan:
     software.set_verdicts()
     guest_files.set_verdicts(builder, differing_files)
     duties.hold_unprotected(builder)
+    failed_start.recommend_undo(builder)
     own_backups.ask_for_proofs(builder)
     builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
     return replace(

@@ -289,11 +289,13 @@ class StoryRun:
         verdict = self._last.plan.verdicts[GuestName(name)].verdict
         assert isinstance(verdict, Held), f"{name} is not held"
         found = re.search(r"as root on (\S+): `(.+)`", verdict.remedy)
-        assert found is not None, f"no command for root in: {verdict.remedy}"
-        for position, command in enumerate(found[2].split(" && ")):
+        on_cluster = re.findall(r"`((?:ha-manager|pvesr) [\w-]+ [^`]+)`", verdict.remedy)
+        node, line = found.groups() if found else ("pve1", " && ".join(on_cluster))
+        assert line, f"no command for root in: {verdict.remedy}"
+        for position, command in enumerate(line.split(" && ")):
             await asyncio.sleep(60 if position else 0)  # qlop sees the state between two commands.
             self._script.line("> root", command)
-            await self._sim(f"root {found[1]} {command}")
+            await self._sim(f"root {node} {command}")
 
     async def _write(self, texts: dict[str, str]) -> None:
         for path, text in texts.items():

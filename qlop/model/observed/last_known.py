@@ -44,6 +44,10 @@ class KnownGuest:
     """The line in its owner mark."""
     is_in_ha: bool = False
     """Whether PVE HA has the guest, or had it before a restore whose order is still in force."""
+    ha_rules: tuple[str, ...] = ()
+    """The names of its rules in PVE HA, for the same time."""
+    replications: tuple[tuple[NodeName, str], ...] = ()
+    """The target and the schedule of each of its replication jobs, for the same time."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

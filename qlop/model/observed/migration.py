@@ -46,7 +46,8 @@ class NodeLimits:
     apart: Mapping[str, frozenset[VmId]] = field(default_factory=dict)
     """The guests of each negative affinity rule, by its name."""
     together: Mapping[str, frozenset[VmId]] = field(default_factory=dict)
-    rules: tuple[HaRule, ...] = ()
+    rules: tuple[HaRule, ...] | None = None
+    """None if they were not read. PVE 8 has groups instead."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -49,6 +49,8 @@ class Questions:
     """Read the servers of HAProxy in these guests."""
     node_limits: bool = False
     """Read the bridges and the rules of PVE HA, for the check of node failures."""
+    ha_rules: bool = False
+    """Read the rules of PVE HA each minute, because a hold has commands that change them."""
     balancer: bool = False
     """Read whether the balancer of PVE HA is enabled."""
     archives: bool = False
@@ -79,6 +81,7 @@ class Questions:
             migrations=self.migrations | other.migrations,
             load_balancers=self.load_balancers | other.load_balancers,
             node_limits=self.node_limits or other.node_limits,
+            ha_rules=self.ha_rules or other.ha_rules,
             balancer=self.balancer or other.balancer,
             archives=self.archives or other.archives,
             previews=self.previews | other.previews,
@@ -105,6 +108,7 @@ class Questions:
             and self.migrations <= other.migrations
             and self.load_balancers <= other.load_balancers
             and self.node_limits <= other.node_limits
+            and self.ha_rules <= other.ha_rules
             and self.balancer <= other.balancer
             and self.archives <= other.archives
             and self.previews <= other.previews

@@ -105,6 +105,8 @@ class AnswerReader:
         await self._token_rights.read_due(now, wanted=asked.token_rights)
         if asked.node_limits:
             await self._node_limits.read_due(now, overview)
+        if asked.ha_rules:
+            await self._node_limits.read_rules_due(now)
         if asked.past_of:
             await self._past.read_tasks(asked.past_of, online)
         if asked.archived:

@@ -15,6 +15,9 @@ from qlop.pve import migration
 PERIOD = timedelta(minutes=15)
 """Both change rarely, and the check is only a report."""
 
+RULES_PERIOD = timedelta(minutes=1)
+"""For a command that sets all resources of a rule. With an old list, it would remove some."""
+
 
 class NodeLimitReader:
     """Reads the limits from time to time. If a read fails, its last result stays."""
@@ -22,6 +25,7 @@ class NodeLimitReader:
     def __init__(self, api: PveApi) -> None:
         self._api = api
         self._read_at: datetime | None = None
+        self._rules_at: datetime | None = None
         self._nodes: frozenset[NodeName] = frozenset()
         self.found = NodeLimits()
 
@@ -32,10 +36,18 @@ class NodeLimitReader:
             return
         self._read_at, self._nodes = now, frozenset(overview.online)
         site = await SiteReader(self._api).read(frozenset(), overview)
+        self.found = replace(self.found, bridges={**self.found.bridges, **site.bridges})
+        await self._read_rules(now)
+
+    async def read_rules_due(self, now: datetime) -> None:
+        """Read the rules if they are older than a minute, also in a cluster of one node."""
+        if self._rules_at is None or abs(now - self._rules_at) >= RULES_PERIOD:
+            await self._read_rules(now)
+
+    async def _read_rules(self, now: datetime) -> None:
+        self._rules_at = now
         rules = await api_reads.ask(
             self._api, migration.ha_rules(), migration.parse_limits, TIMEOUT_S
         )
-        bridges = {**self.found.bridges, **site.bridges}
-        self.found = replace(
-            rules.value if isinstance(rules, Known) else self.found, bridges=bridges
-        )
+        if isinstance(rules, Known):
+            self.found = replace(rules.value, bridges=self.found.bridges)

@@ -21,7 +21,7 @@ FORMATS = {
 SCHEDULES = {
     "0 2 * * *": lambda at: at.hour == 2,
     "0 14 * * *": lambda at: at.hour == 14,
-    "0 2,14 * * *": lambda at: True,
+    "0 2,14 * * *": lambda _: True,
     "0 2 * * sat": lambda at: at.hour == 2 and at.weekday() == 5,
 }
 HALF_DAY, NIGHTLY = timedelta(hours=12), "0 2 * * *"
@@ -67,7 +67,7 @@ def deletions(backups, policy, start):
     existing, found = set(backups), {}
     for at in takewhile(lambda _: len(found) < len(backups), runs(policy, start)):
         existing = pruned({*existing, at}, policy.keep)
-        found = dict.fromkeys(backups - existing, at) | found
+        found.update(dict.fromkeys(backups - existing - found.keys(), at))
     return found
 
 

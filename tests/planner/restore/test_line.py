@@ -92,9 +92,10 @@ def test_hold_has_the_commands_for_ha_and_replication() -> None:
     remedy = planning.held(planning.plan_of(WEB, observed)).remedy
 
     assert (
-        "`ha-manager add vm:10001 && ha-manager rules set resource-affinity apart --resources"
-        " vm:10001,vm:7 && ha-manager remove vm:10000`"
+        "`ha-manager add vm:10001 --state started && ha-manager rules set resource-affinity apart"
+        " --resources vm:10001,vm:7`"
     ) in remedy
+    assert "`ha-manager remove vm:10000`" in remedy
     assert "`pvesr create-local-job 10001-0 pve2 --schedule '*/5'`" in remedy
 
 

@@ -8,8 +8,13 @@ from pvesim.cluster import Cluster
 from pvesim.messages import ApiError, ScriptError
 
 HELP = """\
-root NODE COMMAND [&& COMMAND]                   as root: qmrestore, qm create | set, pct restore | set
+root NODE COMMAND [&& COMMAND]                   as root: qmrestore, qm create | set, pct restore | set,
+                                                 ha-manager add | set | remove | rules set,
+                                                 pvesr create-local-job | delete
 """
+
+_Call = tuple[str, str, dict[str, str], list[str]]
+"""The method, the path, the arguments of the command, and its options."""
 
 
 def root(cluster: Cluster, words: list[str]) -> str:
@@ -30,17 +35,50 @@ def root(cluster: Cluster, words: list[str]) -> str:
 
 
 def _step(node: str, words: list[str]) -> Step:
+    call = _on_guest(f"/nodes/{node}", words) or _on_cluster(words)
+    if call is None:
+        raise ScriptError(f"'{' '.join(words)}' is unknown. See 'help'.")
+    method, path, params, rest = call
+    params |= {key.lstrip("-"): value for key, value in zip(rest[::2], rest[1::2], strict=True)}
+    return Step(method=method, path=path, params=params)
+
+
+def _on_guest(node: str, words: list[str]) -> _Call | None:
     match words:
         case ["qmrestore", archive, vmid, *rest]:
-            method, path, params = "POST", "qemu", {"vmid": vmid, "archive": archive}
+            return "POST", f"{node}/qemu", {"vmid": vmid, "archive": archive}, rest
         case ["qm", "create", vmid, *rest]:
-            method, path, params = "POST", "qemu", {"vmid": vmid}
+            return "POST", f"{node}/qemu", {"vmid": vmid}, rest
         case ["pct", "restore", vmid, archive, *rest]:
-            method, path = "POST", "lxc"
-            params = {"vmid": vmid, "ostemplate": archive, "restore": "1"}
+            return (
+                "POST",
+                f"{node}/lxc",
+                {"vmid": vmid, "ostemplate": archive, "restore": "1"},
+                rest,
+            )
         case ["qm" | "pct" as tool, "set", vmid, *rest]:
-            method, path, params = "PUT", f"{'qemu' if tool == 'qm' else 'lxc'}/{vmid}/config", {}
+            return "PUT", f"{node}/{'qemu' if tool == 'qm' else 'lxc'}/{vmid}/config", {}, rest
         case _:
-            raise ScriptError(f"'{' '.join(words)}' is unknown. See 'help'.")
-    params |= {key.lstrip("-"): value for key, value in zip(rest[::2], rest[1::2], strict=True)}
-    return Step(method=method, path=f"/nodes/{node}/{path}", params=params)
+            return None
+
+
+def _on_cluster(words: list[str]) -> _Call | None:
+    """Return the call of a command (``PVE/CLI/ha_manager.pm``, ``PVE/CLI/pvesr.pm``)."""
+    match words:
+        case ["ha-manager", "add", sid, *rest]:
+            return "POST", "/cluster/ha/resources", {"sid": sid}, rest
+        case ["ha-manager", "set" | "remove" as verb, sid, *rest]:
+            return "PUT" if verb == "set" else "DELETE", f"/cluster/ha/resources/{sid}", {}, rest
+        case ["ha-manager", "rules", "set", kind, rule, *rest]:
+            return "PUT", f"/cluster/ha/rules/{rule}", {"type": kind}, rest
+        case ["pvesr", "create-local-job", job, target, *rest]:
+            return (
+                "POST",
+                "/cluster/replication",
+                {"id": job, "target": target, "type": "local"},
+                rest,
+            )
+        case ["pvesr", "delete", job, *rest]:
+            return "DELETE", f"/cluster/replication/{job}", {}, rest
+        case _:
+            return None

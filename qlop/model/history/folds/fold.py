@@ -403,9 +403,13 @@ class HistoryFold:
         self._interrupted.pop(intended.vmid, None)
         is_restored = intended.verb is Verb.RESTORE
         gone = self._vanished.pop(intended.replica, None)
+        known = _known(intended, has_run=is_restored)
+        before = gone.guest if is_restored and gone is not None else known
         self._last_known[intended.vmid] = replace(
-            _known(intended, has_run=is_restored),
-            is_in_ha=is_restored and gone is not None and gone.guest.is_in_ha,
+            known,
+            is_in_ha=before.is_in_ha,
+            ha_rules=before.ha_rules,
+            replications=before.replications,
         )
         reserved = self._reservations.get(intended.replica)
         if reserved is None:
