@@ -55,7 +55,7 @@ def _ha(
     new, rules = ha_id(guest), builder.source.observed.node_limits.rules
     had = known.ha_rules if known is not None else ()
     # Without --state, HA would start a guest that should be stopped.
-    state = "stopped" if (want.power or guest.power) is Power.STOPPED else "started"
+    state = "stopped" if want.power is Power.STOPPED else "started"
     commands = []
     if not guest.ha_state or (old is not None and guest.ha_state == "ignored"):
         commands.append(f"ha-manager {'set' if guest.ha_state else 'add'} {new} --state {state}")

@@ -1,5 +1,6 @@
 """Each change by which a backup goes sooner is found. The oracle shares no code with qlop."""
 
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from itertools import count, takewhile
@@ -18,7 +19,7 @@ FORMATS = {
     "monthly": "%Y %m",
     "yearly": "%Y",
 }
-SCHEDULES = {
+SCHEDULES: dict[str, Callable[[datetime], bool]] = {
     "0 2 * * *": lambda at: at.hour == 2,
     "0 14 * * *": lambda at: at.hour == 14,
     "0 2,14 * * *": lambda _: True,
@@ -35,20 +36,20 @@ NEW_YEAR = datetime(2027, 1, 1, 2, tzinfo=UTC)
 
 
 @st.composite
-def changes(draw):
+def changes(draw: st.DrawFn) -> tuple[RetentionPolicy, RetentionPolicy]:
     """Most changes only raise numbers, because these look harmless."""
     before, other = draw(POLICIES), draw(POLICIES)
     higher = replace(before, keep=before.keep.at_least(other.keep))
     return before, draw(st.sampled_from([higher, higher, replace(before, cron=other.cron), other]))
 
 
-def pruned(backups, keep):
+def pruned(backups: set[datetime], keep: Retention) -> set[datetime]:
     """Return what PVE leaves (``prune_mark_backup_group`` in pve-storage)."""
-    marks = {}
+    marks: dict[datetime, bool] = {}
     for rule, form in FORMATS.items():
         if not (wanted := getattr(keep, rule)):
             continue
-        taken, new = {at.strftime(form) for at in marks if marks[at]}, []
+        taken, new = {at.strftime(form) for at in marks if marks[at]}, list[str]()
         for at in sorted(backups - marks.keys(), reverse=True):
             period = at.strftime(form)
             if period in new:
@@ -59,28 +60,33 @@ def pruned(backups, keep):
     return {at for at in marks if marks[at]}
 
 
-def runs(policy, start):
+def runs(policy: RetentionPolicy, start: datetime) -> Iterator[datetime]:
     return filter(SCHEDULES[policy.cron], (start + HALF_DAY * number for number in count(1)))
 
 
-def deletions(backups, policy, start):
-    existing, found = set(backups), {}
+def deletions(
+    backups: set[datetime], policy: RetentionPolicy, start: datetime
+) -> dict[datetime, datetime]:
+    existing = set(backups)
+    found: dict[datetime, datetime] = {}
     for at in takewhile(lambda _: len(found) < len(backups), runs(policy, start)):
         existing = pruned({*existing, at}, policy.keep)
         found.update(dict.fromkeys(backups - existing - found.keys(), at))
     return found
 
 
-def nightly(**counts):
+def nightly(**counts: int) -> RetentionPolicy:
     return RetentionPolicy(keep=Retention(**counts), cron=NIGHTLY)
 
 
 @given(changes(), st.integers(-70, 70), st.sets(st.integers(0, 200), max_size=3))
 @example((nightly(last=2, monthly=4), nightly(last=2, weekly=1, monthly=4)), -64, set())
 @example((nightly(weekly=1, monthly=4), nightly(daily=1, weekly=1, monthly=4)), -64, set())
-def test_change_is_found_if_and_only_if_a_backup_goes_sooner(change, half_days, by_hand):
+def test_change_is_found_if_and_only_if_a_backup_goes_sooner(
+    change: tuple[RetentionPolicy, RetentionPolicy], half_days: int, by_hand: set[int]
+) -> None:
     (before, after), start = change, NEW_YEAR + HALF_DAY * half_days
-    backups = set()
+    backups: set[datetime] = set()
     for at in takewhile(lambda at: at <= start, runs(before, start - timedelta(days=70))):
         backups = pruned({*backups, at}, before.keep)
     backups |= {start - HALF_DAY * age - timedelta(minutes=90) for age in by_hand}
