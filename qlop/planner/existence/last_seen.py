@@ -17,6 +17,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import removed_guest_name, replica_of
+from qlop.planner.existence import last_duties
 from qlop.planner.ownership import addresses, ownership
 from qlop.planner.ownership.line import Generations
 from qlop.planner.ownership.marks import mark_of
@@ -180,6 +181,8 @@ def _known(
         generation=generation,
         line=mark_of(guest).line if replica is not None else (),
         is_in_ha=replica is not None and (bool(guest.ha_state) or _was_in_ha(builder, replica)),
+        ha_rules=last_duties.ha_rules(builder, guest, replica) if replica else (),
+        replications=last_duties.replications(builder, guest, replica) if replica else (),
     )
 
 
