@@ -154,7 +154,7 @@ def _changes(
         steps += rollback_snapshot.cleanup(builder, want, guest, have)
     if not steps and not holds:
         needed = replication_base.needed(builder, want, guest)
-        taken = snapshots.plan_snapshots(want, guest, have, needed)
+        taken = snapshots.plan_snapshots(builder, want, guest, have, needed)
         steps += taken.steps
         holds += [taken.held] if taken.held is not None else []
     return Proposal(

@@ -9,6 +9,7 @@ from enum import Enum
 
 from qlop.model.action.action import (
     Action,
+    DeleteSnapshot,
     GuestAction,
     MigrateGuest,
     MigrationMode,
@@ -277,6 +278,8 @@ def takes_down(action: GuestAction, impact: Impact) -> bool:
 
 def disruption_of(action: GuestAction, impact: Impact) -> Disruption | None:
     """Return the fuse that counts an action, or None."""
+    if isinstance(action, DeleteSnapshot) and impact is Impact.DATA_LOSS:
+        return Disruption.SHORTEN
     traits = traits_of(action)
     is_harmless = traits.downtime is Downtime.BY_IMPACT and not _cuts_off(action, impact)
     return None if is_harmless else traits.fuse

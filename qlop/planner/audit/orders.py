@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator
 
 from qlop.model.action.action import (
     Creation,
+    DeleteSnapshot,
     MarkForReplacement,
     MigrateGuest,
     ProvisionGuest,
@@ -26,6 +27,7 @@ from qlop.model.desired.change_policy import (
     ChangeMode,
     strictest,
 )
+from qlop.model.desired.scheduled_snapshot import is_scheduled
 from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.finding import Finding
@@ -62,6 +64,8 @@ def check_orders(source: PlanInput, plan: Plan) -> Iterator[Finding]:
                 )
         if isinstance(planned.action, RunAction) or _completes_update(source, planned):
             is_allowed = _is_run_allowed(source, orders, planned)
+        elif _prunes_a_schedule(planned):
+            is_allowed = is_approved(source, orders, planned)
         else:
             is_allowed = _is_allowed(source, orders, planned, marked)
         if not is_allowed:
@@ -144,6 +148,13 @@ def _is_allowed(
         blackouts = source.desired.cluster.policy.blackouts
         return maintenance_windows.is_open(want.windows, blackouts, source.cluster_now)
     return is_approved(source, orders, planned)
+
+
+def _prunes_a_schedule(planned: PlannedAction) -> bool:
+    """Return whether a scheduled snapshot is deleted for another reason than its retention."""
+    action = planned.action
+    is_loss = planned.impact is Impact.DATA_LOSS
+    return is_loss and isinstance(action, DeleteSnapshot) and is_scheduled(action.snapshot)
 
 
 def _completes_update(source: PlanInput, planned: PlannedAction) -> bool:

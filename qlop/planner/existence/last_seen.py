@@ -52,6 +52,7 @@ def _vanished(builder: PlanBuilder) -> Mapping[ReplicaId, VanishedGuest]:
         replica = known.replica
         if replica is None or vmid in ignored or not _is_lost(builder, replica, vmid):
             continue
+        known = replace(known, line=lines[replica].line) if replica in lines else known
         gone = found.get(replica)
         if gone is None or (gone.guest.generation <= known.generation and gone.guest != known):
             found[replica] = VanishedGuest(guest=known, since=source.now)

@@ -1,6 +1,6 @@
 """Take the snapshots in a manifest, and delete snapshots of qlop that were removed from it."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
 from qlop.model.desired.scheduled_snapshot import is_scheduled
@@ -12,11 +12,18 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
+from qlop.model.units import counted
+from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of
+from qlop.planner.config import allowed_changes
 
 
 def plan_snapshots(
-    want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, needed: Iterable[str] = ()
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    needed: Iterable[str],
 ) -> Proposal:
     """Return the snapshots to take and to delete. Those of other people, and ``needed``, stay."""
     declared = want.snapshots
@@ -48,20 +55,45 @@ def plan_snapshots(
         for name in declared.keep
         if name not in existing
     ]
-    if declared.prune:
-        steps += [
-            deletion_step(
-                want,
-                guest,
-                have,
-                existing[name],
-                impact=Impact.DATA_LOSS,
-                reason=f"qlop created snapshot {name}, and it was removed from the manifest",
-            )
-            for name in sorted(existing.keys() - {*declared.keep, *needed})
-            if existing[name].ours and not (declared.schedule and is_scheduled(name))
-        ]
-    return Proposal(steps=tuple(steps))
+    unwanted = sorted(existing.keys() - {*declared.keep, *needed}) if declared.prune else []
+    waiting: dict[str, Held] = {}
+    for name in unwanted:
+        if not existing[name].ours or (declared.schedule and is_scheduled(name)):
+            continue
+        step = deletion_step(
+            want,
+            guest,
+            have,
+            existing[name],
+            impact=Impact.DATA_LOSS,
+            reason=f"qlop created snapshot {name}, and it was removed from the manifest",
+        )
+        # No manifest ever named a scheduled snapshot, so `prune` alone is no word about it.
+        held = (
+            allowed_changes.require_approval(builder, want, step).held
+            if is_scheduled(name)
+            else None
+        )
+        if held is None:
+            steps.append(step)
+        else:
+            waiting[name] = held
+    return Proposal(steps=tuple(steps), held=_waiting_hold(waiting))
+
+
+def _waiting_hold(waiting: Mapping[str, Held]) -> Held | None:
+    """Return one hold for all snapshots whose deletion needs an approval."""
+    asked = {name: held.approval for name, held in waiting.items() if held.approval}
+    if not asked:
+        return next(iter(waiting.values()), None)
+    return Held(
+        reason=Hold.APPROVAL,
+        message=f"Waiting for an approval to delete {counted(len(asked), 'snapshot')}"
+        f" (impact: data loss): {', '.join(asked)}.",
+        remedy=f"To delete them: `qlop approve {' '.join(asked.values())}`. To keep them,"
+        " remove snapshots.prune from the manifest.",
+        approval=next(iter(asked.values())),
+    )
 
 
 def creation_step(

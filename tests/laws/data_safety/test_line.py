@@ -45,6 +45,7 @@ def steps_of(events: str) -> list[Step]:
 @example(Manifest(), [("lose-journal", 6), ("swap", None), ("crash", None)], True)
 @example(Manifest(), [("swap", None), ("delete", 21), ("rename", 10)], False)
 @example(Manifest(), steps_of("night:3 replace:5 night:22 night:3 delete"), True)
+@example(Manifest(), steps_of("swap:20 wipe-notes night delete-other:21"), True)
 def test_line_survives_any_sequence(manifest: Manifest, steps: list[Step], has_jobs: bool) -> None:  # noqa: FBT001
     play(manifest, steps, has_jobs=has_jobs)
 

@@ -57,7 +57,7 @@ roles:
 acl: [{path: /, who: qlop@pve, role: Guests}]
 """
 _LINE = re.compile(r" line=\S*?(\d+):(\d+)(?:@\w+)? ")
-_COMMAND = re.compile(r"`qlop (?!explain|status|backups|plan)([^`]+)`")
+_COMMAND = re.compile(r"`qlop (?!explain|status|backups|plan|[^`]*--dry-run)([^`]+)`")
 """A command that changes something."""
 
 
@@ -110,6 +110,8 @@ class _Backup:
     vmid: int
     ctime: int
     was_in_use: bool
+    was_watched: bool
+    """Whether qlop ran. Without it, a guest that it has just stopped is still in its job."""
     keep: int
     """So many newer backups have to exist before this one may go."""
 
@@ -221,14 +223,19 @@ class Site:
         for name, one in volumes.items():
             if name not in self._backups and one.vmid is not None:
                 self._backups[name] = _Backup(
-                    name, one.vmid, one.ctime, one.vmid == self._in_use, self._keep
+                    name,
+                    one.vmid,
+                    one.ctime,
+                    one.vmid == self._in_use,
+                    self._is_settled,
+                    self._keep,
                 )
         for lost in [one for one in self._backups.values() if one.volume not in volumes]:
             newer = [
                 one
                 for one in self._backups.values()
                 if one.vmid == lost.vmid and one.ctime > lost.ctime
-                if one.was_in_use or one.vmid == self._in_use
+                if one.was_in_use or one.vmid == self._in_use or not one.was_watched
             ]
             is_due = len(newer) >= lost.keep or not lost.was_in_use
             assert is_due, f"{lost.volume} is gone, but {lost.keep} backups are to be kept"
@@ -300,7 +307,7 @@ class Site:
             guest = self._world.guests[self._in_use]
             is_unknown = " line=" not in self._notes(guest) and guest.vmid in self._claimed
             return " build=" not in self._notes(guest) if "arch is" in held.message else is_unknown
-        needs_vmid = {Hold.REPLACEMENT, Hold.NOT_OURS, Hold.NO_FREE_VMID}
+        needs_vmid = {Hold.REPLACEMENT, Hold.NOT_OURS, Hold.NO_FREE_VMID, Hold.ADOPTION}
         return self.manifest.has_vmid and held.reason in needs_vmid
 
     async def _follow(self, choice: int = 0) -> bool:
@@ -336,13 +343,16 @@ class Site:
                     one.keep = min(one.keep, self.manifest.keep)
             self._order(Approve(**self._head(), action=key))
             return
+        if verb == "revoke":
+            self._order(Revoke(**self._head(), order=OrderId(words[0])))
+            return
         if verb in {"recreate", "claim", "confirm-missing"}:
             self._decisions.add(f"{verb} {len(self.log)}")
         if verb == "claim":
             words[1] = words[1].replace("VMID", str(self._in_use))
             self._claimed.add(int(words[1]))
             self._in_use = self._in_use if self._generation else int(words[1])
-        if verb == "rename":
+        if verb in {"rename", "adopt"}:
             self._claimed |= {guest.vmid for guest in self._guests()}
         if verb == "restore":
             await self._check_choice()

@@ -5,6 +5,8 @@ from dataclasses import replace
 import pytest
 
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
+from qlop.model.action.action_id import approval_key
+from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import DesiredGuest, Snapshots
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
@@ -12,9 +14,11 @@ from qlop.model.guest.owner_mark import mark_text
 from qlop.model.ids import GuestName
 from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
+from qlop.model.orders import approval_id
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
+from tests.planner.retention.approved import with_approvals
 
 CT = GuestKind.CONTAINER
 
@@ -91,6 +95,22 @@ def test_snapshots_are_taken_and_pruned(
     want: DesiredGuest, have: ObservedGuest, actions: tuple[object, ...]
 ) -> None:
     assert planning.actions(planning.plan_one(want, have)) == actions
+
+
+def test_snapshots_of_a_removed_schedule_wait_for_an_approval() -> None:
+    names = ("qlop-auto-20261123-0230", "qlop-auto-20261124-0230")
+    source = b.plan_input(
+        b.desired(want_snapshots(prune=True)), b.observed(guest_with_snapshots(*names))
+    )
+    ids = " ".join(approval_id(approval_key(drop(name))) for name in names)
+
+    plan, approved = planning.audited(source), planning.audited(with_approvals(source))
+
+    assert plan.actions == ()
+    assert planning.held(plan).message.endswith(f"(impact: data loss): {', '.join(names)}.")
+    assert f"`qlop approve {ids}`" in planning.held(plan).remedy
+    assert [one.disruption for one in approved.on_guests] == [Disruption.SHORTEN] * 2
+    assert "consent" in planning.refusals(source, approved)
 
 
 def test_only_the_deletion_of_a_snapshot_loses_data() -> None:
