@@ -49,6 +49,7 @@ from qlop.planner.gates import (
 from qlop.planner.healing import heal_guests, ordered_restarts
 from qlop.planner.load_tests import gate as load_tests
 from qlop.planner.node_balance import rebalance
+from qlop.planner.placement import spread
 from qlop.planner.preconditions import (
     guest_running_qlop,
     in_flight,
@@ -104,6 +105,7 @@ def plan(source: PlanInput) -> Plan:
     drains, balance = progress.drains(builder, moves), rebalance.plan_move(builder)
     balancers.plan_servers(builder)
     restore_warnings.warn(builder)
+    spread.warn(builder)
     software.set_verdicts()
     guest_files.set_verdicts(builder, differing_files)
     duties.hold_unprotected(builder)

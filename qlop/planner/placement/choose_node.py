@@ -1,8 +1,17 @@
 """Choose the node of a guest: exclude nodes that can't run it, then take the best one."""
 
 from collections.abc import Callable, Mapping
+from shlex import quote
 
-from qlop.model.desired.state import BackupSource, DesiredCluster, DesiredGuest, Identity
+from qlop.model.desired.state import (
+    ArchiveSource,
+    BackupSource,
+    DesiredCluster,
+    DesiredGuest,
+    Identity,
+    ImageSource,
+    IsoSource,
+)
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import Observed
 from qlop.model.plan.verdict import Held, Hold
@@ -140,7 +149,30 @@ def _held(guest: DesiredGuest, refusals: dict[NodeName, tuple[Hold, str]]) -> He
     return Held(
         reason=reason,
         message=f"No node can run {guest.name}: {detail or 'no node is allowed'}.",
-        remedy=_remedy(guest, reason),
+        remedy=_source_remedy(guest, refusals)
+        if reason is Hold.NO_TEMPLATE
+        else _remedy(guest, reason),
+    )
+
+
+def _source_remedy(guest: DesiredGuest, refusals: Mapping[NodeName, tuple[Hold, str]]) -> str:
+    """Return how to get the file, backup or template from which a guest is created."""
+    source = guest.source
+    if isinstance(source, BackupSource):
+        return "Allow the node with the backup in spec.placement, or choose another backup."
+    if not isinstance(source, ArchiveSource | ImageSource | IsoSource):
+        return _REMEDIES[Hold.NO_TEMPLATE]
+    node = min(node for node, (hold, _) in refusals.items() if hold is Hold.NO_TEMPLATE)
+    storage, _, path = source.volume.partition(":")
+    content, _, name = path.partition("/")
+    command = (
+        f"pvesh create /nodes/{node}/storage/{storage}/download-url --content {content}"
+        f" --filename {quote(name)} --url URL"
+    )
+    offered = f" For an archive from Proxmox: `pveam download {storage} {quote(name)}`."
+    return (
+        f"Correct spec.source, or download the file as root on {node}: `{command}`."
+        f"{offered if isinstance(source, ArchiveSource) else ''}"
     )
 
 
@@ -162,8 +194,8 @@ _REMEDIES = {
     Hold.NO_CAPACITY: "Reduce the request, free resources, or allow other nodes in spec.placement.",
     Hold.NO_STORAGE: "Make the storage available on the node, choose another storage, or allow"
     " other nodes in spec.placement.",
-    Hold.NO_TEMPLATE: "Create the template (on local storage: on each node), or choose another one"
-    " in spec.source.",
+    Hold.NO_TEMPLATE: "Choose another template in spec.source, or create or correct this one. A"
+    " template with a drive on local storage is needed on each node.",
     Hold.NO_BRIDGE: "Create the bridge on the node, choose another one in networks, or allow"
     " other nodes in spec.placement.",
     Hold.NO_NODE: "Bring a node back, or allow other nodes in spec.placement.",

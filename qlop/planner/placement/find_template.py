@@ -1,14 +1,24 @@
 """Find the template from which a guest is cloned, for a given node."""
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from difflib import SequenceMatcher
 
 from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.guest.device import is_local_path
+from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.planner.builder.capacity import storage_on
+
+NAMES_SHOWN = 5
+
+_NO_LINKS = frozenset({"lvm", "iscsi", "iscsidirect"})
+"""Storage types without linked clones (``volume_has_feature`` of their plugins)."""
+
+_LINKS_AS_QCOW2 = frozenset({"dir", "nfs", "cifs"})
+"""Storage types whose linked clones are qcow2 files, which containers can't use."""
 
 
 def find(
@@ -20,17 +30,16 @@ def find(
 ) -> ObservedGuest | str:
     """Return the template from which ``guest`` can be cloned to ``node``, or why there is none.
 
-    A clone can be on another node than its template only if the storages of the template and of
-    the new disks are shared by both nodes (``clone_vm`` in ``PVE/API2/Qemu.pm`` and
-    ``PVE/API2/LXC.pm``). Templates on the node itself come first, then the lowest VMID.
+    A clone can be on another node than its template only if both nodes share the storages of the
+    new disks, and of all drives of the template, also of ISO files and the cloud-init drive
+    (``clone_vm`` in ``PVE/API2/Qemu.pm`` and ``PVE/API2/LXC.pm``). Templates on the node itself
+    come first, then the lowest VMID.
     """
-    found = [
-        candidate
-        for candidate in templates
-        if candidate.kind is guest.kind and source.template in {candidate.vmid, candidate.name}
-    ]
+    of_kind = [candidate for candidate in templates if candidate.kind is guest.kind]
+    found = [one for one in of_kind if source.template in {one.vmid, one.name}]
     if not found:
-        return f"lacks template {source.template}"
+        existing = _names(of_kind, source.template) or "none"
+        return f"lacks template {source.template} ({guest.kind.noun} templates: {existing})"
     reasons: list[str] = []
     for candidate in sorted(found, key=lambda template: (template.node != node, template.vmid)):
         reason = _refusal(candidate, source, node, observed)
@@ -67,15 +76,43 @@ def _refusal(
         return f"{refused}: its node {template.node} is offline"
     if template.lock:
         return f"{refused}: it is locked ({template.lock})"
+    disks = [disk for _, disk in sorted(template.config.value.disks.items())]
+    for disk in disks:
+        if why := _drive_refusal(template, disk, source, observed):
+            return f"{refused}: {why}"
     if template.node == node:
         return None
-    if any(is_local_path(disk) for disk in template.config.value.disks.values()):
-        return f"{refused}: it has directories or devices of {template.node}"
-    needed = {*sizes(template)}
-    if source.full and source.storage is not None:
-        needed.add(source.storage)
-    for name in sorted(needed):
+    needed = [(disk.storage, f"it has {disk.slot}") for disk in disks]
+    needed.append((source.storage if source.full else None, "source.clone.storage"))
+    for name, use in needed:
+        if name is None:
+            continue
         storage = storage_on(observed, name, node)
-        if storage is None or not storage.shared:
-            return f"{refused} of {template.node}: storage {name} is not shared"
+        if storage is None or not storage.shared or not storage_on(observed, name, template.node):
+            return f"{refused} of {template.node}: storage {name} is not shared ({use})"
     return None
+
+
+def _drive_refusal(
+    template: ObservedGuest, disk: Disk, source: CloneSource, observed: Observed
+) -> str:
+    """Return why PVE can't clone a drive to any node, empty if it can."""
+    if is_local_path(disk):
+        return f"PVE can't clone {disk.slot}, a directory or device of {template.node}"
+    if source.full or disk.storage is None or disk.is_cdrom or disk.slot == "tpmstate0":
+        return ""
+    storage = storage_on(observed, disk.storage, template.node)
+    is_container = template.kind is GuestKind.CONTAINER
+    if storage and storage.plugin in (_NO_LINKS | _LINKS_AS_QCOW2 if is_container else _NO_LINKS):
+        return f"storage {disk.storage} can't link {disk.slot}, so full: true is required"
+    return ""
+
+
+def _names(templates: Iterable[ObservedGuest], wanted: int | str) -> str:
+    """Return the names of templates, first those that are most like ``wanted``."""
+    names = sorted(
+        {f"{one.vmid} {one.name}" if isinstance(wanted, int) else one.name for one in templates},
+        key=lambda name: (-SequenceMatcher(a=name.lower(), b=str(wanted).lower()).ratio(), name),
+    )
+    more = len(names) - NAMES_SHOWN
+    return ", ".join(names[:NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")

@@ -5,9 +5,18 @@ from dataclasses import replace
 import pytest
 
 from qlop.model.action.action import CloneGuest
-from qlop.model.desired.state import CloneSource, DesiredDisk, DesiredGuest, Placement
+from qlop.model.desired.state import (
+    ArchiveSource,
+    CloneSource,
+    DesiredDisk,
+    DesiredGuest,
+    IsoSource,
+    Placement,
+    Source,
+)
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.observed.node_offers import Site
 from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.verdict import Hold
@@ -19,6 +28,12 @@ NAME = "debian-12-cloud"
 LOCAL_ON_2 = b.template(9002, node=b.PVE2, storage=b.LOCAL)
 SHARED_ON_1 = b.template()
 BIND = b.config(disks=[b.disk("mp0", volume="/srv")], hardware_id="uuid:t")
+
+
+def with_cdrom(volume: str) -> ObservedGuest:
+    disks = [b.disk(volume="nas:base-9002-disk-0"), b.disk("ide2", volume=volume, media="cdrom")]
+    config = b.config(disks=disks, hardware_id="uuid:t")
+    return replace(b.template(9002, node=b.PVE2), config=planning.known(config))
 
 
 @pytest.mark.parametrize(
@@ -71,7 +86,17 @@ def test_template_is_found(
                      "can't use template 9002 of pve2: storage local-lvm is not shared",
                      id="target-storage-is-local"),
         pytest.param([replace(LOCAL_ON_2, config=planning.known(BIND))], CloneSource(template=NAME),
-                     "can't use template 9002: it has directories or devices of pve2", id="with-bind-mounts"),
+                     "PVE can't clone mp0, a directory or device of pve2", id="with-bind-mounts"),
+        pytest.param([replace(SHARED_ON_1, config=planning.known(BIND))], CloneSource(template=NAME),
+                     "PVE can't clone mp0", id="with-bind-mounts-on-the-same-node"),
+        pytest.param([with_cdrom("local-lvm:iso/tools.iso")], CloneSource(template=NAME),
+                     "storage local-lvm is not shared (it has ide2)", id="local-iso-file"),
+        pytest.param([with_cdrom("local-lvm:vm-9002-cloudinit")], CloneSource(template=NAME),
+                     "storage local-lvm is not shared (it has ide2)", id="local-cloud-init-drive"),
+        pytest.param([b.template(9001, name="alma"), SHARED_ON_1], CloneSource(template="debian-12"),
+                     "lacks template debian-12 (VM templates: debian-12-cloud, alma)", id="other-names"),
+        pytest.param([SHARED_ON_1], CloneSource(template=VmId(900)),
+                     "lacks template 900 (VM templates: 9000 debian-12-cloud)", id="other-vmids"),
         pytest.param([replace(SHARED_ON_1, lock="backup")], CloneSource(template=NAME),
                      "can't use template 9000: it is locked (backup)", id="locked"),
         pytest.param([replace(SHARED_ON_1, node=NodeName("pve9"))], CloneSource(template=NAME),
@@ -92,6 +117,46 @@ def test_guest_without_a_usable_template_is_held(
     assert plan.actions == ()
     assert planning.held(plan).reason in {Hold.NO_TEMPLATE, Hold.NO_STORAGE}
     assert message in planning.held(plan).message
+
+
+@pytest.mark.parametrize(
+    ("kind", "plugin", "is_cloned"),
+    [
+        (GuestKind.VM, "nfs", True),
+        (GuestKind.VM, "lvm", False),
+        (GuestKind.CONTAINER, "nfs", False),
+        (GuestKind.CONTAINER, "rbd", True),
+    ],
+)
+def test_linked_clone_needs_a_storage_that_can_link(
+    kind: GuestKind, plugin: str, *, is_cloned: bool
+) -> None:
+    want = b.desired_guest(kind=kind, source=CloneSource(template=NAME, full=False))
+    stores = [replace(store, plugin=plugin) for store in b.storages()]
+    have = b.observed(replace(SHARED_ON_1, kind=kind), with_template=False, stores=stores)
+
+    plan = planning.plan_of(b.desired(want), have)
+
+    assert bool(plan.actions) is is_cloned
+    assert is_cloned or "so full: true is required" in planning.held(plan).message
+
+
+@pytest.mark.parametrize(
+    ("source", "command"),
+    [
+        (IsoSource(volume="nas:iso/a.iso"), "--content iso --filename a.iso --url URL`."),
+        (ArchiveSource(volume="nas:vztmpl/a.tar.zst"), "`pveam download nas a.tar.zst`."),
+    ],
+)
+def test_hold_for_a_missing_file_says_how_to_download_it(source: Source, command: str) -> None:
+    site = Site(files={(b.NAS, node): frozenset() for node in b.NODES})
+
+    plan = planning.plan_of(
+        b.desired(b.desired_guest(source=source)), replace(b.observed(), site=site)
+    )
+
+    assert "`pvesh create /nodes/pve1/storage/nas/download-url " in planning.held(plan).remedy
+    assert planning.held(plan).remedy.endswith(command)
 
 
 def test_unreadable_template_is_not_used() -> None:
