@@ -57,4 +57,4 @@ def parse_damaged_mark(description: str) -> DamagedMark | None:
 def strip_damaged_mark(description: str) -> str:
     """Return the notes without lines that start like an owner mark."""
     lines = description.splitlines()
-    return "\n".join(line for line in lines if not line.lower().startswith(_MARK_START)).strip()
+    return "\n".join(line for line in lines if not line.lower().startswith(_MARK_START)).rstrip()

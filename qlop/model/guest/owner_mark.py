@@ -131,8 +131,9 @@ def signed_description(text: str, mark: OwnerMark) -> str:
 
 
 def strip_mark(description: str) -> str:
-    """Return the notes without owner marks, and without white space at both ends."""
-    return _MARK.sub("", description).strip()
+    """Return the notes without owner marks, and without white space at the end."""
+    text = _MARK.sub("", description).rstrip()
+    return text.lstrip("\n") if _MARK.match(description) else text
 
 
 def derived_uuid(

@@ -70,7 +70,7 @@ def only_marks(source: PlanInput, planned: PlannedAction, config: GuestConfig) -
     if precondition.mark != config.mark:
         return False
     kept = [line for line in strip_mark(text).splitlines() if not line.startswith("qlop/v")]
-    if strip_mark(written) != "\n".join(kept).strip():
+    if strip_mark(written) != "\n".join(kept).rstrip():
         return False
     replica = (planned.service, planned.index)
     identity = (source.desired.cluster.name, *replica, action.vmid, config.hardware_id)

@@ -116,6 +116,19 @@ def test_adopted_guest_gets_the_tag_of_qlop_if_its_manifest_has_tags() -> None:
     assert action.set["tags"] == "a;qlop"
 
 
+@pytest.mark.parametrize("notes", ["    sudo erp-start\nAsk first.", "\n\tcode"])
+def test_adoption_and_release_keep_the_white_space_of_notes(notes: str) -> None:
+    _, adopt = only_step(planned(source_of(wanted(), unmanaged({"description": notes}))))
+    config = b.config(MARK, options={"cores": "2"})
+    config = replace(config, options={**config.options, **adopt.set})
+    _, release = only_step(
+        planned(source_of(wanted(), b.guest(100, config=config), orders=(RELEASE,)))
+    )
+
+    assert adopt.set["description"].startswith(f"{notes}\n\nqlop/v1 ")
+    assert release.set["description"] == notes
+
+
 def test_adopted_guest_needs_no_further_action() -> None:
     adopted = b.guest(100, config=b.config(MARK, options={"cores": "2"}))
 
