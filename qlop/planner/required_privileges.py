@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from qlop.model import privileges
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.healing import StepKind
-from qlop.model.desired.state import Desired, DesiredGuest
+from qlop.model.desired.state import Desired, DesiredGuest, ExistingSource
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import AgentCheck, HttpCheck, TcpCheck
 from qlop.model.privileges import RUNNER_PATH, STORAGE_PATH, Feature, Grant
@@ -49,7 +49,8 @@ def required_features(desired: Desired) -> frozenset[Feature]:
 def _features_of_guest(guest: DesiredGuest, desired: Desired) -> Iterator[Feature]:
     service = desired.services[guest.service]
     if guest.kind is GuestKind.CONTAINER:
-        if guest.options.get("unprivileged") == "0":
+        is_created = not isinstance(guest.source, ExistingSource)
+        if is_created and guest.options.get("unprivileged") == "0":
             yield Feature.SYSTEM_OPTIONS
         return
     if "startup" in guest.options:

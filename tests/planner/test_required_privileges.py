@@ -6,7 +6,7 @@ import pytest
 
 from qlop.manifest.load import load
 from qlop.model import privileges
-from qlop.model.desired.state import Desired
+from qlop.model.desired.state import Desired, ExistingSource
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import AgentCheck, Check, TcpCheck
 from qlop.model.privileges import Feature, Grant
@@ -55,6 +55,17 @@ def checked(desired: Desired, *checks: Check) -> Desired:
             b.desired(b.desired_guest(kind=GuestKind.CONTAINER, options={"unprivileged": "0"})),
             {Feature.SYSTEM_OPTIONS},
             id="privileged-container",
+        ),
+        pytest.param(
+            b.desired(
+                b.desired_guest(
+                    kind=GuestKind.CONTAINER,
+                    source=ExistingSource(),
+                    options={"unprivileged": "0"},
+                )
+            ),
+            set(),
+            id="imported-privileged-container",
         ),
         pytest.param(
             checked(b.desired(b.desired_guest()), AgentCheck()), {Feature.AGENT}, id="agent-check"

@@ -1,5 +1,6 @@
 """Convert the disks and networks of a guest to manifest keys."""
 
+import re
 from collections.abc import Iterable, Mapping
 from typing import TypeVar
 
@@ -16,8 +17,7 @@ from qlop.model.units import format_size
 
 _Device = TypeVar("_Device", Disk, Nic)
 
-_IGNORED = frozenset({"format", "media", "type"})
-"""Properties that are not needed: they only describe the device or its creation."""
+_FILE_FORMAT = re.compile(r"\.(qcow2|raw|vmdk)$")
 
 
 def export_vm_disks(reader: OptionReader, config: GuestConfig) -> None:
@@ -29,19 +29,24 @@ def export_vm_disks(reader: OptionReader, config: GuestConfig) -> None:
         elif slot == "tpmstate0":
             reader.spec["tpm"] = _values(reader, disk, option_map.TPM)
         elif not disk.is_cdrom and disk.storage is not None:
-            disks.append({"slot": slot, **_values(reader, disk, option_map.DISK, _size(disk))})
+            table = {"format": ("format", option_map.TEXT), **option_map.DISK}
+            disks.append({"slot": slot, **_values(reader, disk, table, _size(reader, disk))})
         elif not is_cloud_init_drive(disk):
             reader.unsupported.append(slot)
     if disks:
         reader.spec["disks"] = disks
 
 
-def cloud_init_drive(config: GuestConfig) -> dict[str, Yaml]:
+def cloud_init_drive(reader: OptionReader, config: GuestConfig) -> dict[str, Yaml]:
     """Return the manifest keys of a VM's cloud-init drive. Empty if it has none."""
-    for slot, disk in _sorted(config.disks):
-        if is_cloud_init_drive(disk):
-            return _storage(disk) | ({} if slot == CLOUD_INIT_SLOT else {"slot": slot})
-    return {}
+    drives = [disk for _, disk in _sorted(config.disks) if is_cloud_init_drive(disk)]
+    if not drives:
+        return {}
+    drive, *others = drives
+    reader.unsupported.extend(other.slot for other in others)
+    rest = drive.properties.keys() - {"media", "format"}  # PVE writes the content at each start.
+    reader.note(drive.slot, drive.properties, rest)
+    return _storage(drive) | ({} if drive.slot == CLOUD_INIT_SLOT else {"slot": drive.slot})
 
 
 def export_container_volumes(reader: OptionReader, config: GuestConfig) -> None:
@@ -49,25 +54,23 @@ def export_container_volumes(reader: OptionReader, config: GuestConfig) -> None:
     mounts: list[Yaml] = []
     for slot, disk in _sorted(config.disks):
         if slot == "rootfs":
-            reader.spec["rootfs"] = _values(reader, disk, option_map.ROOTFS, _size(disk))
+            reader.spec["rootfs"] = _values(reader, disk, option_map.ROOTFS, _size(reader, disk))
             continue
-        more = {"hostPath": disk.volume} if disk.storage is None else _size(disk)
+        more = {"hostPath": disk.volume} if disk.storage is None else _size(reader, disk)
         mounts.append({"slot": slot, **_values(reader, disk, option_map.MOUNT_POINT, more)})
     if mounts:
         reader.spec["mountPoints"] = mounts
 
 
-def export_networks(
-    reader: OptionReader, kind: GuestKind, config: GuestConfig, *, has_cloud_init: bool
-) -> None:
+def export_networks(reader: OptionReader, config: GuestConfig, *, has_cloud_init: bool) -> None:
     """Add the networks of a guest to its manifest, with the addresses from cloud-init."""
     found: list[Yaml] = []
-    table = option_map.NIC[kind]
-    if kind is GuestKind.CONTAINER:
+    table = option_map.NIC[reader.guest.kind]
+    if reader.guest.kind is GuestKind.CONTAINER:
         table = {**table, **option_map.ADDRESSES}
     for slot, nic in _sorted(config.nics):
         network: dict[str, Yaml] = {"slot": slot, **({"mac": nic.mac} if nic.mac else {})}
-        reader.note(slot, option_map.from_options(nic.properties, table, network) - _IGNORED)
+        reader.note(slot, nic.properties, option_map.from_options(nic.properties, table, network))
         if has_cloud_init:
             reader.take_option(slot.replace("net", "ipconfig"), option_map.ADDRESSES, network)
         found.append(network)
@@ -78,9 +81,17 @@ def export_networks(
 def _values(
     reader: OptionReader, disk: Disk, table: Table, more: Mapping[str, Yaml] | None = None
 ) -> dict[str, Yaml]:
-    """Return the manifest keys of a disk."""
+    """Return the manifest keys of a disk, from its properties and from the name of its volume."""
     values = {**_storage(disk), **(more or {})}
-    reader.note(disk.slot, option_map.from_options(disk.properties, table, values) - _IGNORED)
+    properties = dict(disk.properties)
+    if (ending := _FILE_FORMAT.search(disk.volume)) and disk.storage is not None:
+        properties["format"] = ending[1]
+    if properties.get("format") == "raw" and not (ending and "format" in table):
+        del properties["format"]  # The only format of block storages, and PVE's default.
+    is_own = re.search(rf"[:/](vm|subvol|base|basevol)-{reader.guest.vmid}-[^/]*$", disk.volume)
+    if not is_own and "hostPath" not in values:
+        properties["volume"] = disk.volume  # A LUN, or the disk of another guest.
+    reader.note(disk.slot, properties, option_map.from_options(properties, table, values))
     return values
 
 
@@ -88,8 +99,11 @@ def _storage(disk: Disk) -> dict[str, Yaml]:
     return {"storage": disk.storage} if disk.storage is not None else {}
 
 
-def _size(disk: Disk) -> dict[str, Yaml]:
-    return {"size": format_size(disk.size_bytes)} if disk.size_bytes else {}
+def _size(reader: OptionReader, disk: Disk) -> dict[str, Yaml]:
+    if disk.size_bytes:
+        return {"size": format_size(disk.size_bytes)}
+    reader.unsupported.append(f"{disk.slot}: size")
+    return {}
 
 
 def _sorted(devices: Mapping[str, _Device]) -> Iterable[tuple[str, _Device]]:

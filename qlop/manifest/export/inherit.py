@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from qlop.manifest.inherit import merge
 from qlop.manifest.inherit.merge import Base
+from qlop.manifest.lower import option_map
 from qlop.manifest.yaml.paths import put, value_at
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
 from qlop.model.units import parse_size
@@ -51,21 +52,16 @@ _DEFAULTS_OF_TYPE: Mapping[str, Mapping[str, Yaml]] = {
     "container": {"swap": "512MiB"},
 }
 
-_NOT_COMPARED = frozenset(
-    {
-        "backup",
-        "changes",
-        "maxUnavailable",
-        "placement",
-        "power",
-        "shutdown",
-        "snapshots",
-        "source",
-        "vmidRange",
-        "windows",
+_OF_GUEST = frozenset(
+    {"disks", "efiDisk", "mountPoints", "networks", "pool", "rootfs", "serialPorts", "tpm"}
+    | {"cloudInit.password", "cloudInit.storage"}
+    | {
+        key
+        for table in (*option_map.SHARED.values(), *option_map.OWN.values(), option_map.DNS)
+        for key, _ in table.values()
     }
 )
-"""Inherited settings that can't differ from the guest, because they are for qlop."""
+"""Settings that describe the guest in PVE. All others are for qlop, and can't differ from it."""
 
 
 def minimal(full: Mapping[str, Yaml], base: Base, node: str) -> dict[str, Yaml]:
@@ -105,7 +101,8 @@ def _missing(full: Mapping[str, Yaml], base: Base) -> Iterator[tuple[Path, Yaml]
     """Yield the path of each inherited value that the guest does not have, with the default."""
     defaults = {**_DEFAULTS, **_DEFAULTS_OF_TYPE[str(full["type"])]}
     for path in base.labels:
-        if path[0] not in _NOT_COMPARED and not merge.overrides(full, path):
+        is_of_guest = path[0] in _OF_GUEST or path_text(path[:2]) in _OF_GUEST
+        if is_of_guest and not merge.overrides(full, path):
             yield path, defaults.get(path_text(path))
 
 

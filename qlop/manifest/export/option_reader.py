@@ -6,7 +6,9 @@ from dataclasses import dataclass, field
 from qlop.manifest.lower import option_map
 from qlop.manifest.lower.option_map import Row, Table
 from qlop.manifest.yaml.positions import Yaml
-from qlop.model.guest.guest import OptionValue
+from qlop.model.guest.guest import OptionValue, Properties
+from qlop.model.guest.option import property_default
+from qlop.model.observed.state import ObservedGuest
 
 
 @dataclass(slots=True)
@@ -17,6 +19,7 @@ class OptionReader:
     converted options that manifests can't have (``scsi0: wwn``).
     """
 
+    guest: ObservedGuest
     left: dict[str, OptionValue]
     spec: dict[str, Yaml]
     unsupported: list[str] = field(default_factory=list)
@@ -37,10 +40,14 @@ class OptionReader:
         rest = option_map.from_options(properties, table, spec)
         if len(rest) < len(properties):
             del self.left[option]
-            self.note(option, rest)
+            self.note(option, properties, rest)
 
-    def note(self, option: str, names: Iterable[str]) -> None:
-        """Remember that manifests can't have these properties of ``option``."""
-        listed = ", ".join(sorted(names))
+    def note(self, option: str, properties: Properties, names: Iterable[str]) -> None:
+        """Remember the properties that manifests can't have, unless they have PVE's default."""
+        listed = ", ".join(
+            name
+            for name in sorted(names)
+            if properties[name] != property_default(self.guest.kind, option, name)
+        )
         if listed:
             self.unsupported.append(f"{option}: {listed}")

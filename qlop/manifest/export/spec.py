@@ -1,7 +1,11 @@
-"""Convert a guest to a complete manifest, without inheritance."""
+"""Convert a guest to a complete manifest, without inheritance.
+
+The manifest builds the same guest, except for what the result names. So everything that the guest
+has is converted, or named, or has PVE's default.
+"""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from qlop.manifest.export import devices
 from qlop.manifest.export.option_reader import OptionReader
@@ -13,6 +17,12 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 
 DEFAULT_MEMORY = "512MiB"
 """PVE's default for a guest without ``memory`` in its configuration."""
+
+_IF_ABSENT: Mapping[GuestKind, Mapping[str, OptionValue]] = {
+    GuestKind.VM: {},
+    GuestKind.CONTAINER: {"unprivileged": "0"},
+}
+"""The meaning of absent options for which a new guest gets another value from PVE."""
 
 _INTERNAL = frozenset({"digest", "lock", "meta", "parent", "snaptime", "template"})
 """Options that PVE itself writes."""
@@ -28,16 +38,20 @@ class ExportedSpec:
 
     ``pending`` are options with a new value that waits for a restart. They are not in ``spec``, so
     that qlop does not restart the guest. ``unsupported`` are options that manifests can't have.
+    ``related`` is what PVE keeps for the guest beside its options.
     """
 
     spec: dict[str, Yaml]
     pending: tuple[str, ...]
     unsupported: tuple[str, ...]
+    related: tuple[str, ...]
 
 
 def export_spec(guest: ObservedGuest, config: GuestConfig) -> ExportedSpec:
     """Return the manifest of ``guest``."""
     pending = config.pending - {"memory"}
+    if pending & config.nics.keys():  # qlop removes NICs that are not in ``networks``.
+        pending |= config.nics.keys()
     spec: dict[str, Yaml] = {
         "type": "vm" if guest.kind is GuestKind.VM else "container",
         "source": {"existing": True},
@@ -45,25 +59,44 @@ def export_spec(guest: ObservedGuest, config: GuestConfig) -> ExportedSpec:
         "power": "running" if guest.power in {Power.RUNNING, Power.PAUSED} else "stopped",
         **({} if guest.pool is None else {"pool": guest.pool}),
     }
-    options = {
-        key: value for key, value in config.options.items() if key not in _INTERNAL | pending
-    }
-    reader = OptionReader(left=options, spec=spec)
+    related = {"snapshots": "parent" in config.options, "HA resource": bool(guest.ha_state)}
+    config = _without(config, pending)
+    options = {**_IF_ABSENT[guest.kind], **config.options}
+    reader = OptionReader(
+        guest=guest,
+        left={key: value for key, value in options.items() if key not in _INTERNAL},
+        spec=spec,
+    )
     reader.take({**option_map.OWN[guest.kind], **option_map.SHARED[guest.kind]})
     reader.take(option_map.DNS)
     spec.setdefault("memory", DEFAULT_MEMORY)
+    if isinstance(agent := spec.get("agent"), dict):
+        agent.setdefault("enabled", False)  # In manifests it is enabled by default.
     if guest.kind is GuestKind.VM:
         _take_serial_ports(reader)
         devices.export_vm_disks(reader, config)
     else:
         devices.export_container_volumes(reader, config)
     has_cloud_init = guest.kind is GuestKind.VM and _take_cloud_init(reader, config)
-    devices.export_networks(reader, guest.kind, config, has_cloud_init=has_cloud_init)
-    left = [key for key, value in reader.left.items() if not _is_default(key, value)]
+    devices.export_networks(reader, config, has_cloud_init=has_cloud_init)
+    raw_lines = str(reader.left.pop("lxc", "")).splitlines()
+    left = {line.partition(" ")[0] for line in raw_lines}
+    left |= {key for key, value in reader.left.items() if not _is_default(key, value)}
     return ExportedSpec(
         spec=ordered(spec),
-        pending=tuple(sorted(pending & config.options.keys())),
+        pending=tuple(sorted(pending)),
         unsupported=tuple(sorted([*reader.unsupported, *left, *config.unused])),
+        related=tuple(name for name, exists in related.items() if exists),
+    )
+
+
+def _without(config: GuestConfig, keys: frozenset[str]) -> GuestConfig:
+    """Return a configuration without these options and devices."""
+    return replace(
+        config,
+        options={key: value for key, value in config.options.items() if key not in keys},
+        disks={slot: disk for slot, disk in config.disks.items() if slot not in keys},
+        nics={slot: nic for slot, nic in config.nics.items() if slot not in keys},
     )
 
 
@@ -87,7 +120,7 @@ def _is_default(option: str, value: OptionValue) -> bool:
 
 def _take_cloud_init(reader: OptionReader, config: GuestConfig) -> bool:
     """Add the cloud-init drive of a VM. Return whether the VM uses cloud-init."""
-    drive, settings = devices.cloud_init_drive(config), reader.spec.get("cloudInit", {})
+    drive, settings = devices.cloud_init_drive(reader, config), reader.spec.get("cloudInit", {})
     assert isinstance(settings, dict), "cloudInit is a mapping"
     addresses = {slot.replace("net", "ipconfig") for slot in config.nics} & reader.left.keys()
     if not (drive or settings or addresses or "dns" in reader.spec):

@@ -114,7 +114,7 @@ class _Draft:
                 "Not supported in manifests, so qlop leaves it unchanged: "
                 + "; ".join(self.exported.unsupported)
             )
-        for setting in self.left_out:
+        for setting in (*self.exported.related, *self.left_out):
             yield f"Left out, so qlop leaves it unchanged: {setting}"
         if self.exported.pending:
             yield (

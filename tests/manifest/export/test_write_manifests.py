@@ -73,6 +73,10 @@ def spec_of(found: Exported) -> dict[str, object]:
     return spec
 
 
+def comments_of(found: Exported) -> str:
+    return " ".join(found.manifests[0].text.split("apiVersion")[0].replace("#", "").split())
+
+
 def test_simple_guest_has_a_short_manifest() -> None:
     found = exported(unmanaged())
 
@@ -105,6 +109,8 @@ def test_simple_guest_has_a_short_manifest() -> None:
         ({"agent": {"enabled": "1"}}, {"agent": True}),
         ({"agent": {"enabled": "1", "fstrim_cloned_disks": "1"}},
          {"agent": {"enabled": True, "trim": True}}),
+        ({"agent": {"type": "isa"}}, {"agent": {"type": "isa", "enabled": False}}),
+        ({"description": "  one\ntwo"}, {"description": "  one\ntwo"}),
         ({"hotplug": "0"}, {"hotplug": []}),
         ({"tags": "a;qlop;b"}, {"tags": ["a", "b"]}),
         ({"boot": {"order": "scsi0;net0"}}, {"bootOrder": ["scsi0", "net0"]}),
@@ -147,6 +153,65 @@ def test_unsupported_options_are_named_without_their_values() -> None:
     assert spec_of(found)["disks"] == [
         {"slot": "scsi0", "storage": "nas", "size": "3GiB", "ssd": True}
     ]
+
+
+def test_privileged_container_says_so() -> None:
+    guest = unmanaged(kind=GuestKind.CONTAINER, options={"lxc": "lxc.idmap = u 0 1 1"})
+
+    found = exported(guest)
+
+    assert spec_of(found)["container"] == {"unprivileged": False}
+    assert comments_of(found).endswith("unchanged: lxc.idmap")
+
+
+def test_facts_in_the_name_of_a_volume_are_written_or_named() -> None:
+    disks = (
+        b.disk("scsi0", volume="nas:9/base-9-disk-0.raw/100/vm-100-disk-0.qcow2", media="disk"),
+        b.disk("scsi1", volume="nas:100/vm-100-disk-1.raw", size_gib=None),
+        b.disk("scsi2", volume="san:0.0.1.scsi-36001"),
+        b.disk("scsi3", volume="thin:vm-101-disk-0", format="raw"),
+        b.disk("efidisk0", volume="nas:100/vm-100-disk-2.qcow2"),
+    )
+
+    found = exported(replace(unmanaged(disks=disks, options={"parent": "x"}), ha_state="started"))
+
+    formats = [disk.get("format") for disk in spec_of(found)["disks"]]
+    assert formats == ["qcow2", "raw", None, None]
+    assert comments_of(found).endswith(
+        "unchanged: efidisk0: format; scsi1: size; scsi2: volume; scsi3: volume"
+        " Left out, so qlop leaves it unchanged: snapshots"
+        " Left out, so qlop leaves it unchanged: HA resource"
+    )
+
+
+def test_pending_devices_and_removals_are_left_out_and_named() -> None:
+    guest = unmanaged(
+        disks=(b.disk("scsi0", volume="nas:vm-100-disk-0"),),
+        nics=(b.nic("net0"), b.nic("net1", mac="BC:24:11:00:00:02")),
+        pending=("net1", "scsi0", "vga"),
+    )
+
+    found = exported(guest)
+
+    assert not {"disks", "networks"} & spec_of(found).keys()
+    assert comments_of(found).endswith("restart only: net0, net1, scsi0, vga")
+
+
+@pytest.mark.parametrize(
+    "defaults",
+    [
+        "update: {readyAfter: 0s}",
+        "whenMissing: hold",
+        "rollback: {mode: manual}",
+        "cloudInit: {slot: ide0}",
+    ],
+)
+def test_inherited_setting_for_qlop_is_no_difference(defaults: str) -> None:
+    cluster = CLUSTER.replace("pve3]", f"pve3], defaults: {{{defaults}}}")
+
+    found = export([unmanaged()], trees.tree(cluster))
+
+    assert comments_of(found).endswith("qlop adopt web-old")
 
 
 def test_options_that_pve_sets_for_every_guest_are_not_named() -> None:
