@@ -4,12 +4,12 @@ import functools
 import random
 from dataclasses import replace
 
-from pvesim.cluster_spec import GIB, ClusterSpec, GuestSpec, VolumeSpec
+from pvesim.cluster_spec import GIB, ClusterSpec, GuestSpec, SpecError, VolumeSpec
 from pvesim.core.access import AclEntry, Token, User
 from pvesim.core.engine import World
 from pvesim.core.software import Os, Software, Unit
 from pvesim.core.state import Guest, Kind, Node, Pool, Storage, Volume
-from pvesim.guests import drives, power, status, units
+from pvesim.guests import drives, from_file, power, status, units
 from pvesim.ha import crm as ha_crm
 from pvesim.lxc import options as lxc_options
 from pvesim.lxc import pending as lxc_pending
@@ -124,12 +124,16 @@ def _add_access(world: World) -> None:
 
 
 def _add_guest(world: World, spec: GuestSpec) -> None:
-    kind = Kind(spec.kind)
+    if spec.text and spec.config:
+        raise SpecError(f"guest {spec.vmid}: write either config or text")
+    kind = Kind.LXC if "\nrootfs:" in f"\n{spec.text}" else Kind(spec.kind)
     guest = Guest(vmid=spec.vmid, kind=kind, node=spec.node, config={})
     world.guests[spec.vmid] = guest
     config = dict(spec.config)
     is_template = config.pop("template", "0") == "1"
-    if kind is Kind.QEMU:
+    if spec.text:
+        from_file.load(world, guest, spec.text)
+    elif kind is Kind.QEMU:
         _configure_vm(world, guest, config)
     else:
         _configure_ct(world, guest, config)
@@ -180,6 +184,7 @@ def _install(world: World, guest: Guest, spec: GuestSpec) -> None:
     volume = volumes.find(world, volid, guest.node)
     if volume is not None:
         volume.software = _software(spec)
+        volume.snapshots = dict.fromkeys(volume.snapshots, volume.software)
         used = min(volume.size_bytes, int(spec.used_gib * GIB))
         volumes.take(world, volume, max(0, used - volume.used_bytes))
 

@@ -112,7 +112,8 @@ class GuestSpec:
     """A guest that exists from the start.
 
     ``config`` has the options of the API. A disk such as ``STORAGE:GIB`` is allocated, as when a
-    guest is created. ``os`` is installed on the first disk.
+    guest is created. ``os`` is installed on the first disk. ``text`` is a configuration file of
+    PVE, instead of ``config``.
     """
 
     vmid: int
@@ -120,6 +121,7 @@ class GuestSpec:
     kind: str = "qemu"
     running: bool = False
     config: Mapping[str, str] = field(default_factory=dict)
+    text: str = ""
     os: str = "agent"
     pool: str = ""
     used_gib: float = 2.0

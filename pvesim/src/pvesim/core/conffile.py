@@ -36,7 +36,9 @@ def _section(config: Mapping[str, str]) -> str:
     lines = []
     if description := config.get("description"):
         lines = ["#" + encode(line) for line in description.rstrip("\n").split("\n")]
-    lines += [f"{key}: {config[key]}" for key in sorted(config) if key != "description"]
+    for key in sorted(config.keys() - {"description"}):
+        values = config[key].split("\n") if key.startswith("lxc.") else [config[key]]
+        lines += [f"{key}: {value}" for value in values]
     return "".join(f"{line}\n" for line in lines)
 
 
@@ -46,12 +48,16 @@ def encode(text: str) -> str:
 
 
 _HEADER = re.compile(r"^\[([\w:.+-]+)\]\s*$")
+_OPTION = re.compile(r"(lxc\.[\w.-]+(?=\s*[:=])|[a-z][\w-]*(?=:))\s*[:=](.*)")
 
 
 def parse(
     text: str,
 ) -> tuple[dict[str, str], dict[str, str], dict[str, bool], dict[str, dict[str, str]]]:
-    """Return current section, pending changes, pending removals and snapshots of a file."""
+    """Return current section, pending changes, pending removals and snapshots of a file.
+
+    The values of a repeated ``lxc.*`` key are the lines of one value.
+    """
     config: dict[str, str] = {}
     pending: dict[str, str] = {}
     deletes: dict[str, bool] = {}
@@ -60,16 +66,20 @@ def parse(
     for line in text.split("\n"):
         if header := _HEADER.match(line):
             name = header[1]
-            is_pending = name in {"PENDING", "pve:pending"}
+            is_pending = name.lower() in {"pending", "pve:pending"}
             section = pending if is_pending else snapshots.setdefault(name, {})
         elif line.startswith("#"):
             section["description"] = section.get("description", "") + unquote(line[1:]) + "\n"
-        elif ": " in line:
-            key, _, value = line.partition(": ")
+        elif found := _OPTION.match(line):
+            key, value = found[1], found[2].strip()
             if section is pending and key == "delete":
                 deletes.update(
                     {name.lstrip("!"): name.startswith("!") for name in value.split(",")}
                 )
+            elif key == "description":
+                section[key] = section.get(key, "") + unquote(value)
+            elif key.startswith("lxc.") and key in section:
+                section[key] += f"\n{value}"
             else:
-                section[key] = value.strip()
+                section[key] = value
     return config, pending, deletes, snapshots

@@ -61,16 +61,25 @@ def _clone_source(call: Call, guest: Guest) -> tuple[dict[str, str], bool]:
         if not drives.is_mount(key):
             continue
         volid = drives.parse(value).get("file", "")
+        if volid.startswith("/"):
+            type_ = "device" if volid.startswith("/dev/") else "bind"
+            raise ApiError(f"unable to clone mountpoint '{key}' (type {type_})")
         volume = volumes.find(call.world, volid, call.node)
         if full and guest.is_running and not snapname:
             raise ApiError("Full clone of a running container is only possible from a snapshot")
-        if not full and (volume is None or not volumes.can_link(call.world, volume)):
+        if not full and (volume is None or not _can_link(call.world, volume)):
             raise ApiError(f"Linked clone feature for '{volid}' is not available")
         call.demand(
             f"/storage/{call.text('storage', volid.partition(':')[0])}",
             "Datastore.AllocateSpace",
         )
     return section, full
+
+
+def _can_link(world: World, volume: Volume) -> bool:
+    """Return whether a container can have a linked clone. It can't use qcow2 files."""
+    storage = world.storages[volume.storage]
+    return volumes.can_link(world, volume) and (storage.type == "btrfs" or not storage.has_files)
 
 
 def _is_shared(call: Call, section: dict[str, str]) -> bool:

@@ -106,6 +106,8 @@ def _check_disks_access(call: Call, section: Mapping[str, str], storage: str | N
         if not drives.is_drive(key):
             continue
         file = drives.parse(value).get("file", "none")
+        if file.startswith("/"):
+            raise ApiError(f"unable to parse volume ID '{file}'")
         if ":" not in file:
             continue
         name = file.partition(":")[0]
