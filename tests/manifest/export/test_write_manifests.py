@@ -175,7 +175,9 @@ def test_facts_in_the_name_of_a_volume_are_written_or_named() -> None:
 
     found = exported(replace(unmanaged(disks=disks, options={"parent": "x"}), ha_state="started"))
 
-    formats = [disk.get("format") for disk in spec_of(found)["disks"]]
+    formats = [
+        disk.get("format") for disk in yaml.safe_load(found.manifests[0].text)["spec"]["disks"]
+    ]
     assert formats == ["qcow2", "raw", None, None]
     assert comments_of(found).endswith(
         "unchanged: efidisk0: format; scsi1: size; scsi2: volume; scsi3: volume"

@@ -1,8 +1,11 @@
 """Replicas that can't be spread over the nodes get a warning."""
 
 from dataclasses import replace
+from typing import Any
 
 from qlop.model.desired.state import CloneSource, DesiredGuest, EmptySource, Placement
+from qlop.model.ids import NodeName
+from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.units import GIB
 from tests import builders as b
 from tests.planner import planning
@@ -10,18 +13,18 @@ from tests.planner import planning
 TO_LOCAL = CloneSource(template=b.TEMPLATE, storage=b.LOCAL)
 
 
-def replicas(count=3, **more) -> list[DesiredGuest]:
+def replicas(count: int = 3, **more: Any) -> list[DesiredGuest]:
     return [b.desired_guest("etcd", n, name=f"etcd-{n}", **more) for n in range(1, count + 1)]
 
 
-def existing(*nodes):
+def existing(*nodes: NodeName) -> list[ObservedGuest]:
     return [
         b.guest(10000 + n, node=node, config=b.config(b.mark("etcd", n, 10000 + n)))
         for n, node in enumerate(nodes, start=1)
     ]
 
 
-def warnings(wanted, have) -> dict[str, str]:
+def warnings(wanted: list[DesiredGuest], have: Observed) -> dict[str, str]:
     plan = planning.plan_of(b.desired(*wanted), have)
     return {name: " ".join(one.warnings) for name, one in plan.verdicts.items() if one.warnings}
 

@@ -1,6 +1,7 @@
 """A guest is loaded from the text of its configuration file."""
 
 import json
+from typing import Any
 
 import pytest
 
@@ -47,7 +48,7 @@ cores: 2
 """
 
 
-def lab_with(text, vmid=100, **more) -> Lab:
+def lab_with(text: str, vmid: int = 100, **more: object) -> Lab:
     guest = {"vmid": vmid, "node": "pve1", "text": text, **more}
     return Lab(cluster_spec.load(json.dumps({"base": "hospital", "guests": [guest]})))
 
@@ -87,7 +88,7 @@ def test_volumes_storages_and_bridges_of_the_file_exist() -> None:
         (VM, {"config": {"cores": 1}}, "either config or text"),
     ],
 )
-def test_invalid_text_is_refused(text, more, message) -> None:
+def test_invalid_text_is_refused(text: str, more: dict[str, Any], message: str) -> None:
     with pytest.raises(cluster_spec.SpecError, match=message):
         lab_with(text, **more)
 
@@ -100,7 +101,7 @@ def test_invalid_text_is_refused(text, more, message) -> None:
         ("scsi0: /dev/sdb", "qemu", "unable to parse volume ID '/dev/sdb'"),
     ],
 )
-def test_clone_of_what_only_the_node_has_is_refused(text, path, reason) -> None:
+def test_clone_of_what_only_the_node_has_is_refused(text: str, path: str, reason: str) -> None:
     lab = lab_with(f"template: 1\n{text}")
 
     answer = lab.call("POST", f"/nodes/pve1/{path}/100/clone", newid=102, full=int("mp0" in text))
