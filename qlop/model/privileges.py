@@ -19,7 +19,8 @@ class Feature(Enum):
     FILE_SYSTEMS = "read the free space in VMs"
     AGENT_COMMANDS = "run commands in guests"
     LEASE = "hold the lease"
-    FIREWALL = "manage and probe firewall rules"
+    FIREWALL = "manage firewall rules"
+    PROBES = "run probes in VMs"
     FENCING = "expire the token of the other daemon"
     POOLS = "manage pools"
     SYSTEM_OPTIONS = "set startup, or create privileged containers"
@@ -202,7 +203,7 @@ GRANTS: Final = (
         propagates=False,
     ),
     Grant(
-        feature=Feature.FIREWALL,
+        feature=Feature.PROBES,
         privileges=("VM.GuestAgent.Unrestricted",),
         path="/vms",
         role="QlopAgents",

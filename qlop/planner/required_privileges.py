@@ -37,6 +37,8 @@ def required_features(desired: Desired) -> frozenset[Feature]:
         found.add(Feature.POOLS)
     if any(service.access is not None for service in desired.services.values()):
         found.add(Feature.FIREWALL)
+    if _has_probes_in_vms(desired):
+        found.add(Feature.PROBES)
     if desired.cluster.test_network is not None:
         found.add(Feature.TEST_NETWORK)
     if any(service.backup is not None for service in desired.services.values()):
@@ -44,6 +46,35 @@ def required_features(desired: Desired) -> frozenset[Feature]:
     for guest in desired.guests.values():
         found.update(_features_of_guest(guest, desired))
     return frozenset(found)
+
+
+def setup_features(desired: Desired | None) -> frozenset[Feature]:
+    """Return the features of a new token. Without backup jobs, qlop makes the backups itself."""
+    if desired is None:
+        return privileges.STANDARD
+    return required_features(desired) - {Feature.BACKUP_JOBS} | {Feature.GUESTS, Feature.LEASE}
+
+
+def _has_agent(guest: DesiredGuest) -> bool:
+    agent = guest.options.get("agent", "")
+    return (agent if isinstance(agent, str) else agent.get("enabled")) == "1"
+
+
+def _has_probes_in_vms(desired: Desired) -> bool:
+    """Return whether a VM with an agent is the probe of a network, or may reach another service."""
+    networks = desired.cluster.networks
+    in_networks = {one.guest for one in networks.values() if not one.ssh_host}
+    return any(
+        guest.name in in_networks
+        or (
+            guest.service not in networks
+            and any(allowed.source == guest.service for allowed in service.access.allowed)
+        )
+        for service in desired.services.values()
+        if service.access is not None
+        for guest in desired.guests.values()
+        if guest.service != service.name and guest.kind is GuestKind.VM and _has_agent(guest)
+    )
 
 
 def _features_of_guest(guest: DesiredGuest, desired: Desired) -> Iterator[Feature]:
@@ -55,8 +86,7 @@ def _features_of_guest(guest: DesiredGuest, desired: Desired) -> Iterator[Featur
         return
     if "startup" in guest.options:
         yield Feature.SYSTEM_OPTIONS
-    agent = guest.options.get("agent", "")
-    if (agent if isinstance(agent, str) else agent.get("enabled")) == "1":
+    if _has_agent(guest):
         yield Feature.FILE_SYSTEMS
     is_remote = any(isinstance(check, TcpCheck | HttpCheck) for check in service.checks)
     if (is_remote and not static_address(guest)) or any(
@@ -78,6 +108,20 @@ def required_grants(features: Iterable[Feature], desired: Desired | None) -> tup
         replace(grant, path=path)
         for grant in privileges.grants_of(features)
         for path in _paths(grant.path, desired)
+    )
+
+
+def setup_grants(features: Iterable[Feature], desired: Desired | None) -> tuple[Grant, ...]:
+    """Return the grants for a new token.
+
+    Roles on one guest or storage replace those of all guests or storages, so these are repeated.
+    """
+    grants = required_grants(features, desired)
+    return grants + tuple(
+        replace(wider, path=path)
+        for path in dict.fromkeys(grant.path for grant in grants)
+        for wider in grants
+        if wider.path != "/" and path.startswith(f"{wider.path}/")
     )
 
 

@@ -1,6 +1,7 @@
 """The privileges that manifests need, and those that a token lacks."""
 
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -131,3 +132,70 @@ def test_examples_need_no_privilege_that_is_not_in_the_table() -> None:
     assert features >= BASIC | {Feature.SYSTEM_OPTIONS, Feature.TEST_NETWORK}
     paths = {grant.path for grant in required_privileges.required_grants(features, desired)}
     assert "/vms/800" in paths
+
+
+ACCESS = """
+apiVersion: qlop/v1
+kind: Cluster
+metadata: {name: clinic}
+spec:
+  nodes: [pve1]
+  networks: [{name: qlop, addresses: [10.0.2.1]}, {name: ward, addresses: [10.0.1.0/24]PROBE}]
+---
+apiVersion: qlop/v1
+kind: Service
+metadata: {name: web}
+spec:
+  type: vm
+  memory: 1GiB
+  cloudInit: {}
+  source: {clone: {template: debian}}
+  agent: true
+  networks: [{bridge: vmbr0, address: 10.0.0.1/24, firewall: true}]
+  allowFrom: [SOURCE]
+  access: {mode: report}
+---
+apiVersion: qlop/v1
+kind: Service
+metadata: {name: app}
+spec:
+  type: vm
+  memory: 1GiB
+  cloudInit: {}
+  source: {clone: {template: debian}}
+  agent: AGENT
+  networks: [{bridge: vmbr0, address: 10.0.1.2/24}]
+"""
+
+
+@pytest.mark.parametrize(
+    ("probe", "source", "agent", "is_needed"),
+    [
+        pytest.param("", "ward", "true", False, id="no-probe"),
+        pytest.param(", probe: {guest: app}", "ward", "true", True, id="probe-of-a-network"),
+        pytest.param("", "app", "true", True, id="allowed-service"),
+        pytest.param("", "app", "false", False, id="allowed-service-without-agent"),
+    ],
+)
+def test_access_rules_need_commands_in_vms_only_for_probes(
+    tmp_path: Path, probe: str, source: str, agent: str, *, is_needed: bool
+) -> None:
+    text = ACCESS.replace("PROBE", probe).replace("SOURCE", source).replace("AGENT", agent)
+    (tmp_path / "all.yaml").write_text(text)
+    loaded = load(files.load(tmp_path))
+    assert loaded.desired is not None, loaded.findings
+
+    features = required_privileges.setup_features(loaded.desired)
+
+    grants = required_privileges.setup_grants(features, loaded.desired)
+    assert Feature.FIREWALL in features
+    assert any("VM.GuestAgent.Unrestricted" in one.privileges for one in grants) is is_needed
+
+
+def test_new_token_has_the_privileges_of_all_guests_on_the_runner_too() -> None:
+    desired = load(files.load(HOSPITAL)).desired
+
+    grants = required_privileges.setup_grants(required_privileges.setup_features(desired), desired)
+
+    given = listed(*grants)
+    assert given["/vms/800"] == given["/vms"] | {"VM.GuestAgent.Unrestricted"}

@@ -8,8 +8,9 @@ from typing import Any
 import yaml
 
 from pvesim import cluster_spec
-from pvesim.cluster_spec import DEFAULT_TOKEN, ClusterSpec
+from pvesim.cluster_spec import ClusterSpec
 from qlop.model.ids import VmId
+from tests.scenarios import token
 
 HERE = Path(__file__).parent
 BASES = HERE / "bases"
@@ -52,6 +53,7 @@ _KEYS = frozenset(
         "slow",
         "seed",
         "token",
+        "grants",
         "runs_in",
     }
 )
@@ -134,6 +136,8 @@ def read(name: str) -> Story:
     spec = (
         cluster_spec.load(own_world.read_text()) if own_world.exists() else cluster_spec.hospital()
     )
+    if "token" not in raw:
+        spec = token.set_up(spec, manifests, raw.get("grants", ()))
     until = raw.get("until", "converged")
     return Story(
         name=name,
@@ -147,7 +151,7 @@ def read(name: str) -> Story:
         limit=float(raw.get("limit", 1800)),
         expect=_expectation(raw.get("expect") or {}),
         seed=int(raw.get("seed", 1)),
-        token=raw.get("token", DEFAULT_TOKEN),
+        token=raw.get("token", token.TOKEN),
         runs_in=raw.get("runs_in"),
     )
 

@@ -1,4 +1,5 @@
 base: web
+grants: [BACKUP_JOBS]
 script:
   - {at: 10, replace: {web.yaml: ["agent: true", "agent: true\n  backup: {schedule: \"2 8 * * *\", storage: pbs, keep: {daily: 7}}"]}}
   - {at: 10, replace: {cluster.yaml: ["nas]", "nas, pbs]"]}}

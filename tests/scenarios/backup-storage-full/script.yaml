@@ -1,4 +1,5 @@
 base: web
+grants: [BACKUP_JOBS]
 script:
   - {at: 10, replace: {web.yaml: ["agent: true", "agent: true\n  backup: {schedule: hourly, storage: nas, keep: {last: 3}}"]}}
   - {at: 4000, sim: storage nas fill 100}

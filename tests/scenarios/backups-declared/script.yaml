@@ -1,4 +1,5 @@
 base: web
+grants: [BACKUP_JOBS]
 script:
   - {at: 1, sim: backup 10000 nas age=12}
   - {at: 1, sim: backup 10000 nas age=11}

@@ -1,4 +1,5 @@
 base: web
+grants: [FIREWALL]
 script:
   - {at: 10, replace: {cluster.yaml: ["interval: 30s", "interval: 30s\n  networks:\n    - {name: wards, addresses: [10.0.30.0/24]}"]}}
   - {at: 11, replace: {web.yaml: ["agent: true", "agent: true\n  allowFrom: [wards]\n  access: {mode: enforce, probePorts: [80]}"]}}

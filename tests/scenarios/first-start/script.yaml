@@ -1,4 +1,5 @@
 base: hospital
+grants: [BACKUP_JOBS]
 start: empty
 until: converged
 expect:

@@ -1,4 +1,5 @@
 base: web
+grants: [POOLS]
 script:
   - {at: 10, kill_when: add sent}
   - {at: 11, replace: {cluster.yaml: ["interval: 30s", "interval: 30s\n  pools: [{name: hospital}]"]}}

@@ -1,4 +1,5 @@
 base: trio
+grants: [AGENT_COMMANDS]
 script:
   - {at: 5, replace: {web.yaml: ["cpu: {cores: 2}", "cpu: {cores: 1}\n  loadTest: {duration: 30s}"]}}
   - {at: 6, replace: {web.yaml: ["replicas: 3", "replicas: 4"]}}

@@ -1,4 +1,5 @@
 base: web
+grants: [POOLS]
 script:
   - {at: 10, replace: {web.yaml: ["agent: true", "agent: true\n  pool: production"]}}
   - {at: 60, sim: guest 10000 pool none}

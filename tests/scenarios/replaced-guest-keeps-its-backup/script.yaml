@@ -1,4 +1,5 @@
 base: web
+grants: [BACKUP_JOBS]
 script:
   - {at: 10, replace: {web.yaml: ["agent: true", "agent: true\n  backup: {schedule: \"1,8,12 8 * * *\", storage: nas, keep: {last: 1}}"]}}
   - {at: 100, hand: POST /nodes/pve1/vzdump vmid=10000 storage=nas mode=snapshot}

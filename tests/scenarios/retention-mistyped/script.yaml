@@ -1,4 +1,5 @@
 base: web
+grants: [BACKUP_JOBS]
 script:
   - {at: 10, replace: {web.yaml: ["agent: true", "agent: true\n  backup: {schedule: \"1,6,11 8 * * *\", storage: nas, keep: {last: 30}}"]}}
   - {at: 420, replace: {web.yaml: ["last: 30", "last: 1"]}}

@@ -1,4 +1,5 @@
 base: hospital
+grants: [BACKUP_JOBS]
 script:
   - {at: 10, replace: {services/simrs/database.yaml: ["fields: {memory: ask,", "fields: {power: do, memory: ask,"]}}
   - {at: 20, delete: services/office/administration.yaml}

@@ -1,4 +1,5 @@
 base: example
+grants: [BACKUP_JOBS]
 start: empty
 slow: thirteen guests with their files and firewall rules
 script:

@@ -165,12 +165,7 @@ def _grants(config: Path, *, read_only: bool) -> tuple[Grant, ...]:
         return privileges.grants_of([Feature.READ])
     root = settings_text.desired_state(config)
     desired = asyncio.run(reader_process.read_once(root)).desired if root.is_dir() else None
-    features = privileges.STANDARD
-    if desired is not None:
-        # qlop makes the backups itself if it may not manage backup jobs.
-        used = required_privileges.required_features(desired) - {Feature.BACKUP_JOBS}
-        features = used | {Feature.GUESTS, Feature.LEASE}
-    return required_privileges.required_grants(features, desired)
+    return required_privileges.setup_grants(required_privileges.setup_features(desired), desired)
 
 
 def _write_settings(config: Path, cluster: Cluster, token_id: str) -> None:
