@@ -131,7 +131,7 @@ class Daemon:
         self._last: CycleResult | None = None
         self._events: deque[Event] = deque(maxlen=EVENTS_KEPT)
         self._started_at = self._clock.now()
-        self._waits_for = ""
+        self._waits_for = self._cycle_error = ""
         self._is_past_file_lease = False
 
     async def run(self) -> None:
@@ -239,6 +239,7 @@ class Daemon:
                 log.warning("standby", waiting_for=text)
             self._started_at, self._waits_for = self._clock.now(), text
             self._last = self._parts = self._fleet = None
+            self._cycle_error = ""
             self._metrics.publish(BEFORE_FIRST_CYCLE, queued=0)
             self._notify_systemd(f"waiting for {text}")
             try:
@@ -293,6 +294,7 @@ class Daemon:
             orders=self._book.records,
             order_book=lambda: orderbook.identity(self._settings.orders_file),
             metrics=self._metrics.render,
+            cycle_error=self._cycle_error,
             fleet=self._fleet.status if self._fleet is not None else None,
         )
 
@@ -431,7 +433,7 @@ class Daemon:
             desired = result.source.desired if result.source is not None else None
             status = self._parts.gateways.added_to(status, desired)
         result = replace(result, status=status)
-        self._last = result
+        self._last, self._cycle_error = result, ""
         if self._act:
             name = result.source.desired.cluster.name if result.source is not None else "qlop"
             self._notifier.note(status, name)
@@ -488,6 +490,7 @@ class Daemon:
 
     def _on_error(self, error: Exception) -> None:
         log.error("cycle failed", exc_info=error)
+        self._cycle_error = type(error).__name__
         self._metrics.cycle_finished(CycleOutcome.FAILED)
 
     def _notify_systemd(self, text: str) -> None:

@@ -78,18 +78,16 @@ class Loop:
         self._cycle_task = asyncio.create_task(cycle, name="cycle")
         try:
             result = await self._cycle_task
+            self.on_cycle(result, asyncio.get_running_loop().time() - started_s)
         except asyncio.CancelledError:
             if not self._stopping:
                 raise
-            return
         except Exception as error:  # noqa: BLE001  # A bug in one cycle must not end the daemon.
             if read_manifests:
                 self._read_at = None
             self.on_error(error)
-            return
         finally:
             self._cycle_task = None
-        self.on_cycle(result, asyncio.get_running_loop().time() - started_s)
 
     def _pause(self) -> timedelta:
         """Return how long to wait for a request: one interval, or until the end of a backoff."""

@@ -133,7 +133,7 @@ _ERROR = re.compile(
 )
 """Finds the error in the middle of a long log. The log of a migration ends with the cleanup."""
 
-_LONG_COMMAND = re.compile(r"command '(\S+) .{100,}'(?= failed)")
+_LONG_COMMAND = re.compile(r"^(?>(.*?command '\S+) ).{100,}'(?= failed)")
 
 _CALL = PveCall(method=Method.POST, route="/task")
 """An exit status has the same text as the error of a call, so it is classified as one."""
@@ -144,7 +144,7 @@ def _shortened(lines: list[str]) -> str:
 
     Of the command of a guest's process, which has thousands of characters, only the program remains.
     """
-    head, *tail = (_LONG_COMMAND.sub(r"command '\1 …'", text) for text in lines)
+    head, *tail = (_LONG_COMMAND.sub(r"\1 …'", text) for text in lines)
     if not tail:
         return head
     text = " | ".join(tail)

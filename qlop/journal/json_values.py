@@ -1,7 +1,8 @@
 """Convert records and orders to JSON and back. Damaged text is refused."""
 
+import re
 from collections.abc import Callable
-from dataclasses import fields
+from dataclasses import fields, replace
 from datetime import datetime
 from functools import cache
 from typing import Any, TypeVar
@@ -15,6 +16,8 @@ from qlop.model.orders import Order
 T = TypeVar("T", bound=JournalRecord | Order)
 
 _adapter: Callable[[type], TypeAdapter[Any]] = cache(TypeAdapter)
+_NOT_UTF_8 = re.compile("[\ud800-\udfff]")
+"""What Python makes of a byte from a terminal with another encoding. JSON can't contain it."""
 
 
 class RecordError(ValueError):
@@ -27,6 +30,12 @@ class NewerRecordError(RecordError):
 
 def to_fields(value: JournalRecord | Order) -> dict[str, object]:
     """Return the fields of ``value`` in the types of JSON. Fields that are None are left out."""
+    typed = {
+        name: _NOT_UTF_8.sub("\ufffd", text)
+        for name in ("by", "reason")
+        if isinstance(text := getattr(value, name, None), str) and _NOT_UTF_8.search(text)
+    }
+    value = replace(value, **typed) if typed else value  # type: ignore[arg-type]
     written = _adapter(type(value)).dump_python(value, mode="json")
     return {name: field for name, field in written.items() if field is not None}
 
@@ -43,7 +52,7 @@ def read_object(text: str) -> dict[str, object]:
         RecordError: if there is none.
     """
     try:
-        found = from_json(text)
+        found = from_json(text.encode())
     except ValueError as error:
         raise RecordError(f"not JSON: {error}") from error
     if not isinstance(found, dict):

@@ -48,7 +48,7 @@ def decode(line: str) -> Order:
     """
     found = read_object(line)
     version = found.get("format")
-    if version not in {FORMAT, FORMAT_TIMED}:
+    if not isinstance(version, int) or version not in {FORMAT, FORMAT_TIMED}:
         is_newer = isinstance(version, int) and version > FORMAT_TIMED
         raise (NewerRecordError if is_newer else RecordError)(
             f"format {version!r} is not supported by this version of qlop"

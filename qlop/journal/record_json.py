@@ -134,7 +134,7 @@ def _converted(fields: Mapping[str, object]) -> dict[str, object]:
             if impact.upper() not in Impact.__members__:
                 raise RecordError(f"unknown impact: {impact!r}")
             return {"impact": Impact[impact.upper()]}
-        case {"record": "heartbeat", "uptime_us": int(uptime)}:
+        case {"record": "heartbeat", "uptime_us": int(uptime)} if abs(uptime) < 2**63:
             return {"uptime": str(timedelta(microseconds=uptime))}
         case {"record": "finished", "message": str(message)} if message.startswith(_NO_EFFECT_0_1):
             return {"without_effect": True}

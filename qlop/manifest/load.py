@@ -16,6 +16,7 @@ from qlop.manifest.schema.validate import Entry, check_document
 from qlop.manifest.traffic import access, kinds
 from qlop.manifest.traffic.balancer_checks import check_references
 from qlop.manifest.traffic.service_files import Site
+from qlop.manifest.yaml import spaces
 from qlop.manifest.yaml.document import digest_of, parse_file
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.desired.state import Desired, DesiredCluster
@@ -167,6 +168,15 @@ def _check_file(file: SourceFile, known: CheckedFile | None) -> CheckedFile:
         return known
     if name_of_file(file.path) is not None or is_for_guests(file):
         return CheckedFile(digest=digest_of(file), entries=(), findings=())
+    checked = _check_documents(file)
+    if (normal := spaces.with_normal_spaces(file, checked.findings)) is not None:
+        other = _check_documents(normal)
+        if (cause := spaces.cause(file, checked.findings, other.findings)) is not None:
+            return replace(other, digest=checked.digest, findings=(cause, *other.findings))
+    return checked
+
+
+def _check_documents(file: SourceFile) -> CheckedFile:
     parsed = parse_file(file)
     entries: list[Entry] = []
     findings = list(parsed.findings)

@@ -61,6 +61,11 @@ def _only_time(possible: list[datetime], zone_name: str) -> datetime:
     raise ValueError(f"the site does not have {zone_name} at this time. Write {choices}")
 
 
+def within_calendar(at: datetime) -> datetime:
+    """Return the nearest time from 1970 to 8000. Sums and time zones can't overflow there."""
+    return min(max(at, datetime(1970, 1, 1, tzinfo=UTC)), datetime(8000, 1, 1, tzinfo=UTC))
+
+
 def utc_text(at: datetime) -> str:
     """Return a time for a message: ``2026-12-17 07:03 UTC``."""
     return f"{at.astimezone(UTC):%Y-%m-%d %H:%M} UTC"

@@ -16,7 +16,7 @@ PARTIAL_SECRET_MIN = 8
 
 _SECRET_NAME = re.compile(
     r"(?:^|[_.-])(?:api_?key|authorization|ci_?password|cookie|credentials?|passphrase|passwd|"
-    r"password|private_?key|secret|ticket|token|csrf\w*)$",
+    r"password|private_?key|secret|ticket|token|csrf\w{0,64})$",
     re.IGNORECASE,
 )
 _LOOKS_SECRET = (
@@ -25,13 +25,14 @@ _LOOKS_SECRET = (
     (re.compile(r"(PVEAuthCookie=)[^\s;'\"]+"), rf"\1{MASK}"),
     (re.compile(r"(PVE:[\w.@!-]+:[0-9A-F]{8}::)[\w+/=]+"), rf"\1{MASK}"),
     # A token id with its value.
-    (re.compile(r"([\w.-]+@[\w.-]+![\w.-]+[=:])[0-9a-fA-F]{8}(?:-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}"),
+    (re.compile(r"((?<=[\w.-])@[\w.-]+![\w.-]+[=:])[0-9a-fA-F]{8}(?:-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}"),
      rf"\1{MASK}"),
     # A password in a form or a dictionary.
     (re.compile(r"((?:ci)?password['\"]?\s*[=:]\s*['\"]?)[^\s&'\",}]+", re.IGNORECASE), rf"\1{MASK}"),
-    (re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----", re.DOTALL),
-     MASK),
+    (re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\Z)",
+                re.DOTALL), MASK),
 )  # fmt: skip
+"""Each pattern begins with fixed text. Otherwise a long word would take quadratic time."""
 
 
 def is_secret_name(name: str) -> bool:

@@ -8,9 +8,14 @@ MIB = 1024**2
 GIB = 1024**3
 TIB = 1024**4
 
-_SIZE = re.compile(r"(\d+(?:\.\d+)?)\s*(B|KiB|MiB|GiB|TiB)")
-_SIZE_UNITS = {"B": 1, "KiB": KIB, "MiB": MIB, "GiB": GIB, "TiB": TIB}
-_SPAN_PART = re.compile(r"(\d+)(ms|s|m|h|d)")
+TEXT_MAX = 64
+"""Characters of a size or a duration."""
+SPAN_MAX = timedelta(days=365_000)
+"""With a longer duration, a date could be out of range."""
+
+_SIZE = re.compile(r"(\d+(?:\.\d+)?)\s*(?ai:B|([KMGT])iB?)")
+_SPAN_PART = re.compile(r"(\d+)\s*(ms|s|m|h|d)")
+_SPAN = re.compile(rf"(?:\s*{_SPAN_PART.pattern})+\s*")
 _SPAN_UNITS_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 _PVE_SIZE = re.compile(r"(\d+(?:\.\d+)?)([KMGT])?")
 _PVE_UNITS = {"": 1, "K": KIB, "M": MIB, "G": GIB, "T": TIB}
@@ -19,16 +24,18 @@ _PVE_UNITS = {"": 1, "K": KIB, "M": MIB, "G": GIB, "T": TIB}
 def parse_size(text: str) -> int:
     """Return the number of bytes of a size like ``8GiB``, ``512 MiB`` or ``1.5TiB``.
 
+    ``8Gi`` and ``8gib`` have only one meaning too.
+
     Raises:
         ValueError: if the size is not valid. ``8GB`` and ``8G`` are refused, because they have
             more than one meaning.
     """
-    match = _SIZE.fullmatch(text.strip())
+    match = _matching(_SIZE, text.strip())
     if match is None:
         raise ValueError(
-            f"{text!r} is not a valid size; write a number and KiB, MiB, GiB or TiB (8GiB)"
+            f"{text[:TEXT_MAX]!r} is not a valid size; write a number and KiB, MiB, GiB or TiB (8GiB)"
         )
-    size = float(match[1]) * _SIZE_UNITS[match[2]]
+    size = float(match[1]) * _PVE_UNITS[(match[2] or "").upper()]
     if size != int(size):
         raise ValueError(f"{text!r} is not a whole number of bytes")
     return int(size)
@@ -58,9 +65,9 @@ def parse_pve_size(text: str) -> int:
     Raises:
         ValueError: if ``text`` does not have this format.
     """
-    match = _PVE_SIZE.fullmatch(text)
+    match = _matching(_PVE_SIZE, text)
     if match is None:
-        raise ValueError(f"{text!r} is not a size as PVE writes it")
+        raise ValueError(f"{text[:TEXT_MAX]!r} is not a size as PVE writes it")
     return int(float(match[1]) * _PVE_UNITS[match[2] or ""])
 
 
@@ -70,17 +77,22 @@ def parse_span(text: str) -> timedelta:
     Raises:
         ValueError: if the duration is not valid.
     """
-    compact = text.replace(" ", "")
-    parts = _SPAN_PART.findall(compact)
-    if not parts or "".join(number + unit for number, unit in parts) != compact:
-        raise ValueError(f"{text!r} is not a valid duration; write 30s, 15m, 2h or 1d")
-    return timedelta(
-        milliseconds=sum(int(number) * _SPAN_UNITS_MS[unit] for number, unit in parts)
-    )
+    if _matching(_SPAN, text) is None:
+        raise ValueError(f"{text[:TEXT_MAX]!r} is not a valid duration; write 30s, 15m, 2h or 1d")
+    total_ms = sum(int(number) * _SPAN_UNITS_MS[unit] for number, unit in _SPAN_PART.findall(text))
+    if total_ms > SPAN_MAX.total_seconds() * 1000:
+        raise ValueError(f"{text!r} is not a valid duration: it is more than 1000 years")
+    return timedelta(milliseconds=total_ms)
+
+
+def _matching(pattern: re.Pattern[str], text: str) -> re.Match[str] | None:
+    return pattern.fullmatch(text) if len(text) <= TEXT_MAX else None
 
 
 def format_span(span: timedelta) -> str:
     """Return a duration as text for ``parse_span``, in at most two units: ``1h30m``."""
+    if span < timedelta():
+        return f"-{format_span(-span)}"
     rest_ms = round(span.total_seconds() * 1000)
     parts: list[str] = []
     for unit in ("d", "h", "m", "s", "ms"):

@@ -1,5 +1,6 @@
 """Show a preview: the findings, the plan, and the actions that follow it."""
 
+from qlop.model.finding import Severity
 from qlop.model.plan.preview import Preview
 from qlop.render.finding import finding_document, findings_lines
 from qlop.render.formats.json_value import Document, json_value
@@ -17,6 +18,8 @@ def preview_lines(preview: Preview) -> list[Line]:
     if plan is None:
         return findings_lines(preview.findings)
     findings = [finding for finding in preview.findings if finding not in plan.findings]
+    if any(finding.severity is Severity.ERROR for finding in findings):
+        return findings_lines(findings)  # The plan is that of the last valid manifests.
     body, summary = plan_lines(plan)[:-1], summary_line(plan, preview.later)
     body += failure_warnings(preview.node_failures)
     later = lookahead_lines(plan, preview.later, whole=preview.later_is_whole)

@@ -11,13 +11,18 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
-from qlop.model.desired.manifest_files import MAX_FILE_BYTES, MAX_FILES, SourceFile, SourceTree
+from qlop.model.desired.manifest_files import (
+    MAX_FILE_BYTES,
+    MAX_FILES,
+    SourceFile,
+    SourceTree,
+    has_yaml_ending,
+)
 from qlop.model.desired.software.provision import FOLDER
 from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.secret import name_of_file
-from qlop.sources import git
+from qlop.sources import git, lookalikes
 
-SUFFIXES: Final = (".yaml", ".yml")
 CLUSTERS: Final = "clusters"
 SHARED: Final = "../_shared"
 """The manifests in ``clusters/NAME`` include those in ``clusters/_shared``."""
@@ -64,7 +69,7 @@ def load(root: Path) -> SourceTree:
 def is_read(path: str) -> bool:
     """Return whether the file at ``path`` below the root is a manifest, a secret, or for guests."""
     path = _own_path(path)
-    return path.startswith(FOLDER) or path.endswith(SUFFIXES) or name_of_file(path) is not None
+    return path.startswith(FOLDER) or has_yaml_ending(path) or name_of_file(path) is not None
 
 
 def may_be_empty(path: str) -> bool:
@@ -117,15 +122,18 @@ def _load_once(root: Path) -> SourceTree:
         return refused(root, "manifests-unreadable", f"{root}: {error.strerror}")
     if len(paths) > MAX_FILES:
         return refused(root, "manifests-too-many", f"{root} has more than {MAX_FILES} manifests")
+    heads = {path: _content(root / path) for path in lookalikes.to_look_into(walk.others)}
+    warnings = tuple(lookalikes.warnings(walk.others, heads))
     if not paths and not walk.findings:
-        return refused(
+        none = refused(
             root,
             "manifests-none",
             f"no manifests in {root}, so nothing is changed",
             "to create manifests from your guests: `qlop import --all`",
         )
+        return replace(none, findings=none.findings + warnings)
     files: list[SourceFile] = []
-    findings = list(walk.findings)
+    findings = [*walk.findings, *warnings]
     total = 0
     for path in paths:
         found = _read(walk, path)
@@ -149,6 +157,8 @@ class _Walk:
 
     root: Path
     signatures: dict[str, _Signature] = field(default_factory=dict)
+    others: dict[str, int] = field(default_factory=dict)
+    """The sizes of the regular files that are not read."""
     entries: int = 0
     findings: list[Finding] = field(default_factory=list)
 
@@ -190,6 +200,8 @@ class _Walk:
             elif is_read(path):
                 self.signatures[path] = _signature(seen)
                 yield path
+            elif stat.S_ISREG(seen.st_mode):
+                self.others[path] = 0 if entry.is_symlink() else seen.st_size
 
     def _entries(self, prefix: str) -> list[os.DirEntry[str]]:
         with os.scandir(self.root / prefix) as listing:
@@ -233,6 +245,16 @@ def _link_hint(path: Path) -> str:
         return f"a symlink to {path.readlink()}, which does not exist: correct or remove it"
     except OSError:
         return ""
+
+
+def _content(path: Path) -> bytes:
+    """Return the beginning of a file that is not a manifest, nothing if it can't be read."""
+    try:
+        handle = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+        with os.fdopen(handle, "rb") as stream:
+            return stream.read(lookalikes.BYTES_MAX) or b""
+    except OSError:
+        return b""
 
 
 def _read(walk: _Walk, path: str) -> SourceFile | Finding:

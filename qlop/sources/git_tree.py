@@ -11,9 +11,15 @@ from pathlib import Path
 from typing import Final
 
 from qlop.model.desired.commit import Commit
-from qlop.model.desired.manifest_files import MAX_FILE_BYTES, MAX_FILES, SourceFile, SourceTree
+from qlop.model.desired.manifest_files import (
+    MAX_FILE_BYTES,
+    MAX_FILES,
+    SourceFile,
+    SourceTree,
+    has_yaml_ending,
+)
 from qlop.model.finding import Finding
-from qlop.sources import files, git_command
+from qlop.sources import files, git_command, lookalikes
 from qlop.sources.git_command import GitError
 
 READ_S: Final = 60.0
@@ -21,6 +27,10 @@ NEWEST: Final = "refs/qlop/newest"
 """The newest commit that qlop may use."""
 ACTIVE: Final = "refs/qlop/active"
 """The last commit with valid manifests."""
+
+TEXT_MAX: Final = 200
+"""Characters that are kept of the author and of the subject of a commit."""
+_LAST_SECOND: Final = 2**36
 
 _LINK, _SUBMODULE = "120000", "160000"
 
@@ -84,8 +94,15 @@ def commit_of(source: GitSource) -> Commit:
     commit = found.decode().strip()
     form = "--format=%an%x00%at%x00%s"
     shown = _git(source, "show", "-s", "--no-show-signature", "--encoding=UTF-8", form, commit)
-    author, at, subject = shown.decode("utf-8", "replace").rstrip("\n").split("\0", 2)
-    time = datetime.fromtimestamp(int(at), UTC)
+    return parse_commit(commit, shown)
+
+
+def parse_commit(commit: str, shown: bytes) -> Commit:
+    """Return a commit from its author, time and subject. Git accepts any text for them."""
+    parts = [*shown.decode("utf-8", "replace").rstrip("\n").split("\0", 2), "", ""][:3]
+    author, at, subject = (f"{one[:TEXT_MAX]}…" if one[TEXT_MAX:] else one for one in parts)
+    seconds = int(at) if at.isdecimal() and int(at) < _LAST_SECOND else 0
+    time = datetime.fromtimestamp(seconds, UTC)
     return Commit(id=commit, author=author, at=time, subject=subject)
 
 
@@ -110,10 +127,12 @@ def _load(source: GitSource, commit: Commit) -> SourceTree:
     }
     if len(manifests) > MAX_FILES:
         return files.refused(name, "manifests-too-many", f"{name} has more than {MAX_FILES} files")
+    warnings = _lookalikes(source, entries)
     if not manifests and not problems:
         hint = "to create manifests from your guests: `qlop import --all`"
         message = f"no manifests in {name}, so nothing is changed"
-        return files.refused(name, "manifests-none", message, hint)
+        none = files.refused(name, "manifests-none", message, hint)
+        return replace(none, findings=none.findings + warnings)
     read = [entry for entry in manifests.values() if 0 < entry.size <= MAX_FILE_BYTES]
     if sum(entry.size for entry in read) > files.TOTAL_BYTES_MAX:
         message = f"the manifests in {name} are larger than 32 MiB"
@@ -127,7 +146,14 @@ def _load(source: GitSource, commit: Commit) -> SourceTree:
             continue
         content = contents.get(entry.blob, b"")
         found.append(SourceFile(path=path, content=content, size_bytes=entry.size))
-    return SourceTree(root=name, files=files.merged(found), findings=tuple(problems))
+    return SourceTree(root=name, files=files.merged(found), findings=(*problems, *warnings))
+
+
+def _lookalikes(source: GitSource, entries: Mapping[str, _Entry]) -> tuple[Finding, ...]:
+    sizes = {path: entry.size for path, entry in entries.items() if not files.is_read(path)}
+    blobs = {path: entries[path].blob for path in lookalikes.to_look_into(sizes)}
+    contents = _contents(source, [*{*blobs.values()}])
+    return tuple(lookalikes.warnings(sizes, {path: contents[blobs[path]] for path in blobs}))
 
 
 def _shared(source: GitSource, commit: Commit) -> Mapping[str, _Entry]:
@@ -164,9 +190,7 @@ def _links(source: GitSource, entries: Mapping[str, _Entry]) -> Iterator[Finding
         target = posixpath.join(
             posixpath.dirname(path), targets[entry.blob].decode(errors="replace")
         )
-        is_other_file = posixpath.normpath(target) in entries and not target.endswith(
-            files.SUFFIXES
-        )
+        is_other_file = posixpath.normpath(target) in entries and not has_yaml_ending(target)
         if files.is_read(path) or not is_other_file:
             message = f"{path} is a symlink, and qlop does not follow symlinks in git"
             hint = "replace the symlink by the file or directory itself"

@@ -6,7 +6,6 @@ Without any token, only requests from this machine are allowed.
 """
 
 import base64
-import binascii
 import hmac
 import ipaddress
 from collections.abc import Mapping, Sequence
@@ -57,7 +56,7 @@ class Refusal(Enum):
 
 def digest_of(token: str) -> bytes:
     """Return the hash of a token. It needs no salt, because tokens are random."""
-    return sha256(token.encode()).digest()
+    return sha256(token.encode(errors="surrogatepass")).digest()
 
 
 def decide(
@@ -106,7 +105,7 @@ def _caller(authorization: str, tokens: Sequence[Token]) -> Caller | None:
     if scheme.lower() == "basic":
         try:
             decoded = base64.b64decode(token_text, validate=True).decode()
-        except (binascii.Error, UnicodeDecodeError):
+        except ValueError:
             return None
         token_text = decoded.partition(":")[2]
     elif scheme.lower() != "bearer":

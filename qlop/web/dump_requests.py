@@ -38,7 +38,7 @@ def parse(sent: object) -> DumpRequest:
                 "replace": bool() as replace,
                 "accounts": bool() as accounts,
             }
-        }:
+        } if all(isinstance(pair, list) for pair in databases):
             return RestoreRequest(
                 dump=dump,
                 began_at=datetime.fromisoformat(began_at),

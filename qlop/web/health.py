@@ -36,6 +36,8 @@ def why_not_alive(view: View) -> str:
 
 def why_not_ready(view: View) -> str:
     """Return why the daemon can't do its work, empty if it can."""
+    if view.cycle_error:
+        return f"the last cycle has failed with {view.cycle_error}; see the log"
     if not_alive := why_not_alive(view):
         return not_alive
     status = view.status
@@ -60,7 +62,7 @@ def why_not_ready(view: View) -> str:
 
 def cluster_problems(view: View, *, at_most: int) -> list[str]:
     """Return one sentence for each outage, or why this daemon can't know the outages."""
-    if view.status is None or why_not_alive(view):
+    if view.status is None or view.cycle_error or why_not_alive(view):
         return [f"The state of the cluster is unknown ({why_not_ready(view)})."]
     found = outages(view.status)
     more = [f"And {len(found) - at_most} more."] if len(found) > at_most else []

@@ -80,7 +80,8 @@ class Operations:
             match await sent_json(request):
                 case {"orders": list() as records}:
                     orders = [
-                        with_proven_user(order_json.decode(record), name) for record in records
+                        with_proven_user(order_json.decode(str(record)), name)
+                        for record in records
                     ]
                 case _:
                     raise ValueError("the list of orders is missing")  # noqa: TRY301

@@ -53,6 +53,8 @@ class View:
     """Returns the metrics in the text format 0.0.4 of Prometheus."""
     fleet: FleetStatus | None = None
     """The reports of all clusters, None if this daemon is not part of a fleet."""
+    cycle_error: str = ""
+    """The type of the error that has ended the last cycle, empty if that cycle has finished."""
 
     @property
     def zone(self) -> str | None:

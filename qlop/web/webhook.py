@@ -28,7 +28,9 @@ def is_authentic(secret: str, headers: Mapping[str, str], body: bytes) -> bool:
     """
     token = headers.get(_GITLAB_TOKEN)
     if token is not None:
-        return hmac.compare_digest(token.encode(), secret.encode())
+        return hmac.compare_digest(token.encode(errors="surrogatepass"), secret.encode())
     expected = hmac.new(secret.encode(), body, sha256).hexdigest().encode()
     given = [headers[name].removeprefix("sha256=") for name in _SIGNATURES if name in headers]
-    return bool(given) and all(hmac.compare_digest(text.encode(), expected) for text in given)
+    return bool(given) and all(
+        hmac.compare_digest(text.encode(errors="surrogatepass"), expected) for text in given
+    )

@@ -212,3 +212,15 @@ async def test_loop_ends_at_once_when_it_is_stopped() -> None:
 
     assert await case.run_for(3) == [0]
     assert asyncio.get_running_loop().time() == 3
+
+
+async def test_error_while_a_result_is_published_does_not_end_the_loop() -> None:
+    case = LoopSetup()
+
+    def publish(_result: CycleResult, _took_s: float) -> None:
+        raise OverflowError
+
+    case.loop.on_cycle = publish
+    await case.run_for(20)
+
+    assert [type(error) for error in case.errors] == [OverflowError, OverflowError]

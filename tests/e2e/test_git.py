@@ -1,5 +1,6 @@
 """The daemon follows a git repository."""
 
+import contextlib
 import hmac
 import json
 import re
@@ -182,7 +183,10 @@ def test_commit_is_reported_with_its_downtime(site: Site, clone: Clone) -> None:
         assert 0 < found["guests"][0]["downtime_s"] < 30
         assert "Give the ward more memory is in force" in site.qlop("history").stdout
 
-        assert "git rev-parse" in site.qlop("report", "HEAD", "--wait", "1h").stderr
+        for here, name in ((clone.directory, "HEAD"), (site.home, "HEAD"), (site.home, "main")):
+            with contextlib.chdir(here):
+                assert json.loads(site.qlop("report", name, "--json").stdout) == found
+        assert "was not found" in site.qlop("report", "no-branch", "--wait", "1h").stderr
         unknown = site.qlop("report", "abcdef")
         assert unknown.returncode == 1
         assert "was never in force" in unknown.stderr
@@ -231,6 +235,11 @@ def test_commands_read_the_repository(site: Site, clone: Clone) -> None:
 
     assert planned.returncode == 2, planned.stderr
     assert "memory" in planned.stdout
+
+    with contextlib.chdir(clone.directory):
+        assert f"1 guest in {clone.directory}/site" in site.qlop("validate").stdout
+    with contextlib.chdir(site.home):
+        assert "give the directory of your clone" in site.qlop("validate").stderr
 
     assert f"{clone.origin} can be fetched" in site.qlop("doctor").stdout
 

@@ -77,3 +77,7 @@ def test_short_match_is_not_masked() -> None:
     start = SECRET[: PARTIAL_SECRET_MIN - 1]
 
     assert re.search(re.escape(start), Masker([SECRET]).masked(f"digest {start}"))
+
+
+def test_private_key_without_its_end_is_masked() -> None:
+    assert Masker().masked("got -----BEGIN RSA PRIVATE KEY-----\nMIIE") == f"got {MASK}"

@@ -37,7 +37,7 @@ def test_size_has_a_binary_unit(text: str, size: int) -> None:
 
 
 @pytest.mark.parametrize(
-    "text", ["8GB", "8G", "8", "GiB", "-1GiB", "1e3MiB", "8gib", "", "8 Gi B"]
+    "text", ["8GB", "8G", "8", "GiB", "-1GiB", "1e3MiB", "8gb", "9" * 400 + "B", "", "8 Gi B"]
 )
 def test_size_without_a_binary_unit_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match="is not a valid size; write a number"):
@@ -82,6 +82,7 @@ def test_size_is_read_back_unchanged(size: int) -> None:
         ("15m", timedelta(minutes=15)),
         ("1h30m", timedelta(minutes=90)),
         ("1h 30m", timedelta(minutes=90)),
+        ("15 m", timedelta(minutes=15)),
         ("2d", timedelta(days=2)),
         ("250ms", timedelta(milliseconds=250)),
     ],
@@ -90,7 +91,10 @@ def test_duration_has_units(text: str, span: timedelta) -> None:
     assert parse_span(text) == span
 
 
-@pytest.mark.parametrize("text", ["90", "", "s", "1.5h", "-1s", "1h30", "1w", "10 minutes"])
+@pytest.mark.parametrize(
+    "text",
+    ["90", "", "s", "1.5h", "-1s", "1h30", "1w", "10 minutes", "1 5m", "2 6h", "9" * 20 + "d"],
+)
 def test_invalid_duration_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match="is not a valid duration"):
         parse_span(text)
@@ -100,6 +104,7 @@ def test_invalid_duration_is_refused(text: str) -> None:
     ("span", "text"),
     [
         (timedelta(), "0s"),
+        (timedelta(minutes=-10), "-10m"),
         (timedelta(seconds=90), "1m30s"),
         (timedelta(days=1, hours=2, minutes=3), "1d2h"),
         (timedelta(milliseconds=1500), "1s500ms"),

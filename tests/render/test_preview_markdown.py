@@ -6,7 +6,9 @@ from datetime import timedelta
 from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.ids import GuestName
 from qlop.model.plan.preview import Preview
+from qlop.render.formats.line import plain
 from qlop.render.formats.markdown import escaped, folded
+from qlop.render.preview import preview_lines
 from qlop.render.preview_markdown import preview_markdown
 from tests.render import golden, worlds
 
@@ -50,3 +52,13 @@ def test_untrusted_text_is_shown_literally() -> None:
     assert folded("Details", "```\n@ani")[2:] == [
         "````text", "```", "@ani", "````", "", "</details>",
     ]  # fmt: skip
+
+
+def test_manifests_with_errors_have_no_plan() -> None:
+    error = Finding(severity=Severity.ERROR, code="malformed", message="'12GB' is not valid")
+
+    text = plain(preview_lines(replace(PREVIEW, findings=(error,))))
+
+    assert "'12GB' is not valid" in text
+    assert "Plan:" not in text
+    assert "Plan:" in plain(preview_lines(PREVIEW))

@@ -82,3 +82,22 @@ def test_missing_manifests_are_an_error(clone: Clone, path: str, revision: str, 
 
     assert [one.code for one in found.findings] == [code]
     assert found.files == ()
+
+
+def test_files_that_look_like_manifests_are_read_or_reported(clone: Clone) -> None:
+    (clone.directory / "db.txt").write_text(f"# Saved by Notepad\n{CLUSTER}", encoding="utf-16")
+    pages = {"README.md": f"# Example\n\n```yaml\n{CLUSTER}```\n", ".old.yaml.txt": CLUSTER}
+    clone.push({"a.YAML": CLUSTER, "b.Yml": CLUSTER, "web.yaml.txt": "a", "c": CLUSTER, **pages})
+
+    for tree in (git_tree.load(of(clone)), files.load(clone.directory)):
+        assert [file.path for file in tree.files] == ["a.YAML", "b.Yml"]
+        assert [(one.severity.value, one.hint.partition(";")[0]) for one in tree.findings] == [
+            ("warning", f"rename it to {name}.yaml") for name in ("c", "db", "web")
+        ]
+
+    clone.push({"a.YAML": None, "b.Yml": None})
+    for tree in (git_tree.load(of(clone)), files.load(clone.directory)):
+        assert [one.code for one in tree.findings] == [
+            "manifests-none",
+            *["manifest-not-read"] * 3,
+        ]

@@ -81,3 +81,11 @@ def test_reason_why_the_daemon_is_not_alive_or_ready(
     view: View, not_alive: str, not_ready: str
 ) -> None:
     assert (health.why_not_alive(view), health.why_not_ready(view)) == (not_alive, not_ready)
+
+
+def test_daemon_is_alive_but_not_ready_after_a_failed_cycle() -> None:
+    view, reason = replace(VIEW, cycle_error="KeyError"), "the last cycle has failed with KeyError"
+
+    assert health.why_not_alive(view) == ""
+    assert health.why_not_ready(view) == f"{reason}; see the log"
+    assert reason in health.cluster_problems(view, at_most=1)[0]

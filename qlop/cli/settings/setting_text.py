@@ -7,9 +7,10 @@ they should start quickly.
 import os
 from pathlib import Path
 
-import yaml
-
 from qlop import paths
+from qlop.cli.settings import settings_yaml
+from qlop.manifest.yaml.paths import value_at
+from qlop.model.finding import Finding
 
 ENVIRONMENT_PREFIX = "QLOP_"
 
@@ -32,10 +33,8 @@ def find(path: str, file: Path | None, overrides: dict[str, str]) -> str | None:
 
 
 def _in_file(path: str, file: Path) -> str | None:
-    try:
-        found = yaml.safe_load(file.read_bytes())
-    except (OSError, yaml.YAMLError, RecursionError):
+    source = settings_yaml.read(file)
+    if isinstance(source, Finding):
         return None
-    for name in path.split("."):
-        found = found.get(name) if isinstance(found, dict) else None
+    found = value_at(settings_yaml.parse(source).values, tuple(path.split(".")))
     return str(found) if found is not None else None

@@ -1,6 +1,6 @@
 """Read the settings from a file, the environment and flags. Later sources win.
 
-The file is YAML, and is read by the same rules as the manifests. Every setting has a dotted path
+The file is YAML, and ``settings_yaml`` reads it. Every setting has a dotted path
 (``api.token_id``), an environment variable (``QLOP_API_TOKEN_ID``) and a flag
 (``--set api.token_id=…``). Secrets come from the environment, from a file of their own or from a
 systemd credential, never from the settings file.
@@ -16,9 +16,10 @@ from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails
 
 from qlop import paths
-from qlop.cli.settings import secrets
+from qlop.cli.settings import secrets, settings_yaml
 from qlop.cli.settings.setting_text import ENVIRONMENT_PREFIX, variable_of
-from qlop.manifest.yaml.document import Document, parse_file
+from qlop.manifest.yaml import spaces
+from qlop.manifest.yaml.document import Document
 from qlop.manifest.yaml.paths import put, value_at
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.manifest_files import SourceFile
@@ -38,8 +39,6 @@ from qlop.settings.high_availability import EtcdSettings, StandbySettings
 from qlop.settings.reporting import LogSettings, NotifySettings, UptimeKumaSettings, WebSettings
 from qlop.settings.settings import SecretSettings, Settings
 
-BYTES_MAX = 256 * 1024
-"""A larger file is not a settings file."""
 SIMILARITY_MIN = 0.85
 """A variable that is at least this similar to that of a setting is reported as a typo."""
 _SECTIONS: Final[Mapping[str, type[BaseModel]]] = {
@@ -93,6 +92,7 @@ class _Inputs:
     sources: dict[str, str] = field(default_factory=dict)
     """The variable, flag or file that set a path. Paths from the settings file are not in it."""
     errors: list[Finding] = field(default_factory=list)
+    warnings: list[Finding] = field(default_factory=list)
 
     def set(self, path: str, text: str | RotatingSecret, source: str) -> None:
         self.sources[path] = source
@@ -130,9 +130,31 @@ def load(
     Raises:
         SettingsError: with all errors, each with its file and line, or its variable.
     """
-    inputs = _Inputs(file=file or paths.SETTINGS)
-    if file is not None or paths.SETTINGS.exists():
-        _read_file(inputs)
+    path = file or paths.SETTINGS
+    source = settings_yaml.read(path) if file is not None or path.exists() else None
+    if isinstance(source, Finding):
+        raise SettingsError(source)
+    try:
+        return _load(path, source, environ, overrides)
+    except SettingsError as error:
+        if source is None or not (normal := spaces.with_normal_spaces(source, error.findings)):
+            raise
+        others: tuple[Finding, ...] = ()
+        try:
+            _load(path, normal, environ, overrides)
+        except SettingsError as again:
+            others = again.findings
+        if (cause := spaces.cause(source, error.findings, others)) is None:
+            raise
+        raise SettingsError(cause, *others) from None
+
+
+def _load(
+    file: Path, source: SourceFile | None, environ: Mapping[str, str], overrides: Mapping[str, str]
+) -> LoadedSettings:
+    inputs = _Inputs(file=file)
+    if source is not None:
+        _read_file(inputs, source)
         if inputs.document is None and inputs.errors:
             raise SettingsError(*inputs.errors)  # Missing settings are not the problem.
     for path in sorted(LEAF_PATHS):
@@ -144,7 +166,7 @@ def load(
             inputs.set(path, text, f"--set {path}")
         else:
             inputs.refuse("unknown-setting", f"--set {path}: unknown setting", hint=_like(path))
-    warnings = (*_read_secrets(inputs, environ), *_misspelt(environ))
+    warnings = (*inputs.warnings, *_read_secrets(inputs, environ), *_misspelt(environ))
     return LoadedSettings(settings=_validate(inputs), warnings=warnings)
 
 
@@ -164,50 +186,17 @@ def _misspelt(environ: Mapping[str, str]) -> Iterator[Finding]:
             )
 
 
-def _read_file(inputs: _Inputs) -> None:
-    """Add the values and errors of the settings file."""
-    try:
-        with inputs.file.open("rb") as stream:
-            content = stream.read(BYTES_MAX + 1)
-    except OSError as error:
-        message = f"{inputs.file}: the settings can't be read: {error.strerror}"
-        inputs.refuse("settings-unreadable", message)
-        return
-    if len(content) > BYTES_MAX:
-        message = f"{inputs.file}: the settings are larger than 256 KiB"
-        inputs.refuse("settings-too-large", message)
-        return
-    parsed = parse_file(
-        SourceFile(path=str(inputs.file), content=content, size_bytes=len(content))
-    )
-    secret_paths = {secret.path for secret in secrets.SECRETS}
-    inputs.errors += [
-        _reworded(finding)
-        for finding in parsed.findings
-        # A key without a value is an error in a manifest. Here it means the default.
-        # A finding may quote the value, so _read_secrets reports a secret in this file instead.
-        if finding.code != "empty-value" and finding.field not in secret_paths
-    ]
-    if parsed.documents:
-        inputs.document = parsed.documents[-1]
-        data = inputs.document.data
-        inputs.values = {key: value for key, value in data.items() if value is not None}
-    if len(parsed.documents) > 1:
-        inputs.refuse("settings-shape", "the settings must be one document: remove the line ---")
-
-
-def _reworded(finding: Finding) -> Finding:
-    """Return a finding of the manifests' reader without words that only fit manifests."""
-    match finding.code:
-        case "not-a-mapping":
-            message = "the settings must be a mapping, with `api:` and others"
-            return replace(finding, message=message)
-        case "merge-key":
-            return replace(finding, hint="write the settings here instead")
-        case "not-text":
-            return replace(finding, hint="remove the character, or save the file as UTF-8")
-        case _:
-            return finding
+def _read_file(inputs: _Inputs, source: SourceFile) -> None:
+    """Add the values and findings of the settings file."""
+    found = settings_yaml.parse(source)
+    inputs.document, inputs.values = found.document, found.values
+    inputs.warnings += found.warnings
+    # A finding may quote the value, so _read_secrets reports a secret in this file instead.
+    names = {secret.path.rpartition(".")[2] for secret in secrets.SECRETS}
+    for error in found.errors:
+        is_secret = error.field.rpartition(".")[2] in names and error.code != "duplicate-key"
+        hidden = replace(error, message="the value is not valid", hint="put it in quotes")
+        inputs.errors.append(hidden if is_secret else error)
 
 
 def _read_secrets(inputs: _Inputs, environ: Mapping[str, str]) -> list[Finding]:

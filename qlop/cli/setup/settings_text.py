@@ -5,7 +5,9 @@ from pathlib import Path
 import yaml
 
 from qlop import paths
+from qlop.cli.settings import settings_yaml
 from qlop.cli.setup.join_cluster import Cluster
+from qlop.model.desired.manifest_files import SourceFile
 
 CA_NAME = "pve-root-ca.pem"
 _HEAD = "# All settings: docs/settings.md. The secret of the API token is in the file api-token.\n"
@@ -14,10 +16,11 @@ _HEAD = "# All settings: docs/settings.md. The secret of the API token is in the
 def existing(config: Path) -> dict[str, object]:
     """Return the settings in ``config``, empty if there are none or the file is invalid."""
     try:
-        found = yaml.safe_load(config.read_bytes())
-    except (FileNotFoundError, yaml.YAMLError, RecursionError):
+        content = config.read_bytes()
+    except FileNotFoundError:
         return {}
-    return found if isinstance(found, dict) else {}
+    source = SourceFile(path=str(config), content=content, size_bytes=len(content))
+    return {**settings_yaml.parse(source).values}
 
 
 def is_system_file(config: Path) -> bool:

@@ -21,6 +21,7 @@ CHECK_EVERY_MIN = timedelta(minutes=10)
 """No other change is made to a guest during a check."""
 
 _AT: Path = ("provision",)
+_LFS_POINTER = b"version https://git-lfs.github.com/spec/"
 
 
 def check_software(
@@ -91,6 +92,10 @@ def _check_sizes(
         if file.size_bytes > MAX_FILE_BYTES:
             message = f"{file.path} is larger than 1 MiB"
             yield origins.error(_AT, "too-large", message, "let the guest download it")
+        elif file.content.startswith(_LFS_POINTER):
+            message = f"{file.path} is a pointer of Git LFS, and qlop does not fetch such files"
+            hint = "commit the file without Git LFS, or let the guest download it"
+            yield origins.error(_AT, "lfs-pointer", message, hint)
     if not over_ssh and sum(len(file.content) for file in files) > AGENT_BYTES_MAX:
         message = "the files are larger than 2 MiB, which is too much for the guest agent"
         yield origins.error(_AT, "too-large", message, "write via: ssh")

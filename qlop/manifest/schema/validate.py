@@ -2,12 +2,16 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from functools import partial
+from itertools import islice
 
 from pydantic import ValidationError
 from pydantic_core import ErrorDetails
 
-from qlop.manifest.schema import documents, suggestions
+from qlop.manifest.schema import documents, spellings, suggestions
 from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.yaml import scalars
+from qlop.manifest.yaml.build_tree import MAX_PROBLEMS
 from qlop.manifest.yaml.document import Document
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
 from qlop.model.finding import Finding, Origin, Severity
@@ -78,15 +82,27 @@ def check_document(document: Document) -> tuple[Entry | None, tuple[Finding, ...
     if model is None:
         findings.extend(_unknown_kind(document, kind))
         return None, tuple(findings)
-    try:
-        model.model_validate(document.data)
-    except ValidationError as failed:
-        details = failed.errors(include_url=False)
-        findings.extend(_findings(document, model, details, seen=bool(findings)))
+    data, errors, ambiguous = spellings.settled(
+        document.data, partial(_errors, model), has_words=document.has_words
+    )
+    if data is not document.data:
+        document = replace(document, data=data, has_words=False)
+    findings.extend(_findings(document, model, errors, seen=bool(findings)))
+    for path, word in islice(ambiguous.items(), MAX_PROBLEMS):
+        why = scalars.ambiguous_boolean(word)
+        findings.append(error(document, path, why.code, why.message, why.hint))
     name = _name_of(document)
     valid = not findings and not document.broken
     entry = Entry(kind=str(kind), name=name, document=document, valid=valid) if name else None
     return entry, tuple(findings)
+
+
+def _errors(model: type[ManifestModel], data: Yaml) -> spellings.Errors:
+    try:
+        model.model_validate(data)
+    except ValidationError as failed:
+        return [(_path(data, detail), detail) for detail in failed.errors(include_url=False)]
+    return []
 
 
 def _is_foreign(document: Document) -> bool:
@@ -137,11 +153,10 @@ def _unknown_kind(document: Document, kind: Yaml) -> list[Finding]:
 
 
 def _findings(
-    document: Document, model: type[ManifestModel], details: list[ErrorDetails], *, seen: bool
+    document: Document, model: type[ManifestModel], errors: spellings.Errors, *, seen: bool
 ) -> list[Finding]:
     found = []
-    for detail in details:
-        path = _path(document.data, detail)
+    for path, detail in errors[:MAX_PROBLEMS]:  # Each position takes a pass through the document.
         if path in document.broken or (seen and path == ("apiVersion",)):
             continue
         code, message, hint = _explain(model, path, detail)
@@ -214,8 +229,8 @@ def _type_hint(kind: str, value: object) -> str:
     match kind, value:
         case "string_type", int() | float():
             return f'put it in quotes: "{_show(value)}"'
-        case "int_type" | "float_type", str() if value.replace(".", "", 1).strip().isdigit():
-            return f"write {value.strip()} without quotes"
+        case "int_type", str() if value.isdecimal() and value.startswith("0"):
+            return "write the number without leading zeros"
         case "list_type", _ if not isinstance(value, dict):
             return f"write [{_show(value)}]"
         case _:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from yaml import events
 
 from qlop.manifest.yaml.positions import Marks, Path, Yaml, origin_of, pack
-from qlop.manifest.yaml.scalars import Refused, parse_plain
+from qlop.manifest.yaml.scalars import BooleanWord, Refused, parse_plain
 
 MAX_DEPTH = 24
 """Levels of nesting. The schema needs eight."""
@@ -67,6 +67,7 @@ class TreeBuilder:
     last: int
     marks: Marks = field(default_factory=lambda: array("Q"))
     problems: list[Problem] = field(default_factory=list)
+    has_words: bool = False
     _anchors: dict[str, _Anchor] = field(default_factory=dict)
     _path: list[str | int] = field(default_factory=list)
 
@@ -158,6 +159,9 @@ class TreeBuilder:
         if not event.implicit[0]:  # quoted, a block, or tagged
             return sys.intern(text) if len(text) <= _INTERNED_LENGTH else text
         value = parse_plain(text)
+        if isinstance(value, Refused) and value.code == "ambiguous-boolean":
+            self.has_words = True  # The schema may allow only one meaning.
+            return BooleanWord(text)
         if isinstance(value, Refused):
             self._report(value.code, value.message, value.hint, event)
             return text

@@ -14,7 +14,7 @@ from yaml import events
 
 from qlop.manifest.yaml.build_tree import DocumentRefusedError, Problem, TreeBuilder
 from qlop.manifest.yaml.positions import Marks, Path, Yaml, find_marks, origin_of, pack, path_text
-from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, SourceTree
+from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, SourceTree, encoding_of
 from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.units import format_size
 
@@ -39,7 +39,7 @@ _NOT_TEXT = re.compile(
 _CONFLICT = re.compile(r"^(?:<{7}|>{7}|\|{7})(?= |$)", re.MULTILINE)
 """Conflict markers of git. ``=======`` is not among them, because it may be normal text."""
 
-_SEPARATOR = re.compile(r"^---(?=[ \n]|$)", re.MULTILINE)
+_SEPARATOR = re.compile(r"^(?:%YAML 1\.[12] *\n)?---(?=[ \n]|$)", re.MULTILINE)
 
 _HINTS = {
     "mapping values are not allowed": "check the indentation of this line and the line above; put text that"
@@ -72,6 +72,8 @@ class Document:
     data: dict[str, Yaml]
     marks: Marks
     broken: frozenset[Path]
+    has_words: bool = False
+    """Whether a value is a ``BooleanWord``."""
 
     def value_origin(self, path: Path) -> Origin:
         """Return the place of the value at ``path``, or of the mapping that should contain it."""
@@ -108,7 +110,7 @@ def digest_of_tree(tree: SourceTree) -> bytes:
 def parse_file(file: SourceFile) -> ParsedFile:
     """Return the documents of ``file`` with all findings. Never raises."""
     digest = digest_of(file)
-    text = _decoded(file)
+    text = decoded(file)
     if isinstance(text, Finding):
         return ParsedFile(digest=digest, documents=(), findings=(text,))
     documents: list[Document] = []
@@ -141,7 +143,7 @@ def _shortened(findings: list[Finding]) -> tuple[Finding, ...]:
     return (*findings[:MAX_FINDINGS], last)
 
 
-def _decoded(file: SourceFile) -> str | Finding:
+def decoded(file: SourceFile) -> str | Finding:
     """Return the text of a file, or why it can't be a manifest."""
     if file.size_bytes > MAX_FILE_BYTES or len(file.content) > MAX_FILE_BYTES:
         size = format_size(max(file.size_bytes, len(file.content)))
@@ -149,11 +151,13 @@ def _decoded(file: SourceFile) -> str | Finding:
         message = f"the file has {size}; the limit for a manifest is {limit}"
         hint = "split the file, or remove it from this directory if it is not a manifest"
         return _error(file.path, "file-too-large", message, hint)
+    encoding = encoding_of(file.content)
     try:
-        text = file.content.decode("utf-8-sig")
+        text = file.content.decode(encoding)
     except UnicodeDecodeError as error:
-        before = file.content[: error.start].decode("utf-8", "replace")
-        message = f"byte 0x{file.content[error.start]:02x} is not UTF-8 text"
+        before = error.object[: error.start].decode(encoding, "replace")
+        name = encoding.removesuffix("-sig").upper()
+        message = f"byte 0x{error.object[error.start]:02x} is not {name} text"
         at = _position(before, len(before))
         return _error(file.path, "encoding", message, "save the file as UTF-8", at)
     text = text.replace("\r\n", "\n").replace("\r", "\n")
@@ -219,7 +223,15 @@ def _parse_events(
         findings.extend(_finding_of(file, problem) for problem in builder.problems)
         if isinstance(data, dict):
             broken = frozenset(problem.path for problem in builder.problems)
-            documents.append(Document(file=file, data=data, marks=builder.marks, broken=broken))
+            documents.append(
+                Document(
+                    file=file,
+                    data=data,
+                    marks=builder.marks,
+                    broken=broken,
+                    has_words=builder.has_words,
+                )
+            )
         elif not is_empty:
             message = "a document must be a mapping with apiVersion, kind, metadata and spec"
             findings.append(_error(file, "not-a-mapping", message, "", builder.at(first)))

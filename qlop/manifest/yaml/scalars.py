@@ -1,7 +1,8 @@
 """Read unquoted values, and refuse those that are ambiguous.
 
 In YAML 1.1, ``no`` is false, ``010`` is eight and ``12:30:45`` is a number of seconds. In YAML 1.2
-they are not. qlop refuses such values, so that a manifest means the same to every tool and person.
+they are not. qlop refuses such numbers, so that a manifest means the same to every tool and person.
+The schema decides what a word like ``no`` means (``schema.spellings``).
 """
 
 import re
@@ -10,7 +11,7 @@ from dataclasses import dataclass
 _NULLS = frozenset({"", "~", "null", "Null", "NULL"})
 _INTEGER = re.compile(r"-?(?:0|[1-9][0-9]*)")
 _FRACTION = re.compile(r"-?(?:0|[1-9][0-9]*)\.[0-9]+")
-_BOOLEAN_WORD = re.compile(r"(?i:true|false|yes|no|on|off|y|n)")
+_BOOLEAN_WORD = re.compile(r"(?ai:true|false|yes|no|on|off|y|n)")
 _OCTAL = re.compile(r"[-+]?0[0-9_]+|[-+]?0o[0-7_]+")
 _SEXAGESIMAL = re.compile(r"[-+]?[0-9][0-9_]*(?::[0-5]?[0-9])+(?:\.[0-9_]*)?")
 _MAC = re.compile(r"[0-9]{2}(?::[0-9]{2}){5}")
@@ -31,25 +32,38 @@ class Refused:
     hint: str
 
 
+class BooleanWord(str):
+    """An unquoted word like ``yes`` or ``off``: a boolean in some YAML tools, text in others."""
+
+    __slots__ = ()
+
+
+def other_meaning(text: str) -> bool | float | None:
+    """Return the boolean or number that a text may stand for, or None."""
+    word = text.strip()
+    if _BOOLEAN_WORD.fullmatch(word):
+        return word.lower() in {"true", "yes", "on", "y"}
+    found = parse_plain(word)
+    return found if isinstance(found, int | float) else None
+
+
 def parse_plain(text: str) -> bool | float | str | Refused | None:
     """Return the value of unquoted text, or why it is refused.
 
-    Only ``true`` and ``false`` are booleans. Only decimal digits are numbers. All else is text.
+    The booleans are those of YAML 1.2. Only decimal digits are numbers. All else is text.
     """
     if text in _NULLS:
         return None
-    if text == "true":
+    if text in {"true", "True", "TRUE"}:
         return True
-    if text == "false":
+    if text in {"false", "False", "FALSE"}:
         return False
     if _INTEGER.fullmatch(text) or _FRACTION.fullmatch(text):
         return _number(text)
     first = text[0]
     if first.isascii() and (first.isdigit() or first in "+-.") and not _MAC.fullmatch(text):
         return _ambiguous_number(text)
-    if _BOOLEAN_WORD.fullmatch(text):
-        return _ambiguous_boolean(text)
-    return text
+    return ambiguous_boolean(text) if _BOOLEAN_WORD.fullmatch(text) else text
 
 
 def _number(text: str) -> float | Refused:
@@ -62,8 +76,9 @@ def _number(text: str) -> float | Refused:
     return float(text) if "." in text else int(text)
 
 
-def _ambiguous_boolean(text: str) -> Refused:
-    meaning = "true" if text.lower() in {"true", "yes", "on", "y"} else "false"
+def ambiguous_boolean(text: str) -> Refused:
+    """Return why a word is refused in a place where both a boolean and text fit."""
+    meaning = "true" if other_meaning(text) else "false"
     return Refused(
         code="ambiguous-boolean",
         message=f"{text} is a boolean in some YAML tools and text in others",

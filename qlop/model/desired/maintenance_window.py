@@ -11,6 +11,8 @@ WEEKDAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
 MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
 STARTS_A_DAY_MAX = 24
 """A window that opens more often than every hour would hardly ever be closed."""
+CRON_CHARS_MAX = 1000
+"""A line that lists every value of every field is shorter."""
 
 _PART = re.compile(r"(?:\*|(?P<first>\d+)(?:-(?P<last>\d+))?)(?:/(?P<step>0*[1-9]\d*))?")
 """A number, a range or ``*`` in a field of a cron line, with an optional step."""
@@ -92,6 +94,8 @@ def parse_cron(text: str) -> Cron:
     Raises:
         ValueError: if the line is not valid. The message is for people.
     """
+    if len(text) > CRON_CHARS_MAX:
+        raise ValueError(f"a cron line may have at most {CRON_CHARS_MAX} characters")
     parts = text.lower().split()
     if len(parts) != 5:
         raise ValueError(
@@ -102,14 +106,15 @@ def parse_cron(text: str) -> Cron:
     hours = _numbers(parts[1], 0, 23, "hour")
     days = _numbers(parts[2], 1, 31, "day of the month")
     months = _numbers(_named(parts[3], MONTHS, 1), 1, 12, "month")
-    weekdays = _numbers(_named(parts[4], WEEKDAYS, 1), 0, 7, "weekday")
+    weekdays = _numbers(_named(parts[4], WEEKDAYS, 1), 0, 7, "weekday", period=7)
     if len(minutes) * len(hours) > STARTS_A_DAY_MAX:
         raise ValueError(
             f"{text!r} means {len(minutes) * len(hours)} times a day; the limit is"
             f" {STARTS_A_DAY_MAX}. Write fewer hours or minutes"
         )
     last_days = {2: 29, 4: 30, 6: 30, 9: 30, 11: 30}
-    if parts[4] == "*" and not any(
+    either_day = not parts[2].startswith("*") and not parts[4].startswith("*")
+    if not either_day and not any(
         day <= last_days.get(month, 31) for month in months for day in days
     ):
         raise ValueError(f"{text!r} never opens: these months have no such day")
@@ -121,7 +126,7 @@ def parse_cron(text: str) -> Cron:
         months=frozenset(months),
         # In cron, Sunday is both 0 and 7. In Python, Monday is 0.
         weekdays=frozenset((day - 1) % 7 for day in weekdays),
-        either_day=not parts[2].startswith("*") and not parts[4].startswith("*"),
+        either_day=either_day,
     )
 
 
@@ -169,7 +174,8 @@ def _named(text: str, names: tuple[str, ...], first: int) -> str:
     return text
 
 
-def _numbers(text: str, low: int, high: int, what: str) -> tuple[int, ...]:
+def _numbers(text: str, low: int, high: int, what: str, *, period: int = 0) -> tuple[int, ...]:
+    """Return the numbers of a field. With ``period``, a range may cross the end: ``fri-mon``."""
     found: set[int] = set()
     for part in text.split(","):
         match = _PART.fullmatch(part)
@@ -178,9 +184,10 @@ def _numbers(text: str, low: int, high: int, what: str) -> tuple[int, ...]:
         is_single = match["first"] and not match["step"]  # ``5``, but ``5/10`` means ``5-59/10``.
         first = int(match["first"] or low)
         last = int(match["last"] or (first if is_single else high))
-        if not low <= first <= last <= high:
+        if not (low <= first <= high and low <= last <= high and (first <= last or period)):
             raise ValueError(
                 f"{part!r} is not a valid {what}; it must be between {low} and {high}"
             )
+        last += period if last < first else 0
         found.update(range(first, last + 1, int(match["step"] or 1)))
     return tuple(sorted(found))

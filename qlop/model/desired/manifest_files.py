@@ -1,5 +1,6 @@
 """Describe manifest files and their directory."""
 
+import codecs
 from dataclasses import dataclass
 
 from qlop.model.desired.commit import Commit
@@ -40,3 +41,16 @@ class SourceTree:
     """The unfinished git operation that may still change the files. Empty if there is none."""
     commit: Commit | None = None
     """The commit that contains the files, None if they were read from a directory."""
+
+
+def has_yaml_ending(path: str) -> bool:
+    """Return whether a name ends with ``.yaml`` or ``.yml``, in any letter case."""
+    return path.lower().endswith((".yaml", ".yml"))
+
+
+def encoding_of(content: bytes) -> str:
+    """Return the encoding of a text file: that of its byte order mark, else UTF-8."""
+    if content.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
+        return "utf-32"
+    is_utf_16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    return "utf-16" if is_utf_16 else "utf-8-sig"

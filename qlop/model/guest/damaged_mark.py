@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from qlop.model.ids import ServiceName
 
 _WORD = re.compile(r"\b(cluster|service|index|vmid|witness)=(\S*)(\s?)", re.IGNORECASE)
+_INDEX = re.compile(r"\d{1,9}")
 _MARK_START = "qlop/v"
 _WORDS_NEEDED = 2
 """People may write a single word (``service=dns``) into the notes themselves."""
@@ -49,7 +50,7 @@ def parse_damaged_mark(description: str) -> DamagedMark | None:
         return DamagedMark(
             service=service or None,
             is_whole_name=bool(space),
-            index=int(index) if space_after_index and index.isdecimal() else None,
+            index=int(index) if space_after_index and _INDEX.fullmatch(index) else None,
         )
     return None
 

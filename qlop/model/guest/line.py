@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from qlop.model.ids import VmId
+from qlop.model.local_time import within_calendar
 
 TURNS_MAX = 16
 """How many turns a line keeps: the first one, whose VMID may be in the manifest, and the newest."""
@@ -72,7 +73,7 @@ def _turn(text: str) -> Turn:
     numbers, _, time = text.partition("@")
     generation, vmid = map(int, numbers.split(":"))
     try:
-        since = datetime.strptime(time, _TIME_FORMAT).replace(tzinfo=UTC)
+        since = within_calendar(datetime.strptime(time, _TIME_FORMAT).replace(tzinfo=UTC))
     except ValueError:
         since = None
     return Turn(generation=generation, vmid=VmId(vmid), since=since)

@@ -16,6 +16,7 @@ from urllib.parse import quote, unquote
 
 from qlop.model.guest.line import PATTERN, Line, line_text, parse_line
 from qlop.model.ids import ClusterName, ServiceName, VmId
+from qlop.model.local_time import within_calendar
 
 OWN_TAG = "qlop"
 """The tag of managed guests, for people who look at PVE's interface. qlop does not rely on it."""
@@ -25,8 +26,8 @@ OPEN_HARDWARE_ID = "open:"
 replaces it with the hardware id that PVE has chosen."""
 
 _MARK = re.compile(
-    r"^qlop/v1 cluster=(?P<cluster>\S+) service=(?P<service>\S+) index=(?P<index>\d+) "
-    r"vmid=(?P<vmid>\d+)(?: generation=(?P<generation>\d+))?(?: build=(?P<build>\S+))?"
+    r"^qlop/v1 cluster=(?P<cluster>\S+) service=(?P<service>\S+) index=(?P<index>\d{1,9}) "
+    r"vmid=(?P<vmid>\d{1,9})(?: generation=(?P<generation>\d{1,9}))?(?: build=(?P<build>\S+))?"
     r"(?: yields=(?P<yields>\S+))?(?: carries=(?P<carries>\S+))?(?P<boots> boots)?"
     rf"(?: line=(?P<line>{PATTERN}))?"
     r"(?: until=(?P<until>\S+))?(?: login=(?P<login>\S+))? witness=(?P<witness>\S+)$",
@@ -119,7 +120,7 @@ def parse_mark(description: str) -> OwnerMark | None:
 
 def _instant(text: str) -> datetime | None:
     try:
-        return datetime.fromisoformat(text).astimezone(UTC)
+        return within_calendar(datetime.fromisoformat(text).astimezone(UTC))
     except (ValueError, OverflowError):
         return None
 

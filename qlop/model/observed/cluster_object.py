@@ -17,7 +17,7 @@ from qlop.model.subject import Subject
 COMMENT = "comment"
 """The option that has the owner mark, for every kind of object."""
 
-_MARK = re.compile(r" *\[qlop/v1 (?P<cluster>\S+) (?P<object>\S+)\]$")
+_MARK = re.compile(r"\[qlop/v1 (?P<cluster>\S+) (?P<object>\S+)\]$")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -12,6 +12,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import ParamSpec, TypeVar, cast
 
+from qlop.model.local_time import within_calendar
 from qlop.model.observed.reading import Known, Unknown
 from qlop.ports import Json
 
@@ -37,7 +38,7 @@ def reading_of(what: str) -> Callable[[Callable[P, T]], Callable[P, Known[T] | U
         def read(*args: P.args, **kwargs: P.kwargs) -> Known[T] | Unknown:
             try:
                 return Known(parse(*args, **kwargs))
-            except ValueError as error:
+            except (ValueError, OverflowError, RecursionError) as error:
                 return Unknown(f"PVE's answer about the {what} is invalid: {error}")
 
         return read
@@ -170,7 +171,7 @@ def instant(row: Row, key: str) -> datetime | None:
     if seconds <= 0:
         return None
     try:
-        return datetime.fromtimestamp(seconds, UTC)
+        return within_calendar(datetime.fromtimestamp(seconds, UTC))
     except (OverflowError, ValueError, OSError):
         raise FormatError(f"{key}: {seconds} is not a time") from None
 

@@ -24,6 +24,7 @@ from qlop.pve.parsers.payload import FormatError, row_of, rows_of, text
 from qlop.pve.traffic import firewall_calls as calls
 
 LOG_LINES_MAX = 1_000_000
+LINE_CHARS_MAX = 1024
 
 _DERIVED = frozenset({"pos", "digest", "ipversion"})
 _LOGGED = re.compile(
@@ -105,7 +106,7 @@ async def logged(api: PveApi, node: NodeName, since: datetime) -> AsyncIterator[
 
 def parse_log_line(line: str) -> LoggedConnection | None:
     """Return the connection in a line. None for other lines, broadcasts and multicasts."""
-    found = _LOGGED.match(line)
+    found = _LOGGED.match(line[:LINE_CHARS_MAX])
     try:
         if (
             not found

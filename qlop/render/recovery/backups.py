@@ -38,7 +38,7 @@ def backup_lines(status: Status, *, now: datetime) -> list[Line]:
     if not status.backups:
         return [line(NONE_DECLARED), line("To list the backups that exist: `qlop backups NAME`.")]
     notes = [line(Span(f"{names}: {text}", Tone.WARN)) for names, text in dependent_rows(status)]
-    return [*table([_row(found, now) for found in status.backups]), *notes]
+    return [*table([_row(found, now + status.cluster_ahead) for found in status.backups]), *notes]
 
 
 def dependent_rows(status: Status) -> list[tuple[str, str]]:

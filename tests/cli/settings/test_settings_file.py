@@ -164,14 +164,27 @@ def test_systemd_credential_is_used_if_nothing_else_sets_the_secret(tmp_path: Pa
             id="secret",
         ),
         pytest.param(
-            "ssh:\n  port: 022\n",
-            "qlop.yaml:2:9: 022 is octal in some YAML tools and decimal in others | write a number without leading zeros",
-            id="ambiguous-number",
+            "log: {<<: info}\n",
+            "qlop.yaml:1:7: the merge key (<<) is not valid | write a mapping after <<",
+            id="merge-key-without-a-mapping",
         ),
         pytest.param(
-            "log: {<<: {level: info}}\n",
-            "qlop.yaml:1:7: merge keys (<<) are not supported | write the settings here instead",
-            id="merge-key",
+            "log: {<<: {levl: info}}\n", "qlop.yaml:1:1: unknown setting log.levl", id="merged-key"
+        ),
+        pytest.param(
+            "log: {<<: {}, level: info, level: debug}\n", "duplicate key level", id="merged-twice"
+        ),
+        pytest.param("journal: !!int a\n", "the tag !!int is not supported", id="wrong-tag"),
+        pytest.param(
+            "a0: &a0 {a: 1}\n"
+            + "".join(f"a{n + 1}: &a{n + 1} {{<<: [*a{n}, *a{n}]}}\n" for n in range(60)),
+            "merge key",
+            id="merge-bomb",
+        ),
+        pytest.param(
+            "log:\n\u00a0\u00a0level: info\n",
+            "qlop.yaml:2:1: the non-breaking space (U+00A0) looks like a space",
+            id="non-breaking-space",
         ),
         pytest.param(
             "log: {}\n---\nweb: {}\n",
@@ -370,3 +383,37 @@ def test_misspelt_variable_causes_a_warning(tmp_path: Path) -> None:
             "did you mean QLOP_INTERVAL?",
         )
     ]
+
+
+SSH = "journal: /j\nssh: {key_file: /k, known_hosts: /h, port: 18, user: 'no'}\n"
+
+
+@pytest.mark.parametrize(
+    ("clean", "written"),
+    [
+        ("port: 18", "<<: {port: 18}"),
+        ("port: 18", "<<: [&a {port: 18, user: a}, *a, {port: 1}]"),
+        ("journal: /j", "<<: {journal: /j}"),
+        ("journal: /j", "%YAML 1.1\n%TAG !e! tag:yaml.org,2002:\n---\njournal: !e!str /j"),
+        ("journal: /j", "? journal\n: /j # \u2028\x85"),
+        ("journal: /j", "journal:\t/j"),
+        ("'no'", "!!str no"),
+        ("'no'", "no"),
+        *(("18", number) for number in ("0x12", "022", "1_8", "+18", "'18'", "!!int '18'")),
+    ],
+)
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+def test_settings_may_use_all_of_yaml(
+    tmp_path: Path, clean: str, written: str, encoding: str
+) -> None:
+    expected, file = load(tmp_path, SSH).settings, tmp_path / "qlop.yaml"
+    file.write_text(SSH.replace(clean, written), encoding=encoding)
+
+    assert settings_file.load(file=file, environ=ENVIRONMENT, overrides={}).settings == expected
+    assert setting_text.find("journal", file, {}) == "/j"
+
+
+def test_octal_number_causes_a_warning(tmp_path: Path) -> None:
+    (warning,) = load(tmp_path, SSH.replace("18", "022")).warnings
+
+    assert warning.message == "022 is octal in some YAML tools and decimal in others"

@@ -136,6 +136,14 @@ def test_status_says_if_backups_depend_on_qlop() -> None:
         assert [f"web: {NEEDS_QLOP}" in plain(lines) for lines in shown] == [bool(lacking)] * 2
 
 
+def test_age_of_a_backup_is_by_the_clock_of_the_cluster() -> None:
+    plan_input, ahead = source(archives=(LAST,)), timedelta(hours=2)
+    found = backups(plan_input, planner.plan(plan_input))
+    seen = replace(BEFORE_FIRST_CYCLE, backups=found, cluster_ahead=ahead)
+
+    assert " 1h ago" in plain(backup_lines(seen, now=LAST.taken_at - timedelta(hours=1)))
+
+
 def test_page_counts_guests_without_declared_backups() -> None:
     guests = (
         status(LAST),

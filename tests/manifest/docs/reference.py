@@ -18,7 +18,8 @@ _INTRODUCTION = """\
 
 A manifest is a YAML file (`*.yaml`, `*.yml`) in the directory that qlop watches, or below it. A file
 can have several documents, separated by `---`. Every document has `apiVersion: qlop/v1`, a `kind`,
-`metadata` and a `spec`.
+`metadata` and a `spec`. The ending may have any letter case. The encoding is UTF-8, or UTF-16 with a byte order mark.
+A file that looks like a manifest but is not read (`web.yaml.txt`) gets a warning.
 
 - `qlop validate` checks manifests.
 - `qlop schema` prints a JSON Schema, for completion in an editor.
@@ -30,15 +31,16 @@ The directory `desired-state/` is a complete example.
 
 | value | format | not valid |
 |---|---|---|
-| size | `512MiB`, `8GiB`, `1.5TiB` | `8`, `8G`, `8GB` |
-| duration | `30s`, `15m`, `1h30m`, `2d` | `30` |
+| size | `512MiB`, `8GiB`, `1.5TiB`; also `8Gi`, `8gib` | `8`, `8G`, `8GB` |
+| duration | `30s`, `15m`, `1h30m`, `2d` | `30`, `1 5m` |
 | percentage | `10%` | `0.1` |
-| yes or no | `true`, `false` | `yes`, `on`, `1` |
-| number | `42`, `1.5` | `042`, `0x2a`, `1_000` |
+| yes or no | `true`, `false`; also `True`, `yes`, `off` | `1` |
+| number | `42`, `1.5`; also `"42"` | `042`, `0x2a`, `1_000` |
 | range of VMIDs | `10000-10999` | |
 
-YAML 1.1 and 1.2 read `yes`, `010` and `12:30:45` differently. qlop refuses these values and shows what to
-write. It also refuses unknown keys, duplicate keys, keys without a value, tabs, tags (`!!str`), merge keys
+YAML 1.1 and 1.2 read `010` and `12:30:45` differently. qlop refuses these values and shows what to write.
+The same is true for `yes` in `provision.vars`, where both a boolean and text fit.
+qlop also refuses unknown keys, duplicate keys, keys without a value, tabs, tags (`!!str`), merge keys
 (`<<`; use a Profile), and files above 1 MiB. Anchors and aliases work within a document.
 
 Errors show the file, line and column. qlop reports the errors of all files at once. If there is any error,

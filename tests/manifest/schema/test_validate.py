@@ -57,12 +57,6 @@ def test_unknown_key_in_metadata_has_a_hint() -> None:
             "write 2048MiB or 2048GiB",
         ),
         (
-            "cpu: {cores: '2'}\n",
-            "wrong-type",
-            "expected a whole number, got the text 2",
-            "write 2 without quotes",
-        ),
-        (
             "cpu: {cores: two}\n",
             "wrong-type",
             "expected a whole number, got the text two",
@@ -85,7 +79,7 @@ def test_unknown_key_in_metadata_has_a_hint() -> None:
             'put it in quotes: "true"',
         ),
         ("cpu: [2]\n", "wrong-type", "expected a mapping, got a list", ""),
-        ("agent: 'yes'\n", "wrong-type", "expected a mapping, got the text yes", ""),
+        ("agent: maybe\n", "wrong-type", "expected a mapping, got the text maybe", ""),
         ("vmid: 5\n", "out-of-range", "5 is not at least 100", ""),
         ("networks: [{bridge: b, vlan: 4095}]\n", "out-of-range", "4095 is not at most 4094", ""),
         ("cpu: {cores: 0}\n", "out-of-range", "0 is not at least 1", ""),
@@ -138,10 +132,9 @@ def test_hint_for_a_choice_lists_all_choices() -> None:
 
 
 def test_ambiguous_value_is_reported_only_once() -> None:
-    result = loaded(service(VM + "onBoot: yes\nbios:\ncpu: {cores: 0x2}\n"))
+    result = loaded(service(VM + "bios:\ncpu: {cores: 0x2}\n"))
 
     assert codes(result) == [
-        ("ambiguous-boolean", "spec.onBoot"),
         ("empty-value", "spec.bios"),
         ("ambiguous-number", "spec.cpu.cores"),
     ]

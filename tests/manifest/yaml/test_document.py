@@ -11,7 +11,7 @@ from qlop.manifest.yaml import document as parsing
 from qlop.manifest.yaml.build_tree import MAX_NODES
 from qlop.manifest.yaml.document import Document, parse_file
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
-from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile
+from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, encoding_of
 from qlop.model.finding import Finding, Origin
 from tests.manifest.trees import file
 
@@ -47,7 +47,6 @@ def refused(content: str | bytes) -> Finding:
         pytest.param("a: 1\n---\n||||||| 1f\n", "3:1", "merge-conflict", id="base"),
         pytest.param("a:\n", "1:3", "empty-value", id="no-value"),
         pytest.param("a: ~\n", "1:4", "empty-value", id="null"),
-        pytest.param("a: yes\n", "1:4", "ambiguous-boolean", id="yes"),
         pytest.param("a: 012\n", "1:4", "ambiguous-number", id="octal"),
         pytest.param("a: !!str 5\n", "1:4", "tag", id="tag"),
         pytest.param("a: !Secret x\n", "1:4", "tag", id="own-tag"),
@@ -61,7 +60,7 @@ def refused(content: str | bytes) -> Finding:
         pytest.param("# c\njust text\n", "2:1", "not-a-mapping", id="text"),
         pytest.param("a: " + "[" * 30 + "]" * 30, "1:27", "too-deep", id="deep"),
         pytest.param(b"a: \xe9\n", "1:4", "encoding", id="latin-1"),
-        pytest.param("a: é\n".encode("utf-16"), "1:1", "encoding", id="utf-16"),
+        pytest.param("a: é\n".encode("utf-16")[:-1], "1:5", "encoding", id="half-utf-16"),
         pytest.param("a: 1\nb: \0\n", "2:4", "not-text", id="nul"),
         pytest.param("a: x\u2028y\n", "1:5", "not-text", id="line-separator"),
         pytest.param("%FOO bar\n---\na: 1\n", "1:5", "yaml-syntax", id="directive"),
@@ -96,10 +95,10 @@ def test_anchor_in_a_duplicate_key_keeps_its_positions() -> None:
 
 
 def test_earlier_problems_of_a_refused_document_are_reported() -> None:
-    found = parse_file(file("a: yes\nb: 010\n? [x]\n: 1\n"))
+    found = parse_file(file("a:\nb: 010\n? [x]\n: 1\n"))
 
     assert [finding.code for finding in found.findings] == [
-        "ambiguous-boolean",
+        "empty-value",
         "ambiguous-number",
         "complex-key",
     ]
@@ -113,7 +112,7 @@ def test_broken_document_does_not_affect_the_others() -> None:
 
 
 def test_all_problems_of_a_document_are_reported() -> None:
-    found = parse_file(file("a: yes\nb: 010\nc:\n- no\n"))
+    found = parse_file(file("a: ~\nb: 010\nc:\n- 0x1\n"))
 
     assert [finding.field for finding in found.findings] == ["a", "b", "c[0]"]
 
@@ -213,7 +212,7 @@ def test_file_with_too_many_documents_is_refused(monkeypatch: pytest.MonkeyPatch
 
 
 def test_number_of_findings_for_a_file_is_limited() -> None:
-    found = parse_file(file("a: yes\n---\n" * 250)).findings
+    found = parse_file(file("a: 010\n---\n" * 250)).findings
 
     assert len(found) == parsing.MAX_FINDINGS + 1
     assert found[-1].message == "150 more findings in this file are not shown"
@@ -243,7 +242,9 @@ YAMLISH = st.text(alphabet="ab:-[]{},&*!|>'\"#%@`\n\t 01.~?<=é\r\0\u2028", max_
 def test_position_of_a_finding_is_always_in_the_file(content: bytes) -> None:
     found = parse_file(file(content))
 
-    lines = content.decode("utf-8", "replace").replace("\r\n", "\n").replace("\r", "\n")
+    lines = (
+        content.decode(encoding_of(content), "replace").replace("\r\n", "\n").replace("\r", "\n")
+    )
     for finding in found.findings:
         assert finding.origin is not None
         assert 1 <= finding.origin.line <= lines.count("\n") + 1

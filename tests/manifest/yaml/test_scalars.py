@@ -10,6 +10,8 @@ from qlop.manifest.yaml.scalars import Refused, parse_plain
     [
         ("true", True),
         ("false", False),
+        ("True", True),
+        ("FALSE", False),
         ("0", 0),
         ("42", 42),
         ("-7", -7),
@@ -45,8 +47,7 @@ def test_unquoted_value_is_read_as_written(text: str, value: object) -> None:
         ("on", "ambiguous-boolean"),
         ("OFF", "ambiguous-boolean"),
         ("y", "ambiguous-boolean"),
-        ("True", "ambiguous-boolean"),
-        ("FALSE", "ambiguous-boolean"),
+        ("tRUE", "ambiguous-boolean"),
         ("010", "ambiguous-number"),
         ("0o10", "ambiguous-number"),
         ("0x1F", "ambiguous-number"),

@@ -2,11 +2,14 @@
 
 import re
 import time
+from contextlib import suppress
 from datetime import timedelta
+from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from qlop.cli.commands.manifests.plan import FETCH_S
 from qlop.cli.support import daemon_client, options, terminal
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.cli.support.terminal import CommandError
@@ -23,7 +26,9 @@ def _parse_wait(text: str) -> timedelta:
         raise typer.BadParameter(str(error)) from error
 
 
-Commit = Annotated[str, typer.Argument(help="The id of the commit, or its first digits.")]
+Commit = Annotated[
+    str, typer.Argument(help="The id of the commit, its first digits, or a name such as HEAD.")
+]
 Wait = Annotated[
     timedelta | None,
     typer.Option(
@@ -49,11 +54,9 @@ def report(
 
     Exit codes: 0 complete, 3 not complete, 1 error.
     """
-    if re.fullmatch(r"[0-9a-fA-F]+", commit) is None:
-        raise CommandError(
-            f"{commit!r} is not the id of a commit.", "In a clone, `git rev-parse HEAD` prints it."
-        )
     socket = options.socket_of(config, overrides)
+    if re.fullmatch(r"[0-9a-fA-F]+", commit) is None:
+        commit = _id_of(commit, socket)
     deadline = time.monotonic() + (wait.total_seconds() if wait is not None else 0)
     while True:
         reply = daemon_client.ask(socket, "commits", commit)
@@ -76,6 +79,27 @@ def report(
     else:
         terminal.show(reply.lines)
     return options.CONVERGED if is_complete else options.HELD
+
+
+def _id_of(name: str, socket: Path) -> str:
+    """Return the commit that a name means in the clone here, or else in the daemon's repository.
+
+    Raises:
+        CommandError: if neither has this name.
+    """
+    from qlop.sources import git_tree
+    from qlop.sources.git_command import GitError
+
+    with suppress(GitError):
+        source = git_tree.GitSource(repository=Path(), revision=name, is_of_user=True)
+        return git_tree.commit_of(source).id
+    revision = "" if name == "HEAD" else name
+    match daemon_client.send(socket, {"revision": revision}, "plan", timeout_s=FETCH_S):
+        case DaemonReply(document={"commit": {"id": str() as found}}):
+            return found
+        case _:
+            hint = "write the id of the commit; in a clone, `git log` shows it"
+            raise CommandError(f"{name!r} was not found as a commit, branch or tag.", hint)
 
 
 def _document(reply: DaemonReply) -> Document:

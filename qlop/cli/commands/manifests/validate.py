@@ -1,10 +1,13 @@
 """``qlop validate``: check the manifests."""
 
 import asyncio
+from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from qlop import paths
+from qlop.cli.settings import setting_text
 from qlop.cli.support import options, terminal
 from qlop.controller.manifests import reader_process
 from qlop.model.desired.state import Desired
@@ -34,8 +37,11 @@ def validate(
     overrides: options.Overrides = None,
     as_json: options.Json = False,
 ) -> int:
-    """Check manifests. With `--live`, also check them against the cluster."""
-    root = options.manifests_of(directory, config, overrides)
+    """Check manifests. With `--live`, also check them against the cluster.
+
+    In a clone of the repository, the directory is optional.
+    """
+    root = options.manifests_of(directory or _in_clone(config, overrides), config, overrides)
     loaded = asyncio.run(reader_process.read_once(root))
     findings = loaded.findings
     if live and loaded.desired is not None:
@@ -62,6 +68,20 @@ def validate(
         count = f"{counted(len(services), 'service')}, {counted(len(guests), 'guest')}"
         terminal.show([line(Span("valid", Tone.GOOD), f": {count} in {root}")])
     return code
+
+
+def _in_clone(config: Path | None, overrides: list[str] | None) -> Path | None:
+    """Return the manifests in the clone here. None if this machine has a directory for them."""
+    here = Path.cwd()
+    top = next((one for one in (here, *here.parents) if (one / ".git").exists()), None)
+    if top is None:
+        return None
+    if options.git_url_of(config, overrides) is not None:
+        return top / (setting_text.find("git.path", config, options.overrides_of(overrides)) or "")
+    if options.path_of("desired_state", config, overrides) or paths.DESIRED_STATE.exists():
+        return None
+    usual = top / paths.DESIRED_STATE.name
+    return usual if usual.is_dir() else here
 
 
 async def _live_findings(settings: Settings, desired: Desired) -> tuple[Finding, ...]:

@@ -74,7 +74,8 @@ def _list(name: str, config: Path | None, overrides: list[str] | None, *, as_jso
     if as_json:
         terminal.show_json(json_value(found))
     else:
-        terminal.show(shown for one in found for shown in list_lines(one, now=seen.status.at))
+        now = seen.status.at + seen.status.cluster_ahead
+        terminal.show(shown for one in found for shown in list_lines(one, now=now))
     if problem := problem_of(seen):
         terminal.show_note(f"The list may be incomplete: {problem}")
     return options.ERROR if problem or any(one.unread for one in found) else 0

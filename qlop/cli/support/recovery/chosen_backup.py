@@ -90,7 +90,7 @@ def check(seen: CycleResult, guest: GuestName) -> None:
 
 def _show(seen: CycleResult, backup: ObservedBackup) -> None:
     """Show the age of a backup, and which disks are not in it."""
-    age = age_text(datetime.now(UTC) - backup.taken_at)
+    age = age_text(datetime.now(UTC) + seen.status.cluster_ahead - backup.taken_at)
     lines = [line(f"Backup: {utc_text(backup.taken_at)} ({age} old), {backup.volume}")]
     content = seen.source.observed.backup_contents.get(backup.volume) if seen.source else None
     if isinstance(content, Known) and content.value.left_out:

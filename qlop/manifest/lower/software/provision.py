@@ -10,16 +10,17 @@ from qlop.manifest.schema import maintenance_windows
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.software.provision import Provision
 from qlop.model.desired.maintenance_window import Window
-from qlop.model.desired.manifest_files import SourceFile
+from qlop.model.desired.manifest_files import SourceFile, encoding_of, has_yaml_ending
 from qlop.model.desired.software.provision import FOLDER, DesiredProvision, DriftMode, OsUpdates
 
-_MANIFEST = re.compile(rb"""^[{ ]*["']?apiVersion["']?:\s*["']?qlop/""", re.MULTILINE)
+_MANIFEST = re.compile(r"""^[{ ]*["']?apiVersion["']?:\s*["']?qlop/""", re.MULTILINE)
 
 
 def is_for_guests(file: SourceFile) -> bool:
     """Return whether a file belongs to playbooks or scripts. Manifests stay manifests anywhere."""
     return file.path.startswith(FOLDER) and not (
-        file.path.endswith((".yaml", ".yml")) and _MANIFEST.search(file.content)
+        has_yaml_ending(file.path)
+        and _MANIFEST.search(file.content.decode(encoding_of(file.content), "replace"))
     )
 
 

@@ -73,7 +73,7 @@ _ADDRESS4 = rf"^(dhcp|{_OCTETS}/\d{{1,2}}|{_BRACES})$"
 _ADDRESS6 = rf"^(auto|dhcp|[0-9a-fA-F:.]+/\d{{1,3}}|{_BRACES})$"
 _HOST = rf"^({_OCTETS}|[0-9a-fA-F:.]+|{_BRACES})$"
 _MAC = rf"^([0-9a-fA-F][02468aceACE](:[0-9a-fA-F]{{2}}){{5}}|{_BRACES})$"
-_SIZE = _text(r"^\d+(\.\d+)?\s*(B|KiB|MiB|GiB|TiB)$", "512MiB", "8GiB", "1TiB")
+_SIZE = _text(r"^\d+(\.\d+)?\s*([Bb]|[KMGTkmgt][Ii][Bb]?)$", "512MiB", "8GiB", "1TiB")
 _SPAN = _text(r"^(\d+(ms|s|m|h|d))+$", "30s", "15m", "1h30m")
 _SHARE = _text(value_formats.SHARE_PATTERN, "10%")
 

@@ -16,7 +16,7 @@ from pydantic_core import PydanticCustomError
 from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.schema.values.placeholder import sample
 from qlop.model.desired import maintenance_window
-from qlop.model.units import MIB, format_size, parse_size, parse_span
+from qlop.model.units import MIB, TEXT_MAX, format_size, parse_size, parse_span
 
 SHARE_PATTERN = r"^\d{1,4}(\.\d+)?%$"
 RANGE_PATTERN = r"^\d{3,9}-\d{3,9}$"
@@ -24,7 +24,7 @@ MAX_SPAN = timedelta(days=366)
 MAX_SIZE = 2**53
 """8 PiB. A larger size is a typing error."""
 
-_SIZE_LIKE = re.compile(r"(\d+(?:\.\d+)?)\s*([KMGT])(i?B?)?", re.IGNORECASE)
+_SIZE_LIKE = re.compile(r"(\d{1,18}(?:\.\d{1,18})?)\s*([KMGT])(i?B?)?", re.IGNORECASE)
 
 
 def invalid_value(code: str, message: str, hint: str = "") -> PydanticCustomError:
@@ -46,7 +46,9 @@ def size_or_zero(value: object) -> int:
     except ValueError:
         like = _SIZE_LIKE.fullmatch(value.strip())
         hint = f"write {like[1]}{like[2].upper()}iB" if like else "write it like 512MiB or 8GiB"
-        raise invalid_value("malformed", f"{value!r} is not a valid size", hint) from None
+        raise invalid_value(
+            "malformed", f"{value[:TEXT_MAX]!r} is not a valid size", hint
+        ) from None
     if found % MIB:
         message = f"{value!r} is not a whole number of MiB"
         raise invalid_value("malformed", message, f"write {found // MIB + 1}MiB")
@@ -77,8 +79,8 @@ def span(value: object) -> timedelta:
         raise invalid_value("wrong-type", "expected a duration", "write it like 90s")
     try:
         found = parse_span(value)
-    except (ValueError, OverflowError):
-        message = f"{value!r} is not a valid duration"
+    except ValueError:
+        message = f"{value[:TEXT_MAX]!r} is not a valid duration"
         raise invalid_value("malformed", message, "write it like 30s, 15m, 1h30m or 2d") from None
     if found > MAX_SPAN:
         raise invalid_value("too-large", f"{value!r} is more than a year")

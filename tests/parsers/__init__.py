@@ -1,0 +1,1 @@
+"""All parsers, with any input."""

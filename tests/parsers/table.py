@@ -1,0 +1,330 @@
+"""The parsers of text from outside, each with a valid example. A new parser needs a row."""
+
+import logging
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+from zoneinfo import ZoneInfo
+
+import orjson
+
+from qlop.cli.settings import settings_yaml
+from qlop.executor import tasks
+from qlop.journal import order_json, record_json
+from qlop.journal.json_values import RecordError
+from qlop.manifest.load import load
+from qlop.model import local_time, masking, units
+from qlop.model.desired import maintenance_window, schedule
+from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, SourceTree
+from qlop.model.guest import damaged_mark, guest_file, owner_mark
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import NodeName, StorageId
+from qlop.model.observed.cluster_object import ObservedObject
+from qlop.model.privileges import LEASE_MAP
+from qlop.model.subject import Subject, SubjectKind, parse_subject
+from qlop.ports import CommandResult, Json, PortError
+from qlop.pve import migration
+from qlop.pve.calls import lease_calls
+from qlop.pve.parsers import (
+    parse_accounts,
+    parse_agent,
+    parse_archives,
+    parse_backup_content,
+    parse_members,
+    parse_objects,
+    parse_replication,
+    parse_site,
+    parse_usage,
+    upid,
+    vmlist,
+)
+from qlop.pve.software import run_records
+from qlop.pve.traffic import haproxy_clients, haproxy_socket, parse_gateway, read_firewall
+from qlop.render.formats import markdown
+from qlop.secrets import secret_file
+from qlop.settings.settings import Settings
+from qlop.sources import git_tree, lookalikes, transfer
+from qlop.telemetry.repeats import Repeats
+from qlop.web import access, dump_requests, webhook
+from tests.manifest import trees
+from tests.pve import test_invalid_answers
+
+NOW, ZONE = datetime(2026, 11, 24, tzinfo=UTC), "Asia/Jakarta"
+NODE, VM = NodeName("pve1"), GuestKind.VM
+UUID = "1fd32f9b-0000-4000-8000-5ec2e7000000"
+MARK = (
+    "qlop/v1 cluster=a service=b index=1 vmid=100 generation=1 line=0:100,1:101@20261125T080000Z"
+    " until=2026-11-25T08:00Z witness=y"
+)
+_TOKEN = re.compile(r"[^\W_]+|.", re.DOTALL)
+
+
+@dataclass(frozen=True)
+class Parser:
+    """``errors`` are those that its callers expect. It never gets more than ``limit`` characters."""
+
+    parse: Callable[[str], object]
+    example: str
+    errors: tuple[type[Exception], ...] = ()
+    limit: int = 16 * 1024**2
+
+    @property
+    def tokens(self) -> list[str]:
+        """Return the words and the other characters of the example."""
+        return _TOKEN.findall(self.example)
+
+    def feed(self, text: str) -> None:
+        try:
+            self.parse(text[: self.limit])
+        except self.errors:
+            return
+
+
+def _bytes(text: str) -> bytes:
+    return text.encode(errors="surrogateescape")
+
+
+def _file(text: str) -> SourceFile:
+    return trees.file(_bytes(text))
+
+
+def _json(parse: Callable[[Json], object], example: Json, *errors: type[Exception]) -> Parser:
+    text = orjson.dumps(example).decode()
+    return Parser(lambda t: parse(orjson.loads(t)), text, (orjson.JSONDecodeError, *errors))
+
+
+def _manifests(text: str) -> object:
+    return load(SourceTree(root="", files=(_file(text),))).desired
+
+
+def _settings(text: str) -> object:
+    return Settings.model_validate(settings_yaml.parse(_file(text)).values)
+
+
+def _mark(text: str) -> object:
+    mark = owner_mark.parse_mark(text)
+    times = [mark.until, *(turn.since for turn in mark.line)] if mark else []
+    return owner_mark.strip_mark(text), [local_time.local_text(at, ZONE) for at in times if at]
+
+
+def _guest_file(path: str, content: str) -> Parser:
+    example = f"# [qlop/v1 {path} 0123abcd]\n{content}"
+    return Parser(lambda text: guest_file.observed_file(_bytes(text)), example)
+
+
+def _log_line(text: str) -> object:
+    return not Repeats().is_repeated(logging.makeLogRecord({"levelno": 30, "msg": {"a": text}}))
+
+
+def _request(text: str) -> object:
+    headers = {"Authorization": text, "Host": text}
+    return access.decide(method="GET", path="/", peer="", listen="", headers=headers, tokens=())
+
+
+PEOPLE: Mapping[str, Parser] = {
+    "manifests": Parser(
+        _manifests,
+        f"{trees.CLUSTER}---\n"
+        + trees.service(
+            trees.VM
+            + "onBoot: yes\ncpu: {cores: '2'}\ncloudInit: {user: a}\nnetworks: [{bridge: b,"
+            " address: 10.0.0.1/24}]\nbackup: {schedule: sat 03:00, storage: nas}\n"
+        ),
+        limit=MAX_FILE_BYTES,
+    ),
+    "settings": Parser(
+        _settings,
+        "api: {endpoints: [a], token_id: a@pve!ab, token_secret: s, timeout: 5s}\n"
+        "git: {url: 'https://a/b', branch: c}\nweb: {<<: &a {listen: 'a:1'}}",
+        (ValueError,),
+        limit=settings_yaml.BYTES_MAX,
+    ),
+    "file that is not read": Parser(
+        lambda text: [*lookalikes.warnings({"a": 1}, {"a": _bytes(text)})],
+        "# a\n---\napiVersion: qlop/v1",
+        limit=lookalikes.BYTES_MAX,
+    ),
+    "secret": Parser(
+        lambda text: secret_file.parse(_bytes(text), secret_file.SecretFile(path=Path(), name="")),
+        UUID,
+    ),
+    "size": Parser(units.parse_size, "1.5 GiB", (ValueError,)),
+    "duration": Parser(lambda text: NOW + units.parse_span(text), "1 h 30m", (ValueError,)),
+    "cron line": Parser(maintenance_window.parse_cron, "0,5 1-3 */2 jan sun-fri", (ValueError,)),
+    "schedule": Parser(schedule.parse_schedule, "mon-fri 22:00", (ValueError,)),
+    "date": Parser(maintenance_window.parse_date, "2026-12-24", (ValueError,)),
+    "typed time": Parser(
+        lambda text: local_time.parse_typed(text, lambda: ZoneInfo(ZONE), next_after=NOW),
+        "2026-11-25 08:00 WIB",
+        (ValueError,),
+    ),
+    "subject": Parser(parse_subject, "pool/a"),
+    "commit": Parser(lambda text: git_tree.parse_commit("a", _bytes(text)), "Ani\x001\x00Add a"),
+    "owner mark": Parser(_mark, f"notes\n{MARK}"),
+    "damaged mark": Parser(damaged_mark.parse_damaged_mark, "qlop/v1 service=b index=1 vmid="),
+    "mark in a comment": Parser(
+        lambda text: (
+            ObservedObject(subject=Subject(SubjectKind.POOL, "a"), options={"comment": text}).mark
+        ),
+        "wards [qlop/v1 a pool/a]",
+    ),
+}
+
+MESSAGES: Mapping[str, Parser] = {
+    "masking": Parser(
+        masking.Masker([UUID]).masked,
+        f"PVEAPIToken=a@pve!b={UUID} PVEAuthCookie=PVE:a@pve:0123ABCD::x password: 'a'"
+        " -----BEGIN A PRIVATE KEY-----a-----END A PRIVATE KEY-----",
+    ),
+    "name of a secret": Parser(masking.is_secret_name, "a-csrf_token"),
+    "times": Parser(lambda t: local_time.with_local_times(t, ZONE, NOW), "2026-11-25 08:00 UTC"),
+    "log line": Parser(_log_line, "after 1.5 s and 1h30m at 0x1f"),
+    "Markdown": Parser(markdown.escaped, "@a `b` [c]"),
+    "error of a task": Parser(
+        lambda text: tasks._shortened([text]),  # noqa: SLF001 - its caller needs a cluster
+        f"command 'a {'b' * 100}' failed",
+    ),
+}
+
+REQUESTS: Mapping[str, Parser] = {
+    "Authorization": Parser(_request, "Basic YTpi"),
+    "token": Parser(_request, "Bearer a"),
+    "webhook secret": Parser(lambda t: webhook.is_authentic("a", {"X-Gitlab-Token": t}, b""), "a"),
+    "webhook signature": Parser(
+        lambda text: not webhook.is_authentic("a", {"X-Gitea-Signature": text}, b""), "sha256=a"
+    ),
+    "order": Parser(
+        order_json.decode,
+        '{"format":1,"order":"freeze","id":"a","at":"2026-11-24T00:00:00Z","by":"a","reason":"b",'
+        '"until":"2026-11-25T00:00:00Z"}',
+        (RecordError,),
+    ),
+    "record": Parser(
+        record_json.decode,
+        '{"format":2,"record":"heartbeat","at":"2026-11-24T00:00:00Z","run":"a","uptime_us":1}',
+        (RecordError,),
+    ),
+    "sent manifests": _json(
+        transfer.parse_tree, {"root": "a", "files": [["a", "YQ==", 1]], "findings": []}, ValueError
+    ),
+    "request for a restore": _json(
+        dump_requests.parse,
+        {
+            "restore": {"dump": "a", "began_at": "2026-11-24", "into": "b"}
+            | {"databases": [["a", "b"]], "replace": True, "accounts": False}
+        },
+        ValueError,
+    ),
+}
+
+GUESTS: Mapping[str, Parser] = {
+    "peers": _guest_file("/etc/qlop-guest/vpn.conf", f"port 1\npeer a {'A' * 43}= 10.0.0.1 1\n"),
+    "routes": _guest_file("/etc/qlop-guest/vpn.nft", "ip daddr { 10.0.0.0/8 } accept"),
+    "haproxy.cfg": _guest_file(
+        "/etc/haproxy/haproxy.cfg",
+        "frontend port.443\n  redirect scheme https code 308 if TRUE\n"
+        "  use_backend a.writes if { b -i c }\n",
+    ),
+    "runs": Parser(
+        run_records.parse_records,
+        f'provision {"a" * 16} at=1 guest=a basis=a fallback=a 1 failed 1 0 TASK [a] * "msg": "b"',
+    ),
+    "clients": Parser(
+        haproxy_clients.parse_clients,
+        "# table: a\n0x1: key=10.0.0.1 use=0 exp=1 shard=0 conn_cnt=1",
+        (ValueError,),
+    ),
+    "servers": Parser(
+        lambda t: haproxy_socket.parse_balancer(CommandResult(status=0, output=t, errors="")),
+        "# pxname,svname,status,scur,lastchg,addr\na,b,UP,0,1,10.0.0.1:80\n\nFilename: a\n"
+        "notBefore: Jan 01 00:00:00 2026 GMT\nnotAfter: Jan 01 00:00:00 2027 GMT",
+    ),
+    "gateway": _json(
+        parse_gateway.parse_report, {"content": '{"at": 1, "error": "a", "events": []}'}
+    ),
+    "program": _json(parse_agent.parse_program_result, {"exited": 1, "exitcode": 0}),
+    "file systems": _json(
+        parse_usage.parse_file_systems,
+        {"result": [{"mountpoint": "/", "type": "xfs", "used-bytes": 1, "total-bytes": 2}]},
+    ),
+    "page faults": _json(parse_usage.parse_page_faults, {"ballooninfo": {"major_page_faults": 1}}),
+}
+
+_BACKUP: Json = [{"volid": "a", "vmid": 100, "subtype": "qemu", "ctime": 1, "content": "backup"}]
+CLUSTER: Mapping[str, Parser] = {
+    **{
+        f"PVE: {name}": _json(*row)
+        for name, row in test_invalid_answers.PARSERS.items()
+        if "heads" not in name
+    },
+    "size in PVE": Parser(units.parse_pve_size, "1.5G", (ValueError,)),
+    "schedule in PVE": Parser(schedule.cron_line, "mon..fri 2,3:00"),
+    "UPID": Parser(upid.find_upid, f"a {test_invalid_answers.UPID}"),
+    "head of versions": Parser(vmlist.parse_head, '{"starttime": [1]} {"version": 1}'),
+    "firewall log": Parser(
+        read_firewall.parse_log_line,
+        "1 6 GROUP-a-IN 24/Nov/2026:00:00:00 +0700 a SRC=10.0.0.1 DST=10.0.0.2 b PROTO=TCP",
+    ),
+    "configuration in a backup": Parser(
+        partial(parse_backup_content.parse_backup_config, VM), "#a\nscsi0: a:b,size=1G\nlxc.a: b"
+    ),
+    "archives": _json(
+        partial(parse_archives.parse_archives, node=NODE, storage=StorageId("a"), verifies=True),
+        _BACKUP,
+    ),
+    "volumes": _json(partial(parse_site.parse_stored, node=NODE), _BACKUP),
+    "pruned": _json(parse_archives.parse_pruned, [{"volid": "a", "mark": "remove"}]),
+    "accounts": _json(
+        parse_accounts.parse_accounts, [{"userid": "a", "expire": 1, "tokens": [{"tokenid": "b"}]}]
+    ),
+    "jobs": _json(
+        partial(parse_objects.parse_objects, SubjectKind.BACKUP_JOB),
+        [{"id": "a", "vmid": "100,101", "prune-backups": "keep-last=1"}],
+    ),
+    "members": _json(parse_members.parse_members, [{"type": "node", "name": "a", "local": 1}]),
+    "replication": _json(
+        parse_replication.parse_replication,
+        [{"id": "a", "guest": 100, "target": "b", "last_sync": 1}],
+    ),
+    "bridges": _json(parse_site.parse_bridges, [{"iface": "a", "bridge_vids": "2-9 11"}]),
+    "load": _json(
+        partial(parse_usage.parse_guest_load, vmid=100),
+        [{"vmid": 100, "cpu": 0.5, "mem": 1, "maxmem": 2}],
+    ),
+    "history": _json(parse_usage.parse_guest_history, [{"time": 1, "cpu": 0.5, "mem": 1}]),
+    "migration": _json(
+        migration.parse_preconditions,
+        {"not_allowed_nodes": {"a": {"unavailable_storages": ["b"]}}, "local_resources": ["c"]},
+    ),
+    "HA rules": _json(
+        migration.parse_limits, [{"rule": "a", "strict": 1, "resources": "vm:100", "nodes": "b:1"}]
+    ),
+    "lease": _json(lease_calls.parse_entry, {"digest": "a", "map": [LEASE_MAP]}, PortError),
+    "expiries": _json(
+        partial(lease_calls.parse_expiries, "a"), [{"tokenid": "b", "expire": 1}], PortError
+    ),
+}
+
+PARSERS: Mapping[str, Parser] = {**PEOPLE, **MESSAGES, **REQUESTS, **GUESTS, **CLUSTER}
+
+ODD = (
+    *("", " ", "\n", "\0", "\udcff", "\u00a0", "²", "٣", "-1", "0", "1e999", "nan", "9" * 19),
+    *(
+        "9" * 400,
+        "9" * 5000,
+        "0001",
+        "9999",
+        "[" * 2000,
+        "null",
+        "[]",
+        "{}",
+        "true",
+        '"',
+        "%",
+        "*",
+    ),
+)
+"""Texts that break parsers. ``\\udcff`` stands for a byte that is not UTF-8."""

@@ -1,0 +1,71 @@
+"""No text makes a parser raise an unexpected error, or take more than linear time."""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from tests.parsers.table import ODD, PARSERS
+
+pytestmark = pytest.mark.slow  # megabytes of text
+
+LONG = 1024**2
+"""With quadratic time, so many characters take from five minutes to hours: the test would hang."""
+
+EDITS = st.lists(
+    st.tuples(
+        st.integers(0, 1000),
+        st.integers(0, 2),
+        st.sampled_from(ODD) | st.text(max_size=8) | st.integers().map(str),
+    ),
+    min_size=1,
+    max_size=3,
+)
+"""Where to change an example, how many of its tokens to remove there, and what to insert."""
+
+
+def test_example_of_each_parser_is_valid() -> None:
+    """Otherwise the changed examples would not get far."""
+    results = {name: parser.parse(parser.example) for name, parser in PARSERS.items()}
+
+    assert [name for name, one in results.items() if not one or "Unknown(" in repr(one)] == []
+
+
+@given(EDITS)
+def test_parsers_raise_only_their_own_errors(edits: list[tuple[int, int, str]]) -> None:
+    for parser in PARSERS.values():
+        tokens = parser.tokens
+        for place, removed, text in edits:
+            at = place % len(tokens)
+            tokens[at : at + removed] = [text]
+        parser.feed("".join(tokens))
+        parser.feed(edits[0][2])
+
+
+@pytest.mark.parametrize("character", ["a", "1", " "])
+def test_parsers_end_after_a_long_run_of_one_character(character: str) -> None:
+    for parser in PARSERS.values():
+        parser.feed(character * LONG)
+
+
+@pytest.mark.parametrize(
+    ("name", "start", "repeated"),
+    [
+        ("masking", "", "a@"),
+        ("masking", "a@", "a"),
+        ("masking", "", "-----BEGIN PRIVATE KEY-----"),
+        ("masking", "password", " "),
+        ("name of a secret", "", "_csrf"),
+        ("mark in a comment", "", "[qlop/v1 a"),
+        ("log line", "", "1h"),
+        ("clients", "# table:", " key=a exp=1"),
+        ("firewall log", "1 6 GROUP-a-IN b c ", "SRC=a DST=b "),
+        ("error of a task", "", "command 'a "),
+        ("file that is not read", "qlop/v1", "-"),
+        ("peers", "# ", "[qlop/v1 /a"),
+        ("settings", "a: ", "["),
+    ],
+)
+def test_parser_ends_after_many_beginnings_of_a_match(
+    name: str, start: str, repeated: str
+) -> None:
+    PARSERS[name].feed(f"{start}{repeated * (LONG // len(repeated))}\1")
