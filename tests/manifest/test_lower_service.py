@@ -105,8 +105,8 @@ disks:
     replicate: false
     aio: native
     serial: A1
-    limits: {{mbps: 100, mbpsRead: 50.5, mbpsWrite: 60, iops: 1000, iopsRead: 500, iopsWrite: 400}}
-  - {{bus: virtio, index: 3, storage: nas, size: 512MiB, discard: false}}
+    limits: {{mbpsRead: 50.5, mbpsWrite: 60, iopsRead: 500, iopsWrite: 400}}
+  - {{bus: virtio, index: 3, storage: nas, size: 512MiB, discard: false, limits: {{mbps: 100, iops: 1000}}}}
 networks:
   - bridge: vmbr0
     model: e1000
@@ -242,10 +242,8 @@ def test_every_setting_of_a_vm_is_converted() -> None:
                 "replicate": "0",
                 "aio": "native",
                 "serial": "A1",
-                "mbps": "100",
                 "mbps_rd": "50.5",
                 "mbps_wr": "60",
-                "iops": "1000",
                 "iops_rd": "500",
                 "iops_wr": "400",
             },
@@ -254,7 +252,7 @@ def test_every_setting_of_a_vm_is_converted() -> None:
             slot="virtio3",
             size_bytes=GIB // 2,
             storage=StorageId("nas"),
-            properties={"discard": "ignore"},
+            properties={"discard": "ignore", "mbps": "100", "iops": "1000"},
         ),
         DesiredDisk(
             slot="efidisk0",
@@ -268,7 +266,7 @@ def test_every_setting_of_a_vm_is_converted() -> None:
             storage=StorageId("nas"),
             properties={"version": "v2.0"},
         ),
-        DesiredDisk(slot="ide2", size_bytes=None, storage=LVM, volume="cloudinit"),
+        DesiredDisk(slot="ide2", size_bytes=None, storage=LVM, volume="cloudinit", any_slot=True),
     )
     assert web.nics == (
         DesiredNic(

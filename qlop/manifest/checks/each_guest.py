@@ -59,7 +59,7 @@ def _check_address(
     place, gateway_place = (*path, key), (*path, gateway_key)
     for index, name in _guests(origins, spec):
         config = devices.ip_config(network, index=index, name=name, service=origins.entry.name)
-        text, gateway = config.get(pve_key, ""), config.get(pve_gateway_key)
+        text, gateway = config.get(pve_key, ""), config.get(pve_gateway_key) or None
         if "/" not in text:
             if gateway is not None:
                 message = f"gateway requires a fixed {key}"

@@ -11,6 +11,9 @@ from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding
 from qlop.model.units import counted
 
+_VM_MTU_MIN = 576
+"""From ``print_netdevice_full`` (qemu-server, PVE/QemuServer.pm)."""
+
 
 def check_networks(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
     """Yield the errors in the network interfaces of a service."""
@@ -40,6 +43,14 @@ def _check_mtu(
     if network.mtu is not None and not low <= network.mtu <= high:
         message = f"the MTU of a {spec.type} interface must be between {low} and {high}"
         yield origins.error((*path, "mtu"), "out-of-range", message)
+    elif spec.type == "vm" and network.mtu is not None and network.mtu > 1:
+        if network.model not in {None, "virtio"}:
+            message = "mtu has no effect without model: virtio"
+            yield origins.warning((*path, "mtu"), "no-effect", message, "remove it")
+        elif network.mtu < _VM_MTU_MIN:
+            message = f"PVE can't start a VM with an MTU below {_VM_MTU_MIN}"
+            hint = "write mtu: 1 for the MTU of the bridge"
+            yield origins.error((*path, "mtu"), "out-of-range", message, hint)
 
 
 def _check_lists(

@@ -4,13 +4,15 @@ from collections import Counter
 from collections.abc import Iterator
 
 from qlop.manifest.inherit.resolve import ValueOrigins
-from qlop.manifest.lower import devices, options
+from qlop.manifest.lower import devices, option_map, options
 from qlop.manifest.schema.guest.hardware import CloudInit, Disk
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding
 from qlop.model.guest import hotplug
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.option import excluding
 from qlop.model.units import MIB, format_size
 
 
@@ -18,6 +20,8 @@ def check_vm(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
     """Yield the errors in the hardware of a VM, except its network interfaces."""
     yield from _check_processor(origins, spec)
     yield from _check_firmware(origins, spec)
+    yield from _check_new_firmware(origins, spec)
+    yield from _check_files(origins, spec)
     for position, disk in enumerate(spec.disks or ()):
         yield from _check_disk(origins, spec, disk, position)
     yield from _check_slots(origins, spec)
@@ -81,6 +85,38 @@ def _check_firmware(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Findin
         yield origins.error(("display", "memory"), "out-of-range", message)
 
 
+def _check_new_firmware(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
+    """Yield a warning for each default of PVE that a new volume would keep for ever."""
+    efi, tpm = spec.efi_disk, spec.tpm
+    if devices.comes_with_disks(spec):
+        return
+    if efi is not None and efi.pre_enrolled_keys and efi.type != "4m":
+        message = "preEnrolledKeys has no effect without type: 4m"
+        yield origins.warning(("efiDisk", "preEnrolledKeys"), "no-effect", message, "add type: 4m")
+    if spec.os_type == "win11" and tpm is not None and tpm.version is None:
+        message = "PVE creates a TPM v1.2 by default, and Windows 11 requires v2.0"
+        yield origins.warning(("tpm",), "no-effect", message, "add version: v2.0")
+
+
+def _check_files(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
+    """Yield an error for each file in a folder from which PVE does not take it."""
+    image = spec.source.image if spec.source is not None else None
+    folder, _, name = (image or "").partition(":")[2].partition("/")
+    if folder in {"iso", "vztmpl", "snippets", "backup"}:
+        message = f"PVE does not import an image from {folder}/"
+        hint = (
+            f"move {name} to import/ of a storage with the content type import; its name must"
+            " end with .qcow2, .raw or .vmdk"
+        )
+        yield origins.error(("source", "image"), "malformed", message, hint)
+    values = devices.values_of(spec.cloud_init) if spec.cloud_init is not None else {}
+    for key in ("userData", "vendorData", "networkData", "metaData"):
+        if values.get(key) and ":snippets/" not in values[key]:
+            message = f"{values[key]} is not a snippet"
+            hint = "write STORAGE:snippets/FILE"
+            yield origins.error(("cloudInit", key), "malformed", message, hint)
+
+
 def _check_disk(
     origins: ValueOrigins, spec: ServiceSpec, disk: Disk, position: int
 ) -> Iterator[Finding]:
@@ -100,6 +136,11 @@ def _check_disk(
             message = f"{key} is not possible for a disk on {bus}"
             hint = "use scsi" if key == "ssd" else "use scsi or virtio"
             yield origins.error((*path, key), "not-on-this-bus", message, hint)
+    limits = option_map.to_options(devices.values_of(disk), option_map.DISK) if disk.limits else {}
+    if pair := excluding(GuestKind.VM, slot, limits):
+        message = " and ".join(option_map.DISK[name][0] for name in pair) + " exclude each other"
+        hint = "remove one of them: PVE refuses this disk"
+        yield origins.warning((*path, "limits"), "either-or", message, hint)
     if disk.iothread and bus == "scsi" and spec.scsi_controller != "virtio-scsi-single":
         message = "iothread on scsi has no effect without scsiController: virtio-scsi-single"
         hint = "add scsiController: virtio-scsi-single"

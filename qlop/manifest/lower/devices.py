@@ -69,7 +69,7 @@ def vm_disks(spec: ServiceSpec) -> tuple[DesiredDisk, ...]:
         found.append(_disk("tpmstate0", tpm, option_map.TPM, tpm.storage or default_storage))
     if drive is not None and (drive.storage or default_storage):
         disk = _disk(cloud_init_slot(spec), drive, {}, drive.storage or default_storage)
-        found.append(replace(disk, volume=CLOUD_INIT_VOLUME))
+        found.append(replace(disk, volume=CLOUD_INIT_VOLUME, any_slot=drive.slot is None))
     return tuple(found)
 
 
@@ -110,11 +110,10 @@ def nics(spec: ServiceSpec, *, index: int, name: str, service: str) -> tuple[Des
 
 def ip_config(network: Network, *, index: int, name: str, service: str) -> dict[str, str]:
     """Return the addresses of a guest's network interface, as properties of PVE."""
-    of_guest = {
-        **values_of(network),
-        "address": value_for(network.address, index),
-        "address6": value_for(network.address6, index),
-    }
+    of_guest = values_of(network)
+    for key, values in (("address", network.address), ("address6", network.address6)):
+        if values is not None:
+            of_guest[key] = value_for(values, index)
     return {
         key: fill(value, index=index, name=name, service=service)
         for key, value in option_map.to_options(of_guest, option_map.ADDRESSES).items()

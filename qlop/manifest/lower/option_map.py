@@ -12,7 +12,7 @@ from typing import Any
 from urllib.parse import quote
 
 from qlop.manifest.schema.values import placeholder
-from qlop.manifest.yaml.paths import put, value_at
+from qlop.manifest.yaml.paths import put
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import canonical_number
@@ -259,12 +259,17 @@ ADDRESSES: Table = {
 
 
 def to_options(values: dict[str, Any], table: Table) -> dict[str, str]:
-    """Return the options or properties of PVE for the values of a manifest."""
+    """Return the options or properties of PVE for the values of a manifest.
+
+    A key that is ``none``, or below such a key, becomes an empty text.
+    """
     found: dict[str, str] = {}
     for name, (key, value_format) in table.items():
-        value = value_at(values, tuple(key.split("."))) if "." in key else values.get(key)
+        value: Any = values
+        for step in key.split("."):
+            value = value.get(step) if isinstance(value, dict) else value
         if value is not None:
-            found[name] = value_format.write(value)
+            found[name] = "" if value == "" else value_format.write(value)
     return found
 
 

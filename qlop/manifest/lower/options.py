@@ -7,10 +7,12 @@ from collections.abc import Mapping
 
 from qlop.manifest.lower import devices, option_map
 from qlop.manifest.schema.service import ServiceSpec
+from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.schema.values.placeholder import fill
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.option import canonical
 from qlop.model.ids import GuestName
+from qlop.model.secret import PASSWORD_OPTION
 
 
 def shared_options(spec: ServiceSpec) -> dict[str, OptionValue]:
@@ -24,6 +26,10 @@ def shared_options(spec: ServiceSpec) -> dict[str, OptionValue]:
     if kind is GuestKind.CONTAINER or spec.cloud_init is not None:
         found |= option_map.to_options(values, option_map.DNS)
     found |= {f"serial{position}": port for position, port in enumerate(spec.serial_ports or ())}
+    if values.get("serialPorts") == "":
+        found |= {f"serial{position}": "" for position in range(pve_limits.SERIAL_PORTS)}
+    if values.get("cloudInit", {}).get("password") == "":
+        found[PASSWORD_OPTION] = ""
     return _canonical(kind, found)
 
 

@@ -4,7 +4,7 @@ from typing import Literal
 
 from pydantic import Field
 
-from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.base import OptionsModel, keys
 from qlop.manifest.schema.guest import (
     backups,
     guest_files,
@@ -25,8 +25,12 @@ MAX_REPLICAS = 1000
 GuestType = Literal["vm", "container"]
 
 
-class GuestSpec(ManifestModel):
+class GuestSpec(OptionsModel):
     """All settings of a guest. Settings without a value are not changed in PVE."""
+
+    removable = keys(
+        "balloon swap scsiController dns bootOrder serialPorts rng watchdog hotplug tablet kvm hookScript startup protection"
+    )
 
     type: GuestType | None = Field(None, description="A virtual machine or an LXC container.")
     source: hardware.Source | None = Field(None, description="Where a new guest comes from.")
@@ -53,7 +57,9 @@ class GuestSpec(ManifestModel):
         " the balloon device.",
     )
     swap: field_types.SizeOrZero | None = Field(None, description="Container: swap space.")
-    machine: field_types.Machine | None = Field(None, description="VM: machine type (`q35`).")
+    machine: field_types.Machine | None = Field(
+        None, description="VM: machine type. `q35` and `pc` match each of their versions."
+    )
     bios: pve_limits.Bios | None = Field(None, description="VM: firmware.")
     efi_disk: hardware.EfiDisk | None = Field(None, description="VM: disk for the UEFI variables.")
     tpm: hardware.Tpm | None = Field(None, description="VM: a trusted platform module.")

@@ -145,7 +145,8 @@ class DesiredDisk:
     ``size_bytes`` is the minimum size: qlop grows disks and never shrinks them. ``storage`` is
     None if the disk comes with the source. ``volume`` is set only for bind mounts, existing
     volumes and the cloud-init drive. Other properties than those in ``properties`` stay unchanged.
-    If the guest is replaced, a ``persistent`` disk is moved to the new guest.
+    If the guest is replaced, a ``persistent`` disk is moved to the new guest. A cloud-init drive
+    with ``any_slot`` may also be in another slot.
     """
 
     slot: str
@@ -155,6 +156,7 @@ class DesiredDisk:
     volume: str | None = None
     persistent: bool = False
     properties: Properties = field(default_factory=dict)
+    any_slot: bool = False
 
     @property
     def missing_key(self) -> str:

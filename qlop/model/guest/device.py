@@ -2,10 +2,13 @@
 
 from qlop.model.guest.guest import Disk, GuestKind, Properties
 from qlop.model.guest.option import render_properties
-from qlop.model.units import GIB, format_size
+from qlop.model.units import GIB, MIB, format_size
 
 CLOUD_INIT_VOLUME = "cloudinit"
 """The ``DesiredDisk.volume`` of a cloud-init drive, which PVE creates."""
+
+ROUNDING_BYTES = 4 * MIB
+"""A storage rounds a size up by less than this: LVM to extents of 4 MiB, ZFS and Ceph to 1 MiB."""
 
 CLOUD_INIT_KEYS = frozenset(
     {

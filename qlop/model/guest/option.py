@@ -3,19 +3,22 @@
 PVE rewrites values: it sorts tags, converts MACs to upper case, removes defaults and reorders
 property strings. Desired and observed options are both converted to the same form, so that this
 never looks like drift. Options without a rule in ``option_table`` are kept as text and never
-changed.
+changed. An empty desired value means that the option or property must not be set.
 """
 
 import math
+import re
 from functools import lru_cache
+from ipaddress import ip_address, ip_interface
 from urllib.parse import quote, unquote
 
 from qlop.model.guest.guest import GuestKind, OptionValue, Properties
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.option_table import RULES, Form, OptionRule
+from qlop.model.guest.option_table import GATEWAYS, RULES, Form, OptionRule
 
 _TRUE = frozenset({"1", "yes", "on", "true"})
 _FALSE = frozenset({"0", "no", "off", "false"})
+_PINNED = re.compile(r"(pc-i440fx|pc-q35|pc|virt)-(\d.*)")
 
 
 def base_of(key: str) -> str:
@@ -93,8 +96,12 @@ def parse_properties(text: str, rule: OptionRule) -> Properties:
 
 def render_properties(properties: Properties, default_key: str = "") -> str:
     """Return a property string: first the property without a key, then the others, sorted."""
-    first = [properties[default_key]] if default_key and default_key in properties else []
-    rest = [f"{key}={properties[key]}" for key in sorted(properties) if key != default_key]
+    first = [properties[default_key]] if properties.get(default_key) else []
+    rest = [
+        f"{key}={value}"
+        for key, value in sorted(properties.items())
+        if value and key != default_key
+    ]
     return ",".join([*first, *rest])
 
 
@@ -102,16 +109,88 @@ def is_met(kind: GuestKind, key: str, want: OptionValue, have: OptionValue | Non
     """Return whether the current value of an option matches the desired one.
 
     In property strings only the desired properties count. Options and properties that are not
-    set have PVE's default.
+    set have PVE's default. A value that PVE has pinned to a version matches its family.
     """
     if want == have:
         return True
     rule = rule_for(kind, key)
     if have is None:
+        if not (want if isinstance(want, str) else any(want.values())):
+            return True
+        if rule is not None and rule.is_device:
+            return False
         have = rule.default if rule is not None else ""
     if isinstance(want, str) or isinstance(have, str):
-        return want == have
+        return want == have or (not want and rule is not None and have == rule.default)
     return not _differing(rule, want, have)
+
+
+def merged(kind: GuestKind, key: str, want: Properties, have: Properties) -> Properties:
+    """Return the properties of an option after ``want`` is written over ``have``.
+
+    Other properties stay, unless they are invalid together with the desired ones. A pinned
+    version stays too.
+    """
+    rule = rule_for(kind, key)
+    found = {name: value for name, value in {**have, **want}.items() if value}
+    if rule is None or not found:
+        return found
+    start = rule.pinned.get(want.get(rule.default_key, ""))
+    if start and (pinned := _PINNED.fullmatch(have.get(rule.default_key, ""))):
+        is_same = _family(rule, pinned[0]) == want[rule.default_key]
+        found[rule.default_key] = pinned[0] if is_same else f"{start}{pinned[2]}"
+    while invalid := [
+        name for name in found if name not in want and _is_invalid(rule, name, found, have)
+    ]:
+        del found[invalid[0]]
+    return {name: rule.property_defaults[name] for name in rule.required} | found
+
+
+def fixed_differences(kind: GuestKind, key: str, want: Properties, have: Properties) -> list[str]:
+    """Return the properties of a volume that differ, and that only a new volume can get."""
+    rule = rule_for(kind, key)
+    if rule is None or not rule.fixed:
+        return []
+    return [name for name in _differing(rule, want, have) if name in rule.fixed]
+
+
+def excluding(kind: GuestKind, key: str, properties: Properties) -> tuple[str, ...]:
+    """Return two properties that PVE refuses together, or none."""
+    rule = rule_for(kind, key)
+    pairs = rule.excludes if rule is not None else ()
+    return next((pair for pair in pairs if all(map(properties.get, pair))), ())
+
+
+def _is_invalid(rule: OptionRule, name: str, after: Properties, before: Properties) -> bool:
+    """Return whether a property does not fit the other properties of its option."""
+    if any(name in pair and all(other in after for other in pair) for pair in rule.excludes):
+        return True
+    required = rule.requires.get(name) or rule.requires.get(f"{name}={after[name]}")
+    if required is None:
+        return False
+    other, pattern = required
+    if not re.fullmatch(pattern, after.get(other, "")):
+        return True
+    return (
+        name in GATEWAYS
+        and _is_in_network(after[name], before.get(other, ""))
+        and not _is_in_network(after[name], after[other])
+    )
+
+
+def _is_in_network(gateway: str, address: str) -> bool:
+    try:
+        return ip_address(gateway) in ip_interface(address).network
+    except ValueError:
+        return False
+
+
+def _family(rule: OptionRule, value: str) -> str:
+    """Return the value from which PVE has made a pinned one: ``q35`` for ``pc-q35-8.1``."""
+    pinned = _PINNED.fullmatch(value) if rule.pinned else None
+    if pinned is None:
+        return value
+    return next((name for name, start in rule.pinned.items() if start == f"{pinned[1]}-"), "pc")
 
 
 def property_default(kind: GuestKind, key: str, name: str) -> str:
@@ -136,6 +215,7 @@ def change_impact(
         return _scalar_impact(key, rule, want, old)
     if have is None or isinstance(have, str):
         return rule.impact
+    want = dict.fromkeys(have, "") | dict(merged(kind, key, want, have))
     costs = (_property_impact(rule, name, want, have) for name in _differing(rule, want, have))
     return max(costs, default=Impact.NONE)
 
@@ -164,7 +244,10 @@ def _scalar_impact(key: str, rule: OptionRule, want: str, have: str) -> Impact:
 def _differing(rule: OptionRule | None, want: Properties, have: Properties) -> list[str]:
     defaults = rule.property_defaults if rule is not None else {}
     return [
-        name for name, value in want.items() if have.get(name, defaults.get(name, "")) != value
+        name
+        for name, value in want.items()
+        if (current := have.get(name, defaults.get(name, ""))) != value
+        and (value or defaults.get(name)) != (_family(rule, current) if rule else current)
     ]
 
 
@@ -186,7 +269,7 @@ def canonical_number(text: str) -> str:
         return text.strip()
     if not math.isfinite(number):
         return text.strip()
-    return str(int(number)) if number == int(number) else f"{number:.6f}".rstrip("0")
+    return f"{number:.6f}".rstrip("0").rstrip(".") if number else "0"
 
 
 def _number(text: str, rule: OptionRule) -> str:

@@ -1,4 +1,4 @@
-"""List the guest options that qlop supports: their form, their default, and the impact of changes.
+"""List the guest options that qlop supports: their form, their limits, and the impact of changes.
 
 The facts are from PVE's source. Impact on a running VM: ``vmconfig_hotplug_pending`` with
 ``$fast_plug_option``, ``vmconfig_update_net``, ``vmconfig_update_disk`` and
@@ -7,10 +7,13 @@ network,disk,usb``. Impact on a running container: ``vmconfig_hotplug_pending`` 
 ``$LXC_FASTPLUG_OPTIONS`` (pve-container, PVE/LXC/Config.pm) and ``update_net`` (PVE/LXC.pm). All
 other changes stay pending until the next start of the guest. Defaults and default keys:
 ``$confdesc``, ``$net_fmt``, ``%drivedesc_base``, ``$agent_fmt`` and similar tables.
+
+An option is removed with the parameter ``delete``, a property by writing its option without it.
+Rules about several options are in ``planner/config/combinations.py``.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum
 
 from qlop.model.guest.guest import GuestKind, OptionValue
@@ -66,6 +69,18 @@ class OptionRule:
     """The name of the option ends with a number (``net0``)."""
     create_only: bool = False
     """Fixed at creation: PVE refuses to change the option, or the guest would break."""
+    fixed: frozenset[str] = frozenset()
+    """Properties that describe the content of a volume. They are fixed at its creation."""
+    pinned: Mapping[str, str] = field(default_factory=dict)
+    """Values of ``default_key`` that PVE pins to a version, with the start of the pinned value."""
+    required: frozenset[str] = frozenset()
+    """Properties that PVE requires in a write, although they have a default."""
+    requires: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    """For ``property`` or ``property=value``: another property, and a pattern for its value."""
+    excludes: tuple[tuple[str, str], ...] = ()
+    """Pairs of properties that are invalid together."""
+    is_device: bool = False
+    """Without the option the guest has no such device, so the defaults do not apply."""
 
 
 def _rule(form: Form, impact: Impact, default: OptionValue = "") -> OptionRule:
@@ -122,8 +137,23 @@ _DRIVE_DEFAULTS = (
 )
 
 
+# `parse_drive` (PVE/QemuServer/Drive.pm): a burst needs its limit, and a total limit excludes those
+# for one direction.
+_WAYS = ("", "_rd", "_wr")
+_BURSTS = {f"mbps{way}_max": (f"mbps{way}", ".+") for way in _WAYS} | {
+    f"{length}{way}_max_length": (f"{unit}{way}_max", ".+")
+    for length, unit in (("bps", "mbps"), ("iops", "iops"))
+    for way in _WAYS
+}
+_LIMITS = tuple((unit, f"{unit}{way}") for unit in ("mbps", "iops") for way in _WAYS[1:])
+
+# `parse_ipconfig` (PVE/QemuServer/Network.pm) discards all addresses of a NIC if a gateway has no
+# fixed address.
+GATEWAYS = {"gw": ("ip", ".+/.+"), "gw6": ("ip6", ".+/.+")}
+
+
 def _drive(impact: Impact) -> OptionRule:
-    return _properties(
+    rule = _properties(
         impact,
         "file",
         bools=_DRIVE_BOOLS,
@@ -134,6 +164,7 @@ def _drive(impact: Impact) -> OptionRule:
         default_property_impact=Impact.REBOOT,
         numbered=True,
     )
+    return replace(rule, requires=_BURSTS, excludes=_LIMITS)
 
 
 # For the first four, `vmconfig_update_net` removes the NIC and adds it again, which breaks the
@@ -179,14 +210,21 @@ VM_RULES: Mapping[str, OptionRule] = {
     "sockets": _rule(Form.NUMBER, Impact.REBOOT, "1"),
     "cores": _rule(Form.NUMBER, Impact.REBOOT, "1"),
     "vcpus": _rule(Form.NUMBER, Impact.REBOOT, "0"),
-    "cpu": _properties(
-        Impact.REBOOT, "cputype", bools="hidden", defaults="cputype=kvm64 hidden=0"
+    "cpu": replace(
+        _properties(Impact.REBOOT, "cputype", bools="hidden", defaults="cputype=kvm64 hidden=0"),
+        required=frozenset({"cputype"}),  # `validate_vm_cpu_conf`
     ),
     "cpulimit": _rule(Form.NUMBER, Impact.HOT, "0"),
     "cpuunits": _CPU_UNITS,
     "affinity": _rule(Form.TEXT, Impact.REBOOT),
     "numa": _rule(Form.BOOL, Impact.REBOOT, "0"),
-    "machine": _properties(Impact.REBOOT, "type", bools="enable-s3 enable-s4", defaults="type=pc"),
+    # PVE pins the machine of Windows (`check_and_pin_machine_string`, PVE/QemuServer/Machine.pm).
+    # Without the pin, Windows may get the hardware of QEMU 5.1.
+    "machine": replace(
+        _properties(Impact.REBOOT, "type", bools="enable-s3 enable-s4", defaults="type=pc"),
+        pinned={"pc": "pc-i440fx-", "q35": "pc-q35-", "virt": "virt-"},
+        requires={"viommu=intel": ("type", ".*q35.*"), "aw-bits": ("viommu", ".+")},
+    ),
     "arch": _rule(Form.TEXT, Impact.REBOOT),
     "bios": _rule(Form.TEXT, Impact.REBOOT, "seabios"),
     "acpi": _rule(Form.BOOL, Impact.REBOOT, "1"),
@@ -208,7 +246,11 @@ VM_RULES: Mapping[str, OptionRule] = {
         aliases={"freeze-fs": "freeze-fs-on-backup"},
         impacts={"fstrim_cloned_disks": Impact.NONE},
     ),
-    "vga": _properties(Impact.REBOOT, "type", numbers="memory"),
+    "vga": replace(
+        _properties(Impact.REBOOT, "type", numbers="memory"),
+        # `assert_clipboard_config`
+        requires={"clipboard": ("type", "|(std|cirrus|vmware|virtio|qxl).*")},
+    ),
     "serial": OptionRule(form=Form.TEXT, impact=Impact.REBOOT, numbered=True),
     "audio": _properties(Impact.REBOOT, numbered=True),
     "usb": _properties(Impact.REBOOT, "host", bools="usb3", defaults="usb3=0", numbered=True),
@@ -226,7 +268,9 @@ VM_RULES: Mapping[str, OptionRule] = {
         defaults="max_bytes=1024 period=1000",
         numbered=True,
     ),
-    "watchdog": _properties(Impact.REBOOT, "model", defaults="model=i6300esb"),
+    "watchdog": replace(
+        _properties(Impact.REBOOT, "model", defaults="model=i6300esb"), is_device=True
+    ),
     "tablet": _rule(Form.BOOL, Impact.HOT, "1"),
     "hotplug": OptionRule(
         form=Form.SET,
@@ -241,7 +285,11 @@ VM_RULES: Mapping[str, OptionRule] = {
     "sshkeys": _rule(Form.URLENCODED, _CLOUD_INIT),
     # No effect before the next boot. Then the guest has another address.
     "ipconfig": OptionRule(
-        form=Form.PROPERTIES, impact=Impact.DISCONNECT, default={}, numbered=True
+        form=Form.PROPERTIES,
+        impact=Impact.DISCONNECT,
+        default={},
+        numbered=True,
+        requires=GATEWAYS,
     ),
     "nameserver": _rule(Form.LIST, _CLOUD_INIT),
     "searchdomain": _rule(Form.LIST, _CLOUD_INIT),
@@ -257,20 +305,27 @@ VM_RULES: Mapping[str, OptionRule] = {
         isolating=_ISOLATING,
         numbered=True,
     ),
-    "efidisk": _properties(
-        Impact.REBOOT,
-        "file",
-        bools="pre-enrolled-keys",
-        defaults="efitype=2m pre-enrolled-keys=0",
-        aliases={"volume": "file"},
-        numbered=True,
+    # PVE fills the volume only once (`create_efidisk`), but chooses the firmware by these texts.
+    "efidisk": replace(
+        _properties(
+            Impact.REBOOT,
+            "file",
+            bools="pre-enrolled-keys",
+            defaults="efitype=2m pre-enrolled-keys=0",
+            aliases={"volume": "file"},
+            numbered=True,
+        ),
+        fixed=frozenset({"efitype", "pre-enrolled-keys"}),
     ),
-    "tpmstate": _properties(
-        Impact.REBOOT,
-        "file",
-        defaults="version=v1.2",
-        aliases={"volume": "file"},
-        numbered=True,
+    "tpmstate": replace(
+        _properties(
+            Impact.REBOOT,
+            "file",
+            defaults="version=v1.2",
+            aliases={"volume": "file"},
+            numbered=True,
+        ),
+        fixed=frozenset({"version"}),  # `prohibit_tpm_version_change`
     ),
     "scsi": _drive(Impact.HOT),
     "virtio": _drive(Impact.HOT),
@@ -315,14 +370,17 @@ CONTAINER_RULES: Mapping[str, OptionRule] = {
     # PVE accepts changes of these two (as pending), but the root file system would not fit.
     "arch": OptionRule(form=Form.TEXT, impact=Impact.REBOOT, default="amd64", create_only=True),
     "ostype": OptionRule(form=Form.TEXT, impact=Impact.REBOOT, create_only=True),
-    "net": _properties(
-        Impact.HOT,
-        bools="firewall link_down host-managed",
-        numbers="mtu rate tag",
-        defaults=_NIC_DEFAULTS + " host-managed=0 type=veth",
-        impacts=_CONTAINER_NIC_IMPACTS,
-        isolating=_ISOLATING,
-        numbered=True,
+    "net": replace(
+        _properties(
+            Impact.HOT,
+            bools="firewall link_down host-managed",
+            numbers="mtu rate tag",
+            defaults=_NIC_DEFAULTS + " host-managed=0 type=veth",
+            impacts=_CONTAINER_NIC_IMPACTS,
+            isolating=_ISOLATING,
+            numbered=True,
+        ),
+        requires=GATEWAYS,
     ),
     "dev": _properties(
         Impact.HOT,

@@ -19,10 +19,21 @@ class Bridge:
     vlans: tuple[tuple[int, int], ...] = ()
     is_closed: bool | None = None
     """Whether the bridge has no physical port and no address of the node. None if unknown."""
+    mtu: int | None = None
+    """The MTU in the configuration of the bridge."""
+    is_vnet: bool = False
+    """Whether it is a virtual network of the SDN."""
+
+    @property
+    def default_mtu(self) -> int | None:
+        """Return the usual MTU without a setting. That of a virtual network is in its zone."""
+        return None if self.is_vnet else 1500
 
     def carries(self, vlan: int) -> bool:
-        """Return whether the bridge allows a VLAN, or may allow it."""
-        if not self.filters_vlans or not self.vlans:
+        """Return whether the bridge allows a VLAN, or may allow it. VLAN 1 is the untagged one."""
+        if self.is_vnet:  # ``tap_plug`` in PVE/Network/SDN/Zones/Plugin.pm
+            return self.filters_vlans is not False
+        if vlan == 1 or not self.filters_vlans or not self.vlans:
             return True
         return any(first <= vlan <= last for first, last in self.vlans)
 

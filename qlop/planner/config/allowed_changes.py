@@ -18,9 +18,11 @@ from qlop.planner.builder import approvals
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, in_sequence
 from qlop.planner.config import (
+    combinations,
     config_actions,
     config_diff,
     disk_growth,
+    drives,
     node_check,
     password,
     root_only,
@@ -57,6 +59,8 @@ def plan_writes(
     Fields with the same policy are written together. Fields without a delay come first.
     """
     modes = dict(want.change_policy.fields)
+    want = drives.with_source_sizes(want, have, builder.templates)
+    want = drives.with_cloud_init_slot(want, have)
     want, holds = password.without_unusable(builder.source, without_ignored(want, have), have)
     diff = _difference(builder, want, guest, have)
     writes = AllowedWrites(holds=holds)
@@ -91,10 +95,11 @@ def _difference(
     """Return the differences of a guest, without changes that PVE or the node can't make."""
     diff = config_diff.config_diff(want, guest, have)
     node_check.hold_back_disks(diff, want, guest, have, builder.source.observed)
-    node_check.hold_back(diff, want, guest, builder.capacity)
+    node_check.hold_back(diff, want, guest, have, builder.capacity)
     vm_hotplug.hold_back(diff, guest, have, builder.capacity)
     disk_growth.hold_back(builder, diff, want, guest)
     root_only.hold_back(diff, want, guest, have)
+    combinations.hold_back(diff, want.kind, have)
     return diff
 
 

@@ -3,15 +3,19 @@
 Without this check, qlop would create a guest that it can't complete.
 """
 
+from collections.abc import Iterator
 from dataclasses import replace
 
-from qlop.model.desired.state import CloneSource, DesiredGuest
+from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredNic
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestKind, Nic
+from qlop.model.guest.option import merged, render
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
-from qlop.planner.config import config_diff
+from qlop.planner.config import combinations, config_diff, drives
+
+_FOR_CLOUD_INIT = {"ciuser", "cipassword", "sshkeys", "cicustom", "nameserver", "searchdomain"}
 
 
 def hold(want: DesiredGuest, source: CloneSource, template: ObservedGuest) -> Held | None:
@@ -19,10 +23,11 @@ def hold(want: DesiredGuest, source: CloneSource, template: ObservedGuest) -> He
     if not isinstance(template.config, Known):
         return None
     have = _cloned(template.config.value, source)
-    # A disk that is too large (``Hold.DATA_LOSS``) does not matter: the guest works with it.
-    holds = [
-        held for held in clone_diff(want, have).holds if held.reason is Hold.UNSUPPORTED_CHANGE
-    ]
+    diff = clone_diff(want, have)
+    combinations.hold_back(diff, want.kind, _with_nics(want, have))
+    # A disk that is too large (``Hold.DATA_LOSS``) does not matter: its size is a minimum.
+    holds = [held for held in diff.holds if held.reason is Hold.UNSUPPORTED_CHANGE]
+    holds += _empty_boot_disk(want, have)
     if _lacks_cloud_init_drive(want, have):
         holds.append(
             Held(
@@ -38,15 +43,63 @@ def hold(want: DesiredGuest, source: CloneSource, template: ObservedGuest) -> He
         reason=Hold.UNSUPPORTED_CHANGE,
         message=f"Not created: a clone of template {template.name} could not match the"
         f" manifest. {' '.join(held.message for held in holds)}",
-        remedy="; ".join(held.remedy for held in holds),
+        remedy=" ".join(held.remedy for held in holds),
     )
 
 
 def clone_diff(want: DesiredGuest, have: GuestConfig) -> config_diff.ConfigDiff:
     """Return the differences between a new clone and its manifest, without NICs."""
-    diff = config_diff.ConfigDiff(sets_hardware_id=True)
+    diff = config_diff.ConfigDiff(sets_hardware_id=True, is_template=True)
     config_diff.compare(diff, want, have, {"name", "hostname", "description"})
     return diff
+
+
+def as_cloned(want: DesiredGuest, template: ObservedGuest) -> DesiredGuest:
+    """Return the guest with the NICs and snippets that it keeps from its template."""
+    if not isinstance(template.config, Known):
+        return want
+    have = template.config.value
+    nics = _with_nics(want, have).nics
+    snippets = [
+        found if not isinstance(found := options.get("cicustom", {}), str) else {}
+        for options in (want.options, have.options)
+    ]
+    return replace(
+        want,
+        options={**want.options, "cicustom": merged(want.kind, "cicustom", *snippets)},
+        nics=tuple(
+            DesiredNic(slot=slot, mac=None, properties=nic.properties)
+            for slot, nic in nics.items()
+        ),
+    )
+
+
+def _with_nics(want: DesiredGuest, have: GuestConfig) -> GuestConfig:
+    """Return the configuration of a clone after its NICs are written."""
+    nics = {} if want.networks_declared else dict(have.nics)
+    for nic in want.nics:
+        old = have.nics[nic.slot].properties if nic.slot in have.nics else {}
+        properties = merged(want.kind, nic.slot, nic.properties, old)
+        nics[nic.slot] = Nic(slot=nic.slot, mac="", properties=properties)
+    return replace(have, nics=nics)
+
+
+def _empty_boot_disk(want: DesiredGuest, have: GuestConfig) -> Iterator[Held]:
+    """Yield the hold of a VM that would boot only from new, empty disks."""
+    order = combinations.boot_order(want.options)
+    new = {disk.slot for disk in want.disks if not disk.persistent} - have.disks.keys()
+    filled = sorted(
+        slot
+        for slot, disk in have.disks.items()
+        if not disk.is_cdrom and not slot.startswith(("efidisk", "tpmstate"))
+    )
+    if order and filled and new.issuperset(order):
+        yield Held(
+            reason=Hold.UNSUPPORTED_CHANGE,
+            message=f"bootOrder has only new, empty disks: {', '.join(order)}. The template has"
+            f" its data on {', '.join(filled)}.",
+            remedy=f"Write {filled[0]} in disks and in bootOrder.",
+        )
 
 
 def _cloned(have: GuestConfig, source: CloneSource) -> GuestConfig:
@@ -63,9 +116,8 @@ def _cloned(have: GuestConfig, source: CloneSource) -> GuestConfig:
 def _lacks_cloud_init_drive(want: DesiredGuest, have: GuestConfig) -> bool:
     """Return whether a VM has cloud-init options but no drive that passes them to the guest."""
     is_needed = want.kind is GuestKind.VM and any(
-        key.startswith("ipconfig") or key in {"ciuser", "cipassword", "sshkeys"}
-        for key in want.options
+        (key.startswith("ipconfig") or key in _FOR_CLOUD_INIT) and render(want.kind, key, value)
+        for key, value in want.options.items()
     )
-    volumes = [disk.volume for disk in have.disks.values()]
-    volumes += [disk.volume or "" for disk in want.disks]
-    return is_needed and not any(CLOUD_INIT_VOLUME in volume for volume in volumes)
+    is_added = any(disk.volume == CLOUD_INIT_VOLUME for disk in want.disks)
+    return is_needed and not is_added and not drives.cloud_init_slot(have)

@@ -5,7 +5,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import is_cloud_init, nic_text
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.option import is_met
+from qlop.model.guest.option import is_met, merged
 from qlop.model.history.records import (
     EXPECTS_CLOUD_INIT,
     EXPECTS_DIGEST,
@@ -104,7 +104,8 @@ def projected_after_clone(
         properties = current.properties if current is not None else {}
         if current is None or not is_met(want.kind, nic.slot, nic.properties, properties):
             old = nic_text(want.kind, "", properties) if current is not None else ""
-            new = nic_text(want.kind, nic.mac or "", {**properties, **nic.properties})
+            after = merged(want.kind, nic.slot, nic.properties, properties)
+            new = nic_text(want.kind, nic.mac or "", after)
             diff.write(nic.slot, new, config_diff.change_of(nic.slot, old, new, Impact.NONE))
     root_only.leave_out(diff, want, have)
     steps = [
@@ -116,11 +117,17 @@ def projected_after_clone(
         )
         for slot, size_bytes, change in diff.grow
     ]
-    if not diff.set:
+    if not diff.set and not diff.delete:
         return tuple(steps)
     write = ProposedAction(
         action=ConfigureGuest(
-            subject=want.name, vmid=vmid, kind=want.kind, node=node, digest="", set=diff.set
+            subject=want.name,
+            vmid=vmid,
+            kind=want.kind,
+            node=node,
+            digest="",
+            set=diff.set,
+            delete=tuple(diff.delete),
         ),
         reason="the manifest differs from the template",
         impact=Impact.NONE,

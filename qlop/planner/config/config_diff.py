@@ -5,16 +5,30 @@ from dataclasses import dataclass, field, replace
 
 from qlop.model.desired.state import DesiredDisk, DesiredGuest
 from qlop.model.guest import hotplug
-from qlop.model.guest.device import CLOUD_INIT_VOLUME, disk_text, new_disk_text, nic_text
+from qlop.model.guest.device import (
+    CLOUD_INIT_VOLUME,
+    ROUNDING_BYTES,
+    disk_text,
+    new_disk_text,
+    nic_text,
+)
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power, Properties
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.option import change_impact, is_met, render, render_properties, rule_for
+from qlop.model.guest.option import (
+    change_impact,
+    is_met,
+    merged,
+    render,
+    render_properties,
+    rule_for,
+)
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, signed_description, strip_mark
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.secret import PASSWORD_OPTION
 from qlop.model.units import format_size
+from qlop.planner.config import drives
 from qlop.planner.ownership.ownership import needs_hardware_id
 
 OWNER_MARK = "owner mark"
@@ -32,6 +46,8 @@ class ConfigDiff:
     """Whether the guest may be running, so that a change can affect its users."""
     sets_hardware_id: bool = False
     """Whether the guest is a clone that still needs the hardware id in its owner mark."""
+    is_template: bool = False
+    """Whether the guest does not exist yet, and its template is compared."""
     set: dict[str, str] = field(default_factory=dict)
     delete: list[str] = field(default_factory=list)
     changes: list[Change] = field(default_factory=list)
@@ -80,8 +96,8 @@ def config_diff(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> 
         _set_hardware_id(diff, want, have, mark, nics)
     if want.kind is GuestKind.CONTAINER:
         mark = replace(mark, hardware_id=_hardware_id_after(have, mark, nics))
-    if PASSWORD_OPTION in diff.set:
-        mark = replace(mark, login=diff.set[PASSWORD_OPTION])
+    if PASSWORD_OPTION in diff.set or PASSWORD_OPTION in diff.delete:
+        mark = replace(mark, login=diff.set.get(PASSWORD_OPTION, ""))
     _compare_description(diff, want, have, mark)
     diff.hardware_id = mark.hardware_id
     return diff
@@ -94,7 +110,7 @@ def compare(
     for key, value in want.options.items():
         if key not in ignored:
             compare_option(diff, want.kind, key, value, have)
-    for disk in want.disks:
+    for disk in drives.with_cloud_init_slot(want, have).disks:
         _compare_disk(diff, want, disk, have)
 
 
@@ -102,7 +118,8 @@ def managed_pending(want: DesiredGuest, have: GuestConfig) -> tuple[str, ...]:
     """Return the pending options that are in the manifest."""
     if not have.pending:
         return ()
-    slots = {disk.slot for disk in want.disks} | {nic.slot for nic in want.nics}
+    disks = drives.with_cloud_init_slot(want, have).disks
+    slots = {disk.slot for disk in disks} | {nic.slot for nic in want.nics}
     return tuple(sorted(key for key in have.pending if key in want.options or key in slots))
 
 
@@ -121,14 +138,17 @@ def compare_option(
 ) -> None:
     """Compare an option. Of a property string, only the desired properties count."""
     current = have.options.get(key)
+    if key.startswith("ipconfig") and not isinstance(want, str) and isinstance(current, Mapping):
+        # PVE stores a gateway without an address, and then ignores the whole option.
+        want = {**dict.fromkeys(current, ""), **merged(kind, key, want, current)}
     if is_met(kind, key, want, current):
         return
     is_for_new_nic = key.startswith("ipconfig") and key.replace("ipconfig", "net") not in have.nics
     has_impact = diff.is_running and not is_for_new_nic
     impact = change_impact(kind, key, want, current) if has_impact else Impact.NONE
     impact = _by_hotplug(kind, key, have, impact)
-    if not isinstance(want, str) and current is not None and not isinstance(current, str):
-        want = {**current, **want}
+    if not isinstance(want, str):
+        want = merged(kind, key, want, current if isinstance(current, Mapping) else {})
     change = change_of(key, _text(current), _text(want), impact)
     rule = rule_for(kind, key)
     if rule is not None and rule.create_only:
@@ -151,32 +171,17 @@ def _compare_disk(
     diff: ConfigDiff, want: DesiredGuest, disk: DesiredDisk, have: GuestConfig
 ) -> None:
     slot, current = disk.slot, have.disks.get(disk.slot)
-    if current is None:
+    if (held := drives.mismatch(want.kind, disk, have, is_template=diff.is_template)) is not None:
+        diff.holds.append(held)
+    elif current is None:
         _add_disk(diff, want.kind, disk, have)
-    elif disk.volume == CLOUD_INIT_VOLUME:
-        pass  # PVE creates its contents.
-    elif disk.storage is not None and current.storage != disk.storage:
-        diff.hold(
-            Hold.UNSUPPORTED_CHANGE,
-            f"{slot} is on storage {current.storage}, should be on {disk.storage}. qlop does not"
-            " move disks between storages.",
-            "Move the disk in PVE (Disk Action, Move Storage), or write"
-            f" {current.storage} in the manifest.",
-        )
-    elif disk.volume is not None and disk.volume != current.volume:
-        diff.hold(
-            Hold.UNSUPPORTED_CHANGE,
-            f"{slot} is {current.volume}, should be {disk.volume}. qlop does not replace a disk by"
-            " another volume.",
-            "To replace it, detach the volume in PVE.",
-        )
-    else:
+    elif disk.volume != CLOUD_INIT_VOLUME:  # PVE creates the contents of a cloud-init drive.
         size_bytes = _compare_size(diff, disk, current, have)
         if not is_met(want.kind, slot, disk.properties, current.properties):
-            merged = {**current.properties, **disk.properties}
-            old, new = render_properties(current.properties), render_properties(merged)
+            after = merged(want.kind, slot, disk.properties, current.properties)
+            old, new = render_properties(current.properties), render_properties(after)
             impact = _impact(diff, want.kind, slot, disk.properties, current)
-            value = disk_text(current.volume, size_bytes, merged)
+            value = disk_text(current.volume, size_bytes, after)
             diff.write(slot, value, change_of(slot, old, new, impact))
 
 
@@ -215,7 +220,7 @@ def _compare_size(
     and PVE would then take another growth for done.
     """
     old_bytes, new_bytes = current.size_bytes, disk.size_bytes
-    if old_bytes is None or new_bytes is None or old_bytes == new_bytes:
+    if old_bytes is None or new_bytes is None or 0 <= old_bytes - new_bytes < ROUNDING_BYTES:
         return old_bytes
     old, new = format_size(old_bytes), format_size(new_bytes)
     if new_bytes < old_bytes:
@@ -253,7 +258,8 @@ def _compare_nics(
             replica = (mark.cluster, mark.service, mark.index, mark.vmid)
             mac = derived_mac(*replica, nic.slot, generation=mark.generation)
         old_properties = current.properties if current is not None else {}
-        new = Nic(slot=nic.slot, mac=mac, properties={**old_properties, **nic.properties})
+        properties = merged(want.kind, nic.slot, nic.properties, old_properties)
+        new = Nic(slot=nic.slot, mac=mac, properties=properties)
         after[nic.slot] = new
         wanted = dict(nic.properties)
         if current is not None and mac != current.mac:

@@ -4,11 +4,12 @@ PVE accepts missing bridges, and more memory than the node has. The guest then f
 start, or the node runs out of memory. Unknown data never leads to a refusal.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 from qlop.model.desired.state import ArchiveSource, DesiredGuest, ImageSource, IsoSource
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import GuestKind, Power, Properties
 from qlop.model.guest.hotplug import cores_of
+from qlop.model.guest.option import merged
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.node_offers import Bridge, Site
@@ -59,16 +60,44 @@ def refusal(want: DesiredGuest, node: NodeName, capacity: Capacity) -> tuple[Hol
 def file_refusal(
     want: DesiredGuest, node: NodeName, capacity: Capacity
 ) -> tuple[Hold, str] | None:
-    """Return that the file from which a guest is created is missing on a node, else None."""
-    if not isinstance(want.source, _FROM_FILE):
-        return None
-    volume = want.source.volume
+    """Return what a node lacks only for a new guest: a file, or the MTU of a bridge. Else None."""
+    if isinstance(want.source, _FROM_FILE):
+        files = _files(want.source.volume, node, capacity)
+        if files is not None and want.source.volume not in files:
+            return Hold.NO_TEMPLATE, f"lacks the file {want.source.volume}"
+    nics = {nic.slot: nic.properties for nic in want.nics}
+    found = next(_new_value_problems(want, nics, node, capacity, {"cicustom", *nics}), None)
+    return found[1:] if found is not None else None
+
+
+def _files(volume: str, node: NodeName, capacity: Capacity) -> frozenset[str] | None:
+    """Return the files that the token sees on the storage of a volume, None if unknown."""
     site = capacity.site(volume)
     storage = StorageId(volume.partition(":")[0])
-    files = site.files.get((storage, node)) if site is not None else None
-    if files is None or volume in files:
-        return None
-    return Hold.NO_TEMPLATE, f"lacks the file {volume}"
+    return site.files.get((storage, node)) if site is not None else None
+
+
+def _new_value_problems(
+    want: DesiredGuest,
+    nics: Mapping[str, Properties],
+    node: NodeName,
+    capacity: Capacity,
+    keys: Collection[str],
+) -> Iterator[Problem]:
+    """Yield the problems of the options in ``keys``, which no guest has tried on the node yet."""
+    snippets = want.options.get("cicustom", "") if "cicustom" in keys else ""
+    for volume in () if isinstance(snippets, str) else filter(None, snippets.values()):
+        files, rights = _files(volume, node, capacity), capacity.token_rights()
+        # PVE lists snippets only with this privilege (``check_volume_access``, PVE/Storage.pm).
+        path = f"/storage/{volume.partition(':')[0]}"
+        sees_all = rights is not None and not rights.lacks("Datastore.Allocate", path)
+        if sees_all and files is not None and volume not in files:
+            yield "cicustom", Hold.NO_TEMPLATE, f"lacks the file {volume}"
+    for slot, nic in nics.items():
+        site = capacity.site() if slot in keys else None
+        bridges = site.bridges.get(node) if site is not None else None
+        if bridges is not None and (text := bridge_problem(nic, bridges, is_new=True)):
+            yield slot, Hold.NO_BRIDGE, text
 
 
 def storage_refusal(want: DesiredGuest, storage: StorageId, seen: ObservedStorage | None) -> str:
@@ -80,15 +109,27 @@ def storage_refusal(want: DesiredGuest, storage: StorageId, seen: ObservedStorag
 
 
 def hold_back(
-    diff: ConfigDiff, want: DesiredGuest, guest: ObservedGuest, capacity: Capacity
+    diff: ConfigDiff,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    capacity: Capacity,
 ) -> None:
     """Hold the changes that the guest's node can't fulfil, and keep the others."""
-    keys = diff.set.keys() & ({"cores", "sockets", "memory"} | {nic.slot for nic in want.nics})
+    slots = {nic.slot for nic in want.nics}
+    keys = diff.set.keys() & ({"cores", "sockets", "memory", "cicustom"} | slots)
     if not keys:
         return
-    site = capacity.site() if any(key.startswith("net") for key in keys) else None
+    old = {slot: nic.properties for slot, nic in have.nics.items()}
+    nics = {
+        nic.slot: merged(want.kind, nic.slot, nic.properties, old.get(nic.slot, {}))
+        for nic in want.nics
+    }
     seen, usable = capacity.node(guest.node), capacity.memory_usable(guest.node)
-    for option, reason, text in problems(want, seen, site, memory_bytes=usable):
+    for option, reason, text in (
+        *problems(want, seen, None, memory_bytes=usable),
+        *_new_value_problems(want, nics, guest.node, capacity, keys),
+    ):
         refused = keys & ({"cores", "sockets"} if option == "cores" else {option})
         if not refused:
             continue  # The guest already has this value.
@@ -150,8 +191,14 @@ def pool_hold(want: DesiredGuest, capacity: Capacity) -> Held | None:
     )
 
 
-def bridge_problem(nic: Mapping[str, str], bridges: Mapping[str, Bridge]) -> str:
-    """Return why a node with these bridges can't connect a NIC, empty if it can."""
+def bridge_problem(
+    nic: Mapping[str, str], bridges: Mapping[str, Bridge], *, is_new: bool = False
+) -> str:
+    """Return why a node with these bridges can't connect a NIC, empty if it can.
+
+    A bridge without an MTU of its own may have that of its port, which PVE does not show. So
+    Linux's default counts only for a NIC that ``is_new`` or changed.
+    """
     name, tag = nic.get("bridge", ""), nic.get("tag", "")
     bridge = bridges.get(name)
     if not name:
@@ -162,4 +209,8 @@ def bridge_problem(nic: Mapping[str, str], bridges: Mapping[str, Bridge]) -> str
         return f"has bridge {name}, which is not VLAN-aware, but trunks are configured"
     if tag.isdecimal() and not bridge.carries(int(tag)):
         return f"has bridge {name}, which does not carry VLAN {tag}"
+    mtu, limit = nic.get("mtu", ""), bridge.mtu or (bridge.default_mtu if is_new else None)
+    has_mtu = mtu.isdecimal() and nic.get("model", "virtio") == "virtio"
+    if has_mtu and limit is not None and int(mtu) > limit:
+        return f"has bridge {name} with MTU {limit}, but the interface has MTU {mtu}"
     return ""

@@ -43,7 +43,7 @@ def projected_after_create(
     creates a VM does not contain it.
     """
     value = want.options.get(PASSWORD_OPTION)
-    if not isinstance(value, str):
+    if not isinstance(value, str) or not value:
         return ()
     written = {PASSWORD_OPTION: value}
     action = ConfigureGuest(

@@ -48,8 +48,7 @@ def hold_back(
 def leave_out(diff: ConfigDiff, want: DesiredGuest, have: GuestConfig) -> None:
     """Remove the changes that PVE allows only to root@pam."""
     for key in missing(want, have):
-        diff.set.pop(key, None)
-        diff.changes = [change for change in diff.changes if change.field != key]
+        diff.leave_out({key})
 
 
 def start_hold(want: DesiredGuest, have: GuestConfig | None) -> Held | None:

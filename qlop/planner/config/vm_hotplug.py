@@ -10,41 +10,24 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import GIB
 from qlop.planner.builder.capacity import Capacity
+from qlop.planner.config import combinations
 from qlop.planner.config.config_diff import ConfigDiff
 
-_MEMORY_OPTIONS = frozenset({"hotplug", "memory", "numa"})
 _CPU_OPTIONS = frozenset({"sockets", "cores", "vcpus"})
 
 
 def hold_back(
     diff: ConfigDiff, guest: ObservedGuest, have: GuestConfig, capacity: Capacity
 ) -> None:
-    """Hold the writes that PVE can't plug in, or after which the VM would not start."""
+    """Hold the writes that PVE can't plug in."""
     if guest.kind is not GuestKind.VM or not diff.set:
         return
-    _hold_unstartable(diff, have)
     hot = {change.field for change in diff.changes if change.impact is Impact.HOT}
+    hot &= diff.set.keys()
     if "vcpus" in hot:
         _hold_vcpus(diff, have)
     if "memory" in hot:
         _hold_memory(diff, guest, have, capacity)
-
-
-def _hold_unstartable(diff: ConfigDiff, have: GuestConfig) -> None:
-    """PVE accepts these values, and checks them only at the next start."""
-    keys, after = diff.set.keys() & _MEMORY_OPTIONS, {**have.options, **diff.set}
-    if not keys or "memory" not in hotplug.features(after):
-        return
-    if conflict := hotplug.memory_conflict(after):
-        why, remedy = f"and {conflict}", "Remove memory from hotplug in the manifest."
-    elif missing := " and ".join(hotplug.memory_requirements(after)):
-        why, remedy = "and these values", f"Write {missing} in the manifest."
-    else:
-        return
-    message = (
-        f"{', '.join(sorted(keys))} not changed: PVE can't start a VM with memory hotplug {why}."
-    )
-    diff.hold_back(keys, Held(reason=Hold.UNSUPPORTED_CHANGE, message=message, remedy=remedy))
 
 
 def _hold_vcpus(diff: ConfigDiff, have: GuestConfig) -> None:
@@ -67,7 +50,8 @@ def _hold_memory(
 ) -> None:
     wanted = hotplug.number(diff.set, "memory")
     if hotplug.plugged_mib({**have.in_effect, "memory": str(wanted)}) != wanted:
-        diff.leave_out({"memory"})  # PVE would round it up, until a reboot switches hotplug off.
+        if "memory" not in hotplug.features(combinations.options_after(diff, have)):
+            diff.leave_out({"memory"})  # PVE would round it up, until a reboot ends the hotplug.
         return
     grows = wanted > hotplug.number(have.in_effect, "memory")
     # The free memory is what remains when all guests match their manifests.

@@ -1,6 +1,7 @@
 """Take the snapshots in a manifest, and delete snapshots of qlop that were removed from it."""
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
 from qlop.model.desired.scheduled_snapshot import is_scheduled
@@ -16,6 +17,7 @@ from qlop.model.units import counted
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of
 from qlop.planner.config import allowed_changes
+from qlop.planner.facets import snapshot_support
 
 
 def plan_snapshots(
@@ -42,6 +44,9 @@ def plan_snapshots(
     for name in declared.keep:
         if name in existing and existing[name].stage:
             return Proposal(held=_incomplete_hold(guest, existing[name]))
+    missing = [name for name in declared.keep if name not in existing]
+    if missing and (held := _impossible_hold(builder, guest, have, missing[0])) is not None:
+        return Proposal(held=held)
     memory = declared.memory and guest.kind is GuestKind.VM and guest.power is Power.RUNNING
     steps = [
         creation_step(
@@ -52,8 +57,7 @@ def plan_snapshots(
             memory=memory,
             reason=f"snapshot {name} is in the manifest and does not exist",
         )
-        for name in declared.keep
-        if name not in existing
+        for name in missing
     ]
     unwanted = sorted(existing.keys() - {*declared.keep, *needed}) if declared.prune else []
     waiting: dict[str, Held] = {}
@@ -145,6 +149,24 @@ def deletion_step(
         reason=reason,
         impact=impact,
         precondition=precondition_of(have),
+    )
+
+
+def _impossible_hold(
+    builder: PlanBuilder, guest: ObservedGuest, have: GuestConfig, name: str
+) -> Held | None:
+    """Return the hold of a guest whose volumes can't have a snapshot, else None."""
+    unlimited = replace(guest, snapshots=Known(()))  # The manifest may name any number.
+    why = snapshot_support.refusal(
+        unlimited, have, builder.source.observed, builder.capacity, memory=False
+    )
+    if not why:
+        return None
+    return Held(
+        reason=Hold.UNSUPPORTED_CHANGE,
+        message=f"Snapshot {name} can't be taken: {why}.",
+        remedy="Move the volume to a storage with snapshots and free space, or remove"
+        " snapshots.keep from the manifest.",
     )
 
 

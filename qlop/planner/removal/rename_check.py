@@ -14,6 +14,7 @@ from qlop.model.action.action_id import approval_key
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
+from qlop.model.guest.option import is_met
 from qlop.model.ids import GuestName
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
@@ -24,6 +25,7 @@ from qlop.model.text import after_colon
 from qlop.planner.builder import approvals
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
+from qlop.planner.config import drives
 from qlop.planner.ownership import addresses
 from qlop.planner.ownership.marks import mark_of
 from qlop.planner.removal import waiting_for_deletion
@@ -169,10 +171,13 @@ def _has_same_configuration(want: DesiredGuest, guest: ObservedGuest) -> bool:
     have = guest.config.value
     bridges = {nic.slot: nic.properties.get("bridge") for nic in want.nics}
     return (
-        all(have.options.get(key) == want.options[key] for key in want.options.keys() - _NAMING)
+        all(
+            is_met(want.kind, key, want.options[key], have.options.get(key))
+            for key in want.options.keys() - _NAMING
+        )
         and all(
             disk.slot in have.disks and disk.size_bytes in {None, have.disks[disk.slot].size_bytes}
-            for disk in want.disks
+            for disk in drives.with_cloud_init_slot(want, have).disks
         )
         and bridges == {slot: nic.properties.get("bridge") for slot, nic in have.nics.items()}
     )

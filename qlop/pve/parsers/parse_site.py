@@ -47,11 +47,15 @@ def parse_pools(payload: Json) -> frozenset[PoolId]:
 
 
 def _bridge(row: Row) -> Bridge:
-    """Return a bridge. PVE knows only for Linux bridges whether they filter VLANs."""
-    is_linux = text(row, "type") == _LINUX_BRIDGE
+    """Return a bridge. PVE does not know for Open vSwitch whether it filters VLANs."""
+    is_linux, is_vnet = text(row, "type") == _LINUX_BRIDGE, text(row, "type") == "vnet"
+    vnet_filters = flag(row, "vlanaware") if is_vnet and "vlanaware" in row else None
+    mtu = str(row.get("mtu", ""))
     return Bridge(
         name=text(row, "iface"),
-        filters_vlans=flag(row, "bridge_vlan_aware") if is_linux else None,
+        filters_vlans=flag(row, "bridge_vlan_aware") if is_linux else vnet_filters,
+        mtu=int(mtu) if mtu.isdecimal() else None,
+        is_vnet=is_vnet,
         vlans=tuple(_ranges(text(row, "bridge_vids"))),
         is_closed=None if not is_linux or _PORTS not in row else not any(map(row.get, _WAYS_OUT)),
     )

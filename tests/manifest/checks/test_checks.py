@@ -312,7 +312,7 @@ ERRORS = [
         "unknown-storages-of-a-vm",
         "type: vm\nmemory: 1GiB\nsource: {image: 'a1:import/x.qcow2'}\nhookScript: 'a2:snippets/x'\n"
         "bios: ovmf\nefiDisk: {storage: a3}\ntpm: {storage: a4}\n"
-        "cloudInit: {storage: a5, userData: 'a6:s/u', vendorData: 'a7:s/v', networkData: 'a8:s/n', metaData: 'a9:s/m'}\n"
+        "cloudInit: {storage: a5, userData: 'a6:snippets/u', vendorData: 'a7:snippets/v', networkData: 'a8:snippets/n', metaData: 'a9:snippets/m'}\n"
         + disk("slot: scsi0, storage: b1"),
         [("root-only", "spec.hookScript")]
         + [

@@ -216,7 +216,7 @@ def test_long_value_is_shortened_in_the_message() -> None:
 def test_findings_of_all_files_are_reported_together_and_sorted() -> None:
     good = service(name="good")
     bad = service(VM + "bioss: ovmf\n", name="bad")
-    worse = profile("tags: a\ncpu: {cores: none}\n", "worse")
+    worse = profile("tags: a\ncpu: {cores: many}\n", "worse")
     result = load(tree(cluster=CLUSTER, a=bad, b=good, c=worse, d="- x\n"))
 
     assert result.desired is None

@@ -212,10 +212,10 @@ def test_missing_disk_is_created(
     [
         pytest.param(
             want_disk(size_gib=2),
-            [b.disk()],
+            [b.disk(size_gib=5)],
             {},
             Hold.DATA_LOSS,
-            "scsi0 is 3GiB, should be 2GiB. qlop does not shrink disks: the data at the end would be lost.",
+            "scsi0 is 5GiB, should be 2GiB. qlop does not shrink disks: the data at the end would be lost.",
             id="smaller-disk",
         ),
         pytest.param(

@@ -50,7 +50,9 @@ HAVE = b.guest(config=b.config(b.mark(), nics=[b.nic()], options={"memory": "204
         pytest.param(
             {}, nic(bridge="vmbr9"), 2, Hold.NO_BRIDGE, "no bridge vmbr9", id="missing-bridge"
         ),
-        pytest.param({}, nic(tag="200"), 2, None, "", id="vlan-without-a-bridge"),
+        pytest.param(
+            {}, nic(tag="200"), 2, Hold.NO_BRIDGE, "VLAN 200", id="vlan-on-the-present-bridge"
+        ),
         pytest.param(
             {},
             nic(bridge="vmbr0", tag="200"),

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pvesim.core.engine import World
 from pvesim.core.software import App, UnitState
 from pvesim.core.state import Guest, Kind
-from pvesim.guests import drives, units
+from pvesim.guests import drives, option_rules, units
 
 SLOW_S = 30.0
 """How long a slow application takes to answer. It is longer than any client waits."""
@@ -70,9 +70,7 @@ def addresses(guest: Guest) -> Iterator[tuple[str, str, int]]:
         if guest.kind is Kind.LXC:
             wanted = drives.parse(guest.config[key], "name").get("ip", "dhcp")
         else:
-            wanted = drives.parse(guest.config.get(f"ipconfig{number}", ""), "ip").get(
-                "ip", "dhcp"
-            )
+            wanted = option_rules.ipconfig(guest, number).get("ip", "dhcp")
         ip, _, prefix = wanted.partition("/")
         if not prefix:
             ip = f"10.{guest.vmid // 62500 % 250}.{guest.vmid // 250 % 250}.{guest.vmid % 250 + 2}"

@@ -10,7 +10,7 @@ from pvesim.core import task_workers
 from pvesim.core.engine import World, guest_lock
 from pvesim.core.software import Os, Software
 from pvesim.core.state import Guest, Kind, Run, Task, Volume, Work, Worker
-from pvesim.guests import drives
+from pvesim.guests import drives, option_rules
 from pvesim.lxc import pending as lxc_pending
 from pvesim.messages import TaskError
 from pvesim.qemu import hotplug
@@ -105,13 +105,10 @@ def _check_startable(world: World, guest: Guest) -> None:
             if ":" in volid and volumes.find(world, volid, guest.node) is None:
                 raise TaskError(f"volume '{volid}' does not exist")
         elif key.startswith("net") and key[3:].isdigit():
-            bridge = drives.parse(value, "model").get("bridge")
-            if bridge is not None and bridge not in node.bridges:
-                if guest.kind is Kind.LXC:
-                    raise TaskError(f"startup for container '{guest.vmid}' failed")
-                raise TaskError(f"bridge '{bridge}' does not exist")
+            option_rules.check_nic_at_start(world, guest, key)
     if guest.kind is Kind.LXC:
         return
+    option_rules.check_vm_at_start(world, guest)
     if not node.has_kvm and guest.config.get("kvm") != "0":
         raise TaskError(
             "KVM virtualisation configured, but not available. Either disable in VM "

@@ -2,7 +2,7 @@
 
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.state import Guest
-from pvesim.guests import drives, grants, tags
+from pvesim.guests import drives, grants, option_rules, tags
 from pvesim.lxc import options as lxc_options
 from pvesim.lxc import pending as lxc_pending
 from pvesim.messages import ApiError, bad_parameters
@@ -122,6 +122,7 @@ def _to_pending(
 
 
 def _checked(call: Call, guest: Guest, option: str, value: str, *, is_protected: bool) -> str:
+    option_rules.check_container_mtu(call.world, guest.node, option, value)
     if drives.is_mount(option):
         if is_protected:
             raise ApiError(

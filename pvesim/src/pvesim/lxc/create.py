@@ -7,7 +7,7 @@ from pvesim.core.access import denied
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import guest_lock
 from pvesim.core.state import Guest, Kind, Storage, Task, Volume, Worker
-from pvesim.guests import completion, drives, grants, power, ssh_keys, tags
+from pvesim.guests import completion, drives, grants, option_rules, power, ssh_keys, tags
 from pvesim.guests import destroy as destroying
 from pvesim.lxc import options as lxc_options
 from pvesim.lxc import pending as lxc_pending
@@ -151,6 +151,8 @@ def _create(call: Call, task: Task, given: dict[str, str], *, is_unprivileged: b
     before = {(volume.volid, volume.node) for volume in volumes.of_guest(world, vmid)}
     config: dict[str, str] = {}
     try:
+        for option, value in given.items():
+            option_rules.check_container_mtu(world, call.node, option, value)
         for option in drives.mounts(given):
             config[option] = lxc_pending.create_mount(world, guest, given[option])
             lxc_pending.log_created(world, task, guest, config[option])

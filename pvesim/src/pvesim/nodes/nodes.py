@@ -5,7 +5,7 @@ import hashlib
 from pvesim.core.call import Call, Handlers, constant
 from pvesim.core.state import Kind, Task, Worker
 from pvesim.datacenter import resources
-from pvesim.guests import power
+from pvesim.guests import option_rules, power
 from pvesim.messages import Row
 from pvesim.nodes import guests, startall
 from pvesim.outside import Json
@@ -71,11 +71,24 @@ def node_status(call: Call) -> Json:
     }
 
 
+def _vnets(call: Call) -> list[Json]:
+    """Return the virtual networks of a node that the caller may see."""
+    return [
+        {"iface": name, "type": "vnet", "active": "1", "vlanaware": int(vnet.get("vlanaware", 0))}
+        for name, vnet in option_rules.vnets_of(call.world, call.node).items()
+        if any(
+            call.may(f"/sdn/zones/{vnet['zone']}/{name}", privilege)
+            for privilege in ("SDN.Audit", "SDN.Use")
+        )
+    ]
+
+
 def network(call: Call) -> Json:
     """Answer ``GET /nodes/{node}/network``."""
     wanted = call.get("type")
     rows: list[Json] = []
     node = call.world.nodes[call.node]
+    mtus = option_rules.set_mtus(call.world, call.node)
     for index, bridge in enumerate(node.bridges):
         is_aware = bridge in node.vlan_aware
         rows.append(
@@ -92,8 +105,11 @@ def network(call: Call) -> Json:
                 "bridge_stp": "off",
                 "bridge_fd": "0",
                 **({"bridge_vlan_aware": 1, "bridge_vids": "2-4094"} if is_aware else {}),
+                **({"mtu": str(mtus[bridge])} if bridge in mtus else {}),
             }
         )
+    if wanted == "any_bridge":
+        rows += _vnets(call)
     if wanted in {None, "eth"}:
         rows.append(
             {

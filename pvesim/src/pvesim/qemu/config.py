@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import guest_lock
 from pvesim.core.state import Guest, Task, Worker
-from pvesim.guests import drives, grants, ssh_keys, tags
+from pvesim.guests import drives, grants, option_rules, ssh_keys, tags
 from pvesim.messages import ApiError, Row, bad_parameters
 from pvesim.outside import Json
 from pvesim.qemu import disks as qemu_disks
@@ -294,6 +294,9 @@ def _to_pending(
             guest.pending["boot"] = f"order={';'.join(bootorder)}"
             modified.add("boot")
         guest.deletes.pop(option, None)
+    if "ostype" in params and "machine" not in modified and "machine" not in guest.pending:
+        machine = option_rules.pinned_machine(guest.config.get("machine", ""), params["ostype"])
+        guest.pending |= {"machine": machine} if machine else {}
     _check_boot_order(guest, params, delete)
     return modified
 
@@ -330,6 +333,8 @@ def _set_one(
     if drives.is_drive(option):
         qemu_options.check_drive_permission(call, guest.vmid, guest.config.get(option, value))
         qemu_options.check_drive_permission(call, guest.vmid, value)
+        if option == "tpmstate0" and option in guest.config:
+            option_rules.check_tpm(guest.config[option], value)
         if option in guest.pending:
             qemu_disks.register_unused(call.world, guest, guest.pending[option])
         qemu_disks.create(call.world, guest.node, guest.vmid, {option: value}, created)
@@ -339,6 +344,7 @@ def _set_one(
     elif option == "cipassword":
         guest.config[option] = value
     else:
+        option_rules.check_hardware(option, value)
         guest.pending[option] = value
 
 

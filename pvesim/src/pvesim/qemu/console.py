@@ -4,7 +4,7 @@ from urllib.parse import unquote
 
 from pvesim.core.call import Call, Handlers, constant
 from pvesim.core.state import Guest, Run, Worker
-from pvesim.guests import drives
+from pvesim.guests import drives, option_rules
 from pvesim.messages import ApiError
 from pvesim.outside import Json
 from pvesim.qemu import options as qemu_options
@@ -100,13 +100,12 @@ def dump(call: Call) -> Json:
             f"      name: eth{key[3:]}",
             f"      mac_address: '{mac}'",
             "      subnets:",
-            *_subnets(config.get(f"ipconfig{key[3:]}", "")),
+            *_subnets(option_rules.ipconfig(guest, key[3:])),
         ]
     return "\n".join(lines) + "\n"
 
 
-def _subnets(value: str) -> list[str]:
-    keys = drives.parse(value, "ip")
+def _subnets(keys: dict[str, str]) -> list[str]:
     ip = keys.get("ip", "")
     if not ip:
         return []

@@ -4,7 +4,7 @@ from pvesim.core.access import denied
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import guest_lock
 from pvesim.core.state import Guest, Kind, Task, Worker
-from pvesim.guests import completion, drives, grants, ssh_keys, tags
+from pvesim.guests import completion, drives, grants, option_rules, ssh_keys, tags
 from pvesim.guests import destroy as destroying
 from pvesim.messages import ApiError, TaskError, bad_parameters
 from pvesim.outside import Json
@@ -65,6 +65,8 @@ def _create(call: Call, task: Task, config: dict[str, str]) -> Worker:
     try:
         _own(call)
         _refuse_undefined(config)
+        for option, value in config.items():
+            option_rules.check_hardware(option, value)
         qemu_disks.create(world, call.node, vmid, config, created)
         for line in created.lines:
             task.say(line)
@@ -109,6 +111,8 @@ def finished_config(
         done["smbios1"] = f"uuid={qemu_options.new_uuid(world)}"
     if done.get("vmgenid", "1") == "1":
         done["vmgenid"] = qemu_options.new_uuid(world)
+    if machine := option_rules.pinned_machine(done.get("machine", ""), done.get("ostype", "")):
+        done["machine"] = machine
     if "meta" not in done:
         done["meta"] = f"creation-qemu={QEMU_VERSION},ctime={world.stamp()}"
     return done

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pvesim.core.call import Call
 from pvesim.core.engine import World
 from pvesim.core.state import Guest, Volume
-from pvesim.guests import drives
+from pvesim.guests import drives, option_rules
 from pvesim.messages import ApiError, bad_parameters
 from pvesim.storage import volume_access, volumes
 
@@ -40,12 +40,22 @@ def check_storage_access(call: Call, params: Mapping[str, str], vmid: int) -> No
         else:
             volume_access.check(call, file, vmid)
         if source := drive.get("import-from"):
+            _check_import(call, option, source)
             volume_access.check(call, source, vmid)
     for option in drives.numbered(params, "unused"):
         file = drives.parse(params[option]).get("file", "")
         if volume_access.split(file) is None:
             raise bad_parameters({option: f"not a valid volid: {file}"})
         volume_access.check(call, file, vmid, "images")
+
+
+def _check_import(call: Call, option: str, source: str) -> None:
+    if (parts := volume_access.split(source)) is None:
+        return
+    content = volume_access.named(volumes.config_of(call.world, parts[0]), parts[1]).content
+    if content not in {"images", "import"}:
+        text = f"{source} has wrong type '{content}' - needs to be 'images' or 'import'"
+        raise bad_parameters({option: text})
 
 
 def check_drives(call: Call, params: dict[str, str]) -> None:
@@ -59,6 +69,8 @@ def check_drives(call: Call, params: dict[str, str]) -> None:
         drive = drives.parse(params[option])
         file = drive.get("file", "")
         requested = drives.new_disk(file)
+        if not option_rules.is_valid_drive(drive):
+            raise bad_parameters({option: "unable to parse drive options"})
         if "import-from" in drive and (requested is None or requested[1] != 0):
             text = "use <storage ID>:0,import-from=<source>"
             raise bad_parameters({option: f"'import-from' requires special syntax - {text}"})

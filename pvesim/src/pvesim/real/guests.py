@@ -12,7 +12,7 @@ from urllib.parse import unquote
 from pvesim.core.engine import World
 from pvesim.core.software import Software
 from pvesim.core.state import Guest, Kind, Process, Run
-from pvesim.guests import applications, drives, files, power
+from pvesim.guests import applications, files, option_rules, power
 from pvesim.qemu import options as qemu_options
 from pvesim.real import machine as machines
 from pvesim.real.firewall import GuestFirewall
@@ -204,7 +204,7 @@ def _card(world: World, guest: Guest, name: str, address: str) -> Card:
         port=f"tap{guest.vmid}i{number}",
         name=name,
         address=IPv4Interface(address),
-        gateway=drives.parse(guest.config.get(f"ipconfig{number}", ""), "ip").get("gw", ""),
+        gateway=option_rules.ipconfig(guest, str(number)).get("gw", ""),
         mac=options.get("macaddr", ""),
         isolated_bridge=f"{guest.node}/{bridge}" if is_isolated else "",
     )

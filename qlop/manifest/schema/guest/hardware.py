@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 
 from pydantic import ConfigDict, Field
 
-from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.base import ManifestModel, OptionsModel, keys
 from qlop.manifest.schema.secrets import Password
 from qlop.manifest.schema.values import field_types, pve_limits
 
@@ -87,8 +87,10 @@ class Source(ManifestModel):
     )
 
 
-class Cpu(ManifestModel):
+class Cpu(OptionsModel):
     """The processor."""
+
+    removable = keys("sockets cores type flags limit units numa vcpus")
 
     sockets: int | None = Field(None, ge=1, description="VM: processor sockets.")
     cores: int | None = Field(
@@ -131,20 +133,26 @@ class EfiDisk(ManifestModel):
 
     storage: field_types.StorageRef | None = Field(None, description="Storage.")
     type: pve_limits.EfiType | None = Field(
-        None, description="Type; `4m` is newer, and required for Secure Boot."
+        None, description="Type; `4m` is required for Secure Boot. Fixed at creation."
     )
-    pre_enrolled_keys: bool | None = Field(None, description="With the Secure Boot keys enrolled.")
+    pre_enrolled_keys: bool | None = Field(
+        None, description="With the Secure Boot keys enrolled. Fixed at creation."
+    )
 
 
 class Tpm(ManifestModel):
     """A trusted platform module."""
 
     storage: field_types.StorageRef | None = Field(None, description="Storage for its state.")
-    version: pve_limits.TpmVersion | None = Field(None, description="`v2.0` for Windows 11.")
+    version: pve_limits.TpmVersion | None = Field(
+        None, description="`v2.0` for Windows 11. Fixed at creation."
+    )
 
 
-class DiskLimits(ManifestModel):
+class DiskLimits(OptionsModel):
     """Speed limits of a disk. Without a value there is no limit."""
+
+    removable = keys("mbps mbpsRead mbpsWrite iops iopsRead iopsWrite")
 
     mbps: float | None = Field(None, gt=0, description="MB/s, reading and writing together.")
     mbps_read: float | None = Field(None, gt=0, description="MB/s when reading.")
@@ -156,8 +164,10 @@ class DiskLimits(ManifestModel):
     iops_write: int | None = Field(None, ge=1, description="Write operations per second.")
 
 
-class Disk(ManifestModel):
+class Disk(OptionsModel):
     """A disk of a VM: in a `slot`, or on a `bus` at an `index`."""
+
+    removable = keys("discard ssd iothread backup readOnly replicate aio serial limits")
 
     slot: field_types.DiskSlot | None = Field(
         None, description="Bus and number together: `scsi0`."
@@ -200,8 +210,10 @@ class Disk(ManifestModel):
     )
 
 
-class RootFs(ManifestModel):
+class RootFs(OptionsModel):
     """The root file system of a container."""
+
+    removable = keys("acl quota readOnly replicate mountOptions")
 
     storage: field_types.StorageRef | None = Field(
         None, description="Storage for the new file system. Not needed for a clone."
@@ -218,6 +230,8 @@ class RootFs(ManifestModel):
 
 class MountPoint(RootFs):
     """An additional volume of a container, or a directory of its node."""
+
+    removable = RootFs.removable | keys("backup shared")
 
     slot: field_types.MountSlot | None = Field(
         None, description="Slot; by default `mp0` for the first of the list and so on."
@@ -244,8 +258,12 @@ _Addresses6 = Annotated[list[field_types.Address6], field_types.ONE_OR_LIST]
 _Macs = Annotated[list[field_types.Mac], field_types.ONE_OR_LIST]
 
 
-class Network(ManifestModel):
+class Network(OptionsModel):
     """A network interface. VMs get their addresses from cloud-init."""
+
+    removable = keys(
+        "vlan trunks firewall rate mtu queues linkDown address gateway address6 gateway6"
+    )
 
     slot: field_types.NicSlot | None = Field(
         None, description="Slot; by default `net0` for the first of the list and so on."
@@ -258,7 +276,9 @@ class Network(ManifestModel):
         None,
         description="Container: name of the interface; by default `eth0` for the first and so on.",
     )
-    vlan: int | None = Field(None, ge=1, le=pve_limits.VLAN_MAX, description="VLAN tag.")
+    vlan: int | None = Field(
+        None, ge=1, le=pve_limits.VLAN_MAX, description="VLAN tag; `none` or `0` removes it."
+    )
     trunks: list[Annotated[int, Field(ge=1, le=pve_limits.VLAN_MAX)]] | None = Field(
         None, description="VLANs that pass through tagged."
     )
@@ -293,22 +313,28 @@ class Network(ManifestModel):
     gateway6: field_types.Host | None = Field(None, description="IPv6 gateway of a fixed address.")
 
 
-class Dns(ManifestModel):
+class Dns(OptionsModel):
     """DNS settings. VMs get them from cloud-init."""
+
+    removable = keys("servers search")
 
     servers: list[field_types.Host] | None = Field(None, description="Name servers, in order.")
     search: list[field_types.DnsName] | None = Field(None, description="Search domains.")
 
 
-class CloudInit(ManifestModel):
+class CloudInit(OptionsModel):
     """Settings for the first boot of a VM."""
+
+    removable = keys("user password sshKeys upgrade type userData vendorData networkData metaData")
 
     storage: field_types.StorageRef | None = Field(
         None,
         description="Storage for the cloud-init drive. Not needed if the template has one.",
     )
     slot: field_types.DiskSlot | None = Field(
-        None, description="Slot of the drive; `ide2` by default."
+        None,
+        description="Slot of the drive. By default an existing drive stays where it is. A new one"
+        " gets `scsi30` with q35 or OVMF, otherwise and for Windows `ide2`, or the next free slot.",
     )
     user: field_types.UserName | None = Field(None, description="User that gets the keys.")
     password: Password | None = Field(None, description="Password of this user, from a secret.")
@@ -336,8 +362,10 @@ class CloudInit(ManifestModel):
     )
 
 
-class Features(ManifestModel):
+class Features(OptionsModel):
     """Additional features of a container. Only root@pam can set them, except `nesting`."""
+
+    removable = keys("nesting keyctl fuse mknod forceRwSys mount")
 
     nesting: bool | None = Field(
         None, description="Allow nested containers (systemd needs it too)."
@@ -351,8 +379,10 @@ class Features(ManifestModel):
     )
 
 
-class Container(ManifestModel):
+class Container(OptionsModel):
     """Settings that only containers have."""
+
+    removable = keys("features timezone console consoleMode tty")
 
     unprivileged: bool | None = Field(
         None,
@@ -378,8 +408,10 @@ class Container(ManifestModel):
     )
 
 
-class Agent(ManifestModel):
+class Agent(OptionsModel):
     """The QEMU guest agent. `agent: true` is short for `agent: {enabled: true}`."""
+
+    removable = keys("type trim freeze")
 
     enabled: bool | None = Field(
         None, description="The agent is installed in the VM, and PVE uses it; `true` by default."
@@ -396,8 +428,10 @@ class Agent(ManifestModel):
 AgentField = Annotated[Agent, field_types.Shorthand("enabled", bool)]
 
 
-class DisplayPart(ManifestModel):
+class DisplayPart(OptionsModel):
     """The graphics card."""
+
+    removable = keys("memory")
 
     type: pve_limits.Display | None = Field(
         None, description="Type of the card; `serial0` for cloud images, which log there."
@@ -405,8 +439,10 @@ class DisplayPart(ManifestModel):
     memory: field_types.Size | None = Field(None, description="Video memory, 4MiB to 512MiB.")
 
 
-class Rng(ManifestModel):
+class Rng(OptionsModel):
     """A source of randomness."""
+
+    removable = keys("maxBytes period")
 
     source: pve_limits.RngSource | None = Field(None, description="Source on the node. Required.")
     max_bytes: int | None = Field(None, ge=0, description="Bytes in each period; `0`: no limit.")

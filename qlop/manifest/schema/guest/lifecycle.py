@@ -4,13 +4,15 @@ from typing import Literal
 
 from pydantic import Field
 
-from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.base import ManifestModel, OptionsModel, keys
 from qlop.manifest.schema.schedules import Keep, ScheduleText
 from qlop.manifest.schema.values import field_types
 
 
-class Startup(ManifestModel):
+class Startup(OptionsModel):
     """The order in which guests start and stop with their node."""
+
+    removable = keys("order upDelay downDelay")
 
     order: int | None = Field(
         None, ge=0, description="Guests with a lower number start earlier and stop later."

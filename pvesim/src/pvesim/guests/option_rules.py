@@ -1,0 +1,130 @@
+"""Pin, discard and refuse the values of options as qemu-server and pve-container do."""
+
+import re
+from collections.abc import Mapping
+
+from pvesim.core.engine import World
+from pvesim.core.state import Guest, Kind
+from pvesim.guests import drives
+from pvesim.messages import ApiError, TaskError
+from pvesim.storage import volumes
+
+_PINNED = {"pc": "pc-i440fx-10.0", "q35": "pc-q35-10.0"}
+_DEFAULT_MTU = 1500
+_VM_MTU_MIN = 576
+
+
+def pinned_machine(machine: str, ostype: str) -> str:
+    """Return the option ``machine`` with a version for Windows (``check_and_pin_machine_string``)."""
+    keys = drives.parse(machine, "type")
+    family = keys.pop("type", "") or "pc"
+    if not ostype.startswith("w") or family not in _PINNED:
+        return machine
+    return ",".join([_PINNED[family], *(f"{key}={keys[key]}" for key in sorted(keys))])
+
+
+def check_hardware(option: str, value: str) -> None:
+    """Refuse a machine or a display whose properties do not fit together."""
+    keys = drives.parse(value, "type") if option in {"machine", "vga"} else {}
+    kind = keys.get("type", "")
+    if keys.get("viommu") == "intel" and "q35" not in kind:
+        raise ApiError("to use Intel vIOMMU please set the machine type to q35")
+    if "clipboard" in keys and kind and not re.match("std|cirrus|vmware|virtio|qxl", kind):
+        raise ApiError(f"vga type {kind} is not compatible with VNC clipboard")
+
+
+def is_valid_drive(drive: Mapping[str, str]) -> bool:
+    """Return whether the speed limits of a drive fit together (``parse_drive``)."""
+    return not any(
+        (way and unit in drive and f"{unit}{way}" in drive)
+        or (f"mbps{way}_max" in drive and f"mbps{way}" not in drive)
+        for unit in ("mbps", "iops")
+        for way in ("", "_rd", "_wr")
+    )
+
+
+def check_tpm(old: str, new: str) -> None:
+    """Refuse another version for the same volume (``prohibit_tpm_version_change``)."""
+    before, after = drives.parse(old), drives.parse(new)
+    is_same = before.get("file") == after.get("file")
+    if is_same and before.get("version", "v1.2") != after.get("version", "v1.2"):
+        raise ApiError("cannot change TPM state version after creation")
+
+
+def ipconfig(guest: Guest, number: str) -> dict[str, str]:
+    """Return the addresses of a NIC that reach a VM: none if a gateway has no fixed address."""
+    keys = drives.parse(guest.config.get(f"ipconfig{number}", ""), "ip")
+    pairs = (("gw", "ip"), ("gw6", "ip6"))
+    return {} if any(gw in keys and "/" not in keys.get(ip, "") for gw, ip in pairs) else keys
+
+
+def vnets_of(world: World, node: str) -> dict[str, dict[str, str]]:
+    """Return the virtual networks whose zone includes a node (``get_local_vnets``)."""
+    return {
+        name: vnet
+        for name, vnet in world.vnets.items()
+        if node in world.zones.get(vnet.get("zone", ""), {}).get("nodes", node).split(",")
+    }
+
+
+def bridge_mtu(world: World, node: str, bridge: str) -> int | None:
+    """Return the MTU of a bridge or a virtual network, None if the node has no such bridge."""
+    if (vnet := vnets_of(world, node).get(bridge)) is not None:
+        return int(world.zones.get(vnet.get("zone", ""), {}).get("mtu", _DEFAULT_MTU))
+    if bridge not in world.nodes[node].bridges:
+        return None
+    return set_mtus(world, node).get(bridge, _DEFAULT_MTU)
+
+
+def set_mtus(world: World, node: str) -> Mapping[str, int]:
+    """Return the MTUs in the network configuration of a node."""
+    return next((getattr(one, "mtus", {}) for one in world.spec.nodes if one.name == node), {})
+
+
+def check_container_mtu(world: World, node: str, option: str, value: str) -> None:
+    """Refuse an MTU above that of the bridge, or on a missing bridge (``update_pct_config``)."""
+    net = drives.parse(value, "name") if re.fullmatch(r"net\d+", option) else {}
+    if "mtu" not in net:
+        return
+    limit = bridge_mtu(world, node, net.get("bridge", ""))
+    if limit is None:
+        raise ApiError(f"bridge '{net.get('bridge', '')}' does not exist")
+    if int(net["mtu"]) > limit:
+        raise ApiError(f"{option}: MTU size '{net['mtu']}' is bigger than bridge MTU '{limit}'")
+
+
+def check_nic_at_start(world: World, guest: Guest, option: str) -> None:
+    """Refuse the start with a NIC that its bridge can't connect (``print_netdevice_full``)."""
+    net = drives.parse(guest.config[option], "model")
+    if (bridge := net.get("bridge")) is None:
+        return
+    limit, mtu = bridge_mtu(world, guest.node, bridge), int(net.get("mtu", "1"))
+    vnet = world.vnets.get(bridge)
+    is_virtio = "virtio" in net or net.get("model") == "virtio"
+    error = ""
+    if limit is None:
+        error = f"bridge '{bridge}' does not exist"
+    elif vnet is not None and vnet.get("vlanaware") != "1" and net.keys() & {"tag", "trunks"}:
+        error = f"vm vlans are not allowed on vnet {bridge}"
+    elif mtu > limit and (is_virtio or guest.kind is Kind.LXC):
+        error = f"netdev {option}: MTU '{mtu}' is bigger than the bridge MTU '{limit}'"
+    elif is_virtio and 1 < mtu < _VM_MTU_MIN:
+        error = f"netdev {option}: MTU '{mtu}' is smaller than the IP minimum MTU '{_VM_MTU_MIN}'"
+    if error and guest.kind is Kind.LXC:
+        raise TaskError(f"startup for container '{guest.vmid}' failed")
+    if error:
+        raise TaskError(error)
+
+
+def check_vm_at_start(world: World, guest: Guest) -> None:
+    """Refuse the start with a missing snippet, or with more vcpus than cores."""
+    config = guest.config
+    has_drive = any(drives.is_drive(key) and "cloudinit" in value for key, value in config.items())
+    for volid in drives.parse(config.get("cicustom", ""), "user").values() if has_drive else ():
+        if ":snippets/" not in volid:
+            raise TaskError(f"{volid} is not in the snippets directory")
+        if volumes.find(world, volid, guest.node) is None:
+            raise TaskError(f"volume '{volid}' does not exist")
+    cores = int(config.get("sockets", config.get("smp", "1"))) * int(config.get("cores", "1"))
+    if int(config.get("vcpus", "0")) > cores:
+        raise TaskError("start failed: QEMU exited with code 1")

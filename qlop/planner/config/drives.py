@@ -1,0 +1,201 @@
+"""Match the drives of a manifest with those of a guest by what they are, not only by their slot."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from qlop.model.desired.state import CloneSource, DesiredDisk, DesiredGuest, ImageSource
+from qlop.model.guest.device import CLOUD_INIT_VOLUME, is_cloud_init_drive
+from qlop.model.guest.guest import Disk, GuestKind, OptionValue
+from qlop.model.guest.option import base_of, excluding, fixed_differences, property_default
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.verdict import Held, Hold
+
+_IDE_SLOTS = ("ide2", "ide0", "ide3", "ide1", *(f"sata{number}" for number in range(5, -1, -1)))
+_SCSI_SLOTS = tuple(f"scsi{number}" for number in range(30, -1, -1))
+"""The slots for a cloud-init drive. The low numbers stay free for disks."""
+
+_FIRMWARE = ("efidisk", "tpmstate")
+
+
+def with_cloud_init_slot(want: DesiredGuest, have: GuestConfig | None) -> DesiredGuest:
+    """Return the guest with the slot in which its cloud-init drive is, or in which it is created.
+
+    ``have`` is None for a guest without disks from a source.
+    """
+    drive = next((disk for disk in want.disks if disk.any_slot), None)
+    if drive is None:
+        return want
+    slot = cloud_init_slot(have) or _free_slot(want, have)
+    if slot == drive.slot:
+        return want
+    placed = replace(drive, slot=slot, any_slot=False)
+    return replace(want, disks=tuple(placed if disk is drive else disk for disk in want.disks))
+
+
+def cloud_init_slot(have: GuestConfig | None) -> str:
+    """Return the slot of a guest's cloud-init drive, empty if it has none."""
+    disks = have.disks.values() if have is not None else ()
+    return next((disk.slot for disk in disks if is_cloud_init_drive(disk)), "")
+
+
+def _free_slot(want: DesiredGuest, have: GuestConfig | None) -> str:
+    """Return a free slot in which the guest's system sees a cloud-init drive.
+
+    With q35, IDE slots are ports of a SATA controller, for which the kernels of cloud images have
+    no driver. With OVMF, these images miss IDE drives too. Windows has a driver for both.
+    """
+    options = {**(have.options if have is not None else {}), **want.options}
+    used = {disk.slot for disk in want.disks if not disk.any_slot}
+    used |= have.disks.keys() if have is not None else set()
+    needs_scsi = (
+        (is_q35(options.get("machine")) or options.get("bios") == "ovmf")
+        and not is_windows(options.get("ostype"))
+        and any(slot.startswith(("scsi", "virtio")) for slot in used)
+    )
+    slots = _SCSI_SLOTS + _IDE_SLOTS if needs_scsi else _IDE_SLOTS + _SCSI_SLOTS
+    return next((slot for slot in slots if slot not in used), slots[0])
+
+
+def is_q35(machine: OptionValue | None) -> bool:
+    """Return whether the option ``machine`` names a version of q35."""
+    return not isinstance(machine, str | None) and "q35" in machine.get("type", "")
+
+
+def is_windows(ostype: OptionValue | None) -> bool:
+    """Return whether an OS type is Windows (``windows_version``, PVE/QemuServer/Helpers.pm)."""
+    return isinstance(ostype, str) and ostype.startswith("w")
+
+
+def image_disk(want: DesiredGuest) -> DesiredDisk | None:
+    """Return the disk into which the image of a guest is imported, None without an image."""
+    disks = want.disks if isinstance(want.source, ImageSource) else ()
+    return next(
+        (disk for disk in disks if disk.volume is None and not disk.slot.startswith(_FIRMWARE)),
+        None,
+    )
+
+
+def with_source_sizes(
+    want: DesiredGuest, have: GuestConfig, templates: Iterable[ObservedGuest]
+) -> DesiredGuest:
+    """Return the guest without the sizes that its template or its image already exceeds.
+
+    A size is a minimum, and nobody has asked to shrink such a disk.
+    """
+    larger = {
+        disk.slot: current.size_bytes
+        for disk in want.disks
+        if (current := have.disks.get(disk.slot)) is not None
+        and 0 < (disk.size_bytes or 0) < (current.size_bytes or 0)
+    }
+    if not larger:
+        return want
+    source, image = want.source, image_disk(want)
+    given = {image.slot} & larger.keys() if image is not None else set()
+    given |= {
+        slot
+        for template in templates
+        if isinstance(source, CloneSource)
+        and source.template in {template.vmid, template.name}
+        and isinstance(template.config, Known)
+        for slot, disk in template.config.value.disks.items()
+        if slot in larger and larger[slot] == disk.size_bytes
+    }
+    disks = (replace(disk, size_bytes=None) if disk.slot in given else disk for disk in want.disks)
+    return replace(want, disks=tuple(disks))
+
+
+def mismatch(
+    kind: GuestKind, disk: DesiredDisk, have: GuestConfig, *, is_template: bool
+) -> Held | None:
+    """Return why no write can give a guest this drive, None if one can."""
+    current = have.disks.get(disk.slot)
+    found: tuple[str, str] | None = None
+    if pair := excluding(kind, disk.slot, disk.properties):
+        message = f"PVE refuses {disk.slot} with both {' and '.join(pair)}."
+        found = message, "Remove one of these limits from the manifest."
+    elif disk.volume == CLOUD_INIT_VOLUME:
+        found = _cloud_init_mismatch(disk, current, have)
+    elif current is not None:
+        found = _volume_mismatch(disk, current, is_template=is_template) or _fixed_mismatch(
+            kind, disk, current, is_template=is_template
+        )
+    if found is None:
+        return None
+    return Held(reason=Hold.UNSUPPORTED_CHANGE, message=found[0], remedy=found[1])
+
+
+def _cloud_init_mismatch(
+    disk: DesiredDisk, current: Disk | None, have: GuestConfig
+) -> tuple[str, str] | None:
+    remedy = "Remove cloudInit.slot from the manifest."
+    slot = cloud_init_slot(have)
+    if slot and slot != disk.slot:
+        return f"The cloud-init drive is in {slot}, should be in {disk.slot}.", remedy
+    if current is not None and not slot:
+        return f"{disk.slot} is {_noun(current)}, should be the cloud-init drive.", remedy
+    return None
+
+
+def _volume_mismatch(
+    disk: DesiredDisk, current: Disk, *, is_template: bool
+) -> tuple[str, str] | None:
+    slot = disk.slot
+    if current.is_cdrom:
+        return (
+            f"{slot} is {_noun(current)}, should be a disk.",
+            "Write another slot for the disk in the manifest.",
+        )
+    if disk.storage is not None and current.storage != disk.storage:
+        remedy = "Move the disk in PVE (Disk Action, Move Storage)"
+        if is_template:
+            remedy = f"Write storage: {disk.storage} in source.clone (it applies to all disks)"
+        return (
+            (
+                f"{slot} is on storage {current.storage}, should be on {disk.storage}. qlop does not"
+                " move disks between storages."
+            ),
+            f"{remedy}, or write {current.storage} in the manifest.",
+        )
+    if disk.volume is not None and disk.volume != current.volume:
+        return (
+            (
+                f"{slot} is {current.volume}, should be {disk.volume}. qlop does not replace a disk by"
+                " another volume."
+            ),
+            "To replace it, detach the volume in PVE.",
+        )
+    return None
+
+
+def _fixed_mismatch(
+    kind: GuestKind, disk: DesiredDisk, current: Disk, *, is_template: bool
+) -> tuple[str, str] | None:
+    slot = disk.slot
+    names = fixed_differences(kind, slot, disk.properties, current.properties)
+    if not names:
+        return None
+    old, new = (
+        ",".join(
+            f"{name}={found.get(name) or property_default(kind, slot, name)}" for name in names
+        )
+        for found in (current.properties, disk.properties)
+    )
+    key, lost = ("efiDisk", "boot entries") if base_of(slot) == "efidisk" else ("tpm", "keys")
+    remedy = f"Or remove {slot} and its volume in PVE: its {lost} are lost."
+    if is_template:
+        remedy = f"Or use a template without {slot}."
+    return (
+        f"{slot} has {old}, should have {new}. This is fixed when the volume is created.",
+        (
+            f"Write the present values for {key} in the manifest. {remedy} With {key}.storage, qlop"
+            " then creates a new volume."
+        ),
+    )
+
+
+def _noun(drive: Disk) -> str:
+    if is_cloud_init_drive(drive):
+        return "the cloud-init drive"
+    return "a CD drive" if drive.is_cdrom else "a disk"
