@@ -9,7 +9,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
 from qlop.model.plan.drain import DrainState
 from qlop.model.plan.verdict import Hold, held_in
-from qlop.model.status import Status, SubjectStatus
+from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
 
 CLUSTER = "cluster"
@@ -26,6 +26,7 @@ class Cause(Enum):
     MISSING = "missing"
     NOT_RUNNING = "not-running"
     UNHEALTHY = "unhealthy"
+    ROUTE_DOWN = "route-down"
 
 
 HIDES_OTHERS = frozenset({Cause.CLUSTER_UNREADABLE, Cause.NO_QUORUM, Cause.NO_GUEST_ANSWERS})
@@ -34,7 +35,7 @@ HIDES_OTHERS = frozenset({Cause.CLUSTER_UNREADABLE, Cause.NO_QUORUM, Cause.NO_GU
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Outage:
-    """Something that is down. ``subject`` is a guest, ``node/NAME`` or ``cluster``, as in events.
+    """Something that is down. ``subject`` is a guest, a node, a route or ``cluster``, as in events.
 
     ``message`` is one sentence that names the subject. ``detail`` has further facts and ``remedy``
     says what a person can do; both may be empty. ``since`` is None if the beginning is unknown.
@@ -50,7 +51,7 @@ class Outage:
 
 
 def outages(status: Status) -> tuple[Outage, ...]:
-    """Return what is down: the cluster, then nodes, then guests. Each subject is listed once.
+    """Return what is down: the cluster, nodes, guests, then routes. Each subject is listed once.
 
     Planned interruptions are left out: a reboot by qlop, a backup, a new guest, a drained node.
     The caller checks whether the status itself is too old.
@@ -62,7 +63,7 @@ def outages(status: Status) -> tuple[Outage, ...]:
     drained = {drain.node for drain in status.drains if drain.state is DrainState.DRAINED}
     found += [_of_node(name) for name in offline if name not in drained]
     guests = (_of_guest(guest, status, offline) for guest in status.subjects)
-    return (*found, *filter(None, guests))
+    return (*found, *filter(None, guests), *filter(None, map(_of_route, status.objects)))
 
 
 def with_guests(found: Collection[Outage]) -> list[tuple[Outage, list[str]]]:
@@ -118,6 +119,20 @@ def _of_node(name: NodeName) -> Outage:
         message=f"Node {name} is offline.",
         remedy="Check the power and the network of the node.",
         node=name,
+    )
+
+
+def _of_route(route: ObjectStatus) -> Outage | None:
+    held = held_in(route.verdict)
+    if held is None or not held.is_outage:
+        return None
+    _, guest, service = route.name.split("/")
+    return Outage(
+        subject=route.name,
+        cause=Cause.ROUTE_DOWN,
+        message=f"Service {service} can't be reached through the load balancer {guest}.",
+        detail=held.message,
+        remedy=held.remedy,
     )
 
 

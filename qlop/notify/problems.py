@@ -66,6 +66,8 @@ class Proof(Enum):
     """The cluster was read."""
     WORKING = "working"
     """The guest runs and is healthy, or should not run any more."""
+    ROUTE = "route"
+    """The route is converged, or was removed."""
     VERDICT = "verdict"
     BACKUP = "backup"
     DUMP = "dump"
@@ -127,6 +129,8 @@ class Evidence:
                 return True
             case Proof.WORKING:
                 return not isinstance(subject, SubjectStatus) or _is_working(subject)
+            case Proof.ROUTE:
+                return subject is None or subject.is_ready
             case Proof.VERDICT:
                 if subject is None:
                     return True
@@ -163,7 +167,7 @@ def _outages(status: Status) -> Iterator[Problem]:
             title=found.message,
             details=(found.detail, found.remedy),
             subject=found.subject,
-            proof=Proof.WORKING,
+            proof=Proof.ROUTE if found.cause is outage.Cause.ROUTE_DOWN else Proof.WORKING,
         )
 
 

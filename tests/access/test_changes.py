@@ -162,6 +162,11 @@ async def test_nothing_is_enforced_while_an_interface_has_no_firewall(tmp_path: 
 
         assert "off on network interfaces: net0 of guest 10000" in clinic.hold_text
         assert not clinic.results[-1].status.awaiting_approval
+        assert clinic.held is not None
+        assert clinic.held.remedy.startswith("Write `firewall: true`")
+
+        await clinic.declare(manifests("[wards]"))
+        assert clinic.held.remedy.endswith("waits for: `qlop explain 10000`.")
 
 
 async def test_probes_notice_that_the_firewall_was_switched_off(tmp_path: Path) -> None:

@@ -1,9 +1,30 @@
 """Mistakes in load balancers are found with their line, and replicas change no file."""
 
+import re
+import shutil
+from pathlib import Path
+
 import pytest
 
+from qlop.manifest.traffic.dns_providers import PROVIDERS
 from qlop.model.ids import ServiceName
 from tests.balancer.manifests import ADDRESS, HOST, Edit, desired, loaded, second_service
+
+
+def with_provider(name: str) -> Edit:
+    dns = f"{{provider: {name}, credentials: {{localSecret: dns}}}}"
+    return (
+        "  guest:",
+        f"  acme: {{email: it@web.example, acceptTerms: true, dns: {dns}}}\n  guest:",
+    )
+
+
+@pytest.mark.real
+def test_providers_are_those_in_the_real_program() -> None:
+    program = Path(shutil.which("lego") or "lego").read_bytes()
+    linked = re.findall(rb"providers/dns/(\w+)\.NewDNSProvider", program)
+
+    assert {name.decode() for name in linked} == PROVIDERS
 
 
 @pytest.mark.parametrize(
@@ -18,6 +39,8 @@ from tests.balancer.manifests import ADDRESS, HOST, Edit, desired, loaded, secon
         ((HOST, "tls: {localSecret: a}"), "tls requires host"),
         ((HOST, f"{HOST}, tls: {{acme: true}}"), "has no acme"),
         ((HOST, f"{HOST}, tls: {{secret: a}}"), "secrets/a.age is missing"),
+        (with_provider("cloudflare"), "does not have the DNS provider cloudflare"),
+        (with_provider("hetzer"), "write hetzner"),
         ((HOST, "listen: 8404"), "itself uses port 8404"),
         ((HOST, 'host: "a\\n  bind :1"'), "host name"),
         ((HOST, 'host: "a\\n"'), "host name"),

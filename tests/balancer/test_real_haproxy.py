@@ -84,6 +84,23 @@ def test_only_reads_and_unsent_requests_are_repeated(
     assert "replica-3" not in metrics
 
 
+def test_server_is_up_only_if_its_port_and_the_port_of_its_check_answer(
+    balancer: RealBalancer, app: Application
+) -> None:
+    first, second = app.servers
+    elsewhere = desired(*SINGLE, ("http: {port: 8080", f"http: {{port: {second.port}"))
+    assert balancer.equip(elsewhere) == ""
+    balancer.set(first, replace(second, port=9))
+
+    def states() -> list[bool]:
+        return [balancer.read().slots[WEB, index].is_up for index in (1, 2)]
+
+    wait_until(lambda: states() == [True, False])
+    assert {*ask(LB, *READS)} == {"1"}
+    app.sick.add(2)
+    wait_until(lambda: states() == [False, False])
+
+
 def test_wrong_configuration_is_refused_and_a_correct_one_follows(
     balancer: RealBalancer, app: Application
 ) -> None:

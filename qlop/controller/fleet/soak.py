@@ -11,7 +11,9 @@ from qlop.model.status import Status
 from qlop.model.text import sentence
 
 PASSED_KEPT = 50
-_OF_GUESTS = frozenset({Cause.NOT_RUNNING, Cause.UNHEALTHY, Cause.NO_GUEST_ANSWERS})
+_OF_GUESTS = frozenset(
+    {Cause.NOT_RUNNING, Cause.UNHEALTHY, Cause.NO_GUEST_ANSWERS, Cause.ROUTE_DOWN}
+)
 """A commit may have caused these outages."""
 
 

@@ -9,9 +9,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from qlop.controller.prediction import predicted_effect
+from qlop.controller.prediction import new_guest_files, predicted_effect
 from qlop.executor.intent import intended_for
 from qlop.model.action.action import SetServers
+from qlop.model.desired.state import Desired
 from qlop.model.history.folds.fold import HistoryFold
 from qlop.model.history.records import Finished, JournalRecord, Outcome
 from qlop.model.ids import ActionId, CycleId
@@ -46,6 +47,7 @@ class Lookahead:
 class _Prediction:
     """The predicted cluster and history, and the actions that led to them."""
 
+    desired: Desired
     observed: Observed
     now: datetime
     folding: HistoryFold
@@ -60,6 +62,7 @@ class _Prediction:
             Finished(at=self.now, action=planned.id, attempt=attempt, outcome=Outcome.SUCCEEDED)
         )
         self.observed = predicted_effect.after(self.observed, planned, self.now)
+        self.observed = new_guest_files.after(self.observed, self.desired, planned)
         self.done[planned.id] = planned
 
     def pass_time(self, until: datetime) -> None:
@@ -77,7 +80,9 @@ def look_ahead(source: PlanInput, plan: Plan, records: Iterable[JournalRecord]) 
     folding = HistoryFold()
     for record in records:
         folding.add(record)
-    future = _Prediction(observed=source.observed, now=source.now, folding=folding)
+    future = _Prediction(
+        desired=source.desired, observed=source.observed, now=source.now, folding=folding
+    )
     current = plan
     for _ in range(ROUNDS_MAX):
         if not _advance(future, current, until=source.now + HORIZON):

@@ -8,6 +8,7 @@ from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.lower_service import Lowered
 from qlop.manifest.schema.traffic.balancer import BalancerSettings
 from qlop.manifest.schema.validate import Entry
+from qlop.manifest.traffic import dns_providers
 from qlop.manifest.traffic.published import HTTP_PORT, KIND, Published
 from qlop.manifest.traffic.waf_files import NGINX_PORT, RETURN_PORT
 from qlop.model.desired.contact_address import static_address
@@ -44,6 +45,10 @@ def check_balancer(
     if spec.acme is not None and spec.acme.dns is not None:
         path = ("acme", "dns", "credentials")
         yield from check_use(origins, path, spec.acme.dns.credentials, secrets)
+        if (provider := spec.acme.dns.provider) not in dns_providers.PROVIDERS:
+            message = f"Debian's lego does not have the DNS provider {provider}"
+            hint = dns_providers.hint_for(provider)
+            yield origins.error(("acme", "dns", "provider"), "unknown-provider", message, hint)
     addresses = [static_address(guest) for guest in lowered.guests]
     if not all(addresses):
         yield origins.error(("guest",), "missing", "the guests need fixed addresses", _FIXED)

@@ -218,14 +218,17 @@ def _backend(one: Published) -> Iterator[str]:
     yield from ("option srvtcpka", "srvtcpka-idle 5s", "srvtcpka-intvl 5s", "option allbackups")
     if check is not None:
         host = check.host or route.host or route.service
+        is_elsewhere = route.check_port != route.port
         yield "option httpchk"
+        yield from [f"http-check connect port {route.check_port}"] if is_elsewhere else ()
         yield f"http-check send meth GET uri '{check.path}' ver HTTP/1.1 hdr Host '{host}'"
         yield f"http-check expect status {check.lowest}-{check.highest}"
+        # A server is up only if the port that gets the requests is open too.
+        yield from ["http-check connect"] if is_elsewhere else ()
     yield "default-server init-addr last,0.0.0.0 tcp-ut 20s inter 2s fastinter 500ms"
     yield from one.spec.haproxy or ()
     slots = f"{(len(one.lowered.guests) // SLOTS + 1) * SLOTS} {SLOT_HOST}:{route.port} disabled"
-    port = f" port {route.check_port}" if route.check_port != route.port else ""
-    yield f"server-template {REPLICA} {slots} check{port}"
+    yield f"server-template {REPLICA} {slots} check"
     yield f"server-template {RESERVE} {slots} backup"
 
 

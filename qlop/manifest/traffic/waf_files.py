@@ -14,7 +14,6 @@ from qlop.model.desired.traffic import waf
 from qlop.model.guest.guest_file import NEW_FILE, DesiredFile
 
 NGINX_PORT, RETURN_PORT = 8410, 8411
-DEFAULT_BODY_BYTES = 32 * 1024**2
 
 _PACKAGES = ("libnginx-mod-http-modsecurity", "modsecurity-crs", "nginx", "python3")
 _FIELDS_MAX = 1000
@@ -154,7 +153,7 @@ def _server(name: str, part: WafPart) -> str:
 # service {name} {address}:{NGINX_PORT} {part.mode} {version}
 server {{
   listen {address}:{NGINX_PORT} default_server;
-  client_max_body_size {part.max_body or DEFAULT_BODY_BYTES};
+  client_max_body_size {part.max_body or waf.DEFAULT_BODY_BYTES};
   modsecurity on;
   {rules}
   # The module never frees a chunked body that is too large. So nginx first reads such a body
@@ -173,7 +172,7 @@ server {{
 
 def _rules(part: WafPart) -> Iterator[str]:
     yield f"SecRuleEngine {'On' if part.mode == 'block' else 'DetectionOnly'}"
-    yield f"SecRequestBodyLimit {part.max_body or DEFAULT_BODY_BYTES}"
+    yield f"SecRequestBodyLimit {part.max_body or waf.DEFAULT_BODY_BYTES}"
     yield f'SecAction "id:20,phase:1,pass,nolog,setvar:tx.paranoia_level={part.paranoia}"'
     for number, exception in enumerate(part.exceptions or (), start=100):
         yield _exception(number, exception)

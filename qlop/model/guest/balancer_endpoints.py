@@ -23,9 +23,14 @@ class Endpoint:
     host: str = ""
 
     @property
+    def url(self) -> str:
+        """Return the address for clients."""
+        return f"{self.protocol}://{self.host or '*'}:{self.port}"
+
+    @property
     def text(self) -> str:
         """Return the endpoint for people: ``simrs at https://simrs.example:443``."""
-        return f"{self.service} at {self.protocol}://{self.host or '*'}:{self.port}"
+        return f"{self.service} at {self.url}"
 
 
 def parse_config(text: str) -> Iterator[Endpoint]:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from hashlib import sha256
 
 from qlop.model import secret
-from qlop.model.guest import balancer_endpoints, vpn_peer, vpn_routing
+from qlop.model.guest import balancer_endpoints, balancer_settings, vpn_peer, vpn_routing
 from qlop.model.guest.vpn_peer import PeerList
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.secret import SecretRef
@@ -78,6 +78,8 @@ class ObservedFile:
     """``listen`` and ``port`` of a published service, if this is the list of its clients."""
     endpoints: tuple[balancer_endpoints.Endpoint, ...] = ()
     """Where clients connect, if this is the configuration of a load balancer."""
+    settings: tuple[balancer_settings.Setting, ...] = ()
+    """The other values on which these clients depend, if this is a file of a load balancer."""
 
 
 def file_subject(guest: GuestName, path: str) -> Subject:
@@ -127,6 +129,7 @@ def observed_file(data: bytes) -> ObservedFile:
         routing=_routing_in(data) if path == vpn_routing.RULES_PATH else None,
         ports=(int(ports[1]), int(ports[2])) if ports else None,
         endpoints=tuple(balancer_endpoints.parse_config(config)),
+        settings=balancer_settings.parse_file(path, data),
     )
 
 

@@ -15,6 +15,7 @@ _PEER = re.compile(
     r"^peer ([a-z0-9-]{1,63}) ([!-~]{44}) ([0-9.]{7,15}) (-|[0-9]{1,11})$", re.MULTILINE
 )
 _GATEWAY = re.compile(r"^(?:public-key|port) ([!-~]+)$", re.MULTILINE)
+_ADDRESS = re.compile(r"^address ([0-9./]{1,18})$", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -37,6 +38,8 @@ class PeerList:
 
     gateway: tuple[str, ...]
     peers: tuple[Peer, ...]
+    address: str = ""
+    """The address of the gateway in the tunnel. No server in its network can be reached."""
 
 
 def line_of(peer: Peer) -> str:
@@ -56,7 +59,8 @@ def parse_list(text: str) -> PeerList:
         )
         for name, key, address, end in _PEER.findall(text)
     )
-    return PeerList(gateway=tuple(_GATEWAY.findall(text)), peers=peers)
+    address = "".join(_ADDRESS.findall(text)[:1])
+    return PeerList(gateway=tuple(_GATEWAY.findall(text)), peers=peers, address=address)
 
 
 def cut_off(old: PeerList, new: PeerList, now: datetime) -> list[str]:
@@ -71,6 +75,8 @@ def cut_off(old: PeerList, new: PeerList, now: datetime) -> list[str]:
 
 
 def needs_approval(old: PeerList, new: PeerList, now: datetime) -> bool:
-    """Return whether the new list cuts off too many peers at once."""
-    number = len(cut_off(old, new, now))
-    return number > CUT_OFF_MAX or 1 < number == sum(peer.has_access(now) for peer in old.peers)
+    """Return whether the new list cuts off many peers, or changes the gateway under a peer."""
+    number, active = len(cut_off(old, new, now)), sum(peer.has_access(now) for peer in old.peers)
+    if (old.gateway, old.address) != (new.gateway, new.address):
+        return active > 0
+    return number > CUT_OFF_MAX or 1 < number == active

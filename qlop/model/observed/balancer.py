@@ -29,6 +29,8 @@ class Slot:
     requests: int = 0
     age_s: int = 0
     """The time since the state last changed."""
+    is_new: bool = False
+    """The state is too new to be the result of checks: after a reload or a join, a server is up."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 from hashlib import sha256
 
-from qlop.model.desired.state import DesiredService
+from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.desired.traffic.access import INTERNET, Access
 from qlop.model.history.access_proof import AccessProbed
 from qlop.model.local_time import utc_text
@@ -33,21 +33,27 @@ CLUSTER_OFF = (
 
 
 def switched_off(
-    found: ServiceFirewall, guests: Sequence[ObservedGuest]
+    found: ServiceFirewall, guests: Sequence[ObservedGuest], wants: Sequence[DesiredGuest] = ()
 ) -> Iterator[tuple[str, str]]:
     """Yield the levels that a person has to switch on, each with the steps."""
     if not found.is_cluster_on:
         yield CLUSTER_OFF
-    nics = [
-        f"{slot} of guest {guest.vmid}"
+    off = [
+        (slot, guest)
         for guest in guests
         for slot, nic in sorted({**config_of(guest).nics, **config_of(guest).running_nics}.items())
         if nic.properties.get("firewall") != "1"
     ]
-    if nics:
+    nics = [f"{slot} of guest {guest.vmid}" for slot, guest in off]
+    declared = {
+        nic.slot for want in wants for nic in want.nics if nic.properties.get("firewall") == "1"
+    }
+    if off:
         yield (
             f"The firewall is off on network interfaces: {', '.join(nics[:5])}{', …' * (len(nics) > 5)}.",
-            "Write `firewall: true` for each interface in `networks` of the service.",
+            f"The manifest has `firewall: true`. See what this change waits for: `qlop explain {off[0][1].vmid}`."
+            if all(slot in declared for slot, _ in off)
+            else "Write `firewall: true` for each interface in `networks` of the service.",
         )
 
 
@@ -61,7 +67,8 @@ def status_of(
     """Return the status of a service. ``approved`` is what PVE should have now."""
     assert service.access is not None, "only declared access has a status"
     group, now = group_name(service.name), builder.source.now
-    off = [*switched_off(found, guests)]
+    wants = [builder.source.desired.guests[name] for name in service.guests]
+    off = [*switched_off(found, guests, wants)]
     loose = [
         str(vmid)
         for vmid, one in found.guests.items()

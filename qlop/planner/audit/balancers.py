@@ -6,8 +6,11 @@ from qlop.model.action.action import SetServers
 from qlop.model.action.traits import takes_down
 from qlop.model.active_orders import in_force
 from qlop.model.desired.contact_address import static_address
+from qlop.model.desired.traffic.balancer import CONFIG_FILE
 from qlop.model.finding import Finding
+from qlop.model.guest.balancer_settings import Key
 from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_file import FileLocation
 from qlop.model.guest.health import Condition
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Known
@@ -39,10 +42,27 @@ def _check_servers(
         for route in routes
         for want in (desired.guests[name] for name in desired.services[route.service].guests)
     }
-    allowed = {(one, static_address(want), port) for one, (want, port) in declared.items()}
-    allowed |= {(one.replica, one.address, one.port) for one in found.value.servers}
-    if any((one.replica, one.address, one.port) not in allowed for one in action.servers):
+    location = FileLocation(vmid=action.vmid, node=action.node, path=CONFIG_FILE)
+    config = source.observed.guest_files.get(location)
+    settings = config.value.settings if isinstance(config, Known) else ()
+    written = {(one.service, int(one.value)) for one in settings if one.key is Key.PORT}
+    addresses = {(one, static_address(want)) for one, (want, _) in declared.items()}
+    addresses |= {(one.replica, one.address) for one in found.value.servers}
+    ports = {(route.service, route.port) for route in routes} | written
+    ports |= {(one.service, one.port) for one in found.value.servers}
+    if any(
+        (one.replica, one.address) not in addresses or (one.service, one.port) not in ports
+        for one in action.servers
+    ):
         yield refused(planned, "unwanted", "adds a server that no manifest declares")
+    working = {one: slot.server for one, slot in found.value.slots.items() if slot.is_up}
+    if any(
+        (old := working.get(one.replica))
+        and old.port != one.port
+        and (one.service, one.port) not in written
+        for one in action.servers
+    ):
+        yield refused(planned, "consent", "moves a working server to a port without an approval")
     lost = {one.replica for one in found.value.servers} - {one.replica for one in action.servers}
     if any(declared[one][0].power is Power.RUNNING for one in lost & declared.keys()):
         yield refused(planned, "wanted", "removes a server that should run")

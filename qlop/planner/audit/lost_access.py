@@ -14,6 +14,7 @@ from qlop.model.observed.firewall import GuestFirewall, ServiceFirewall, Version
 from qlop.model.observed.reading import Known
 from qlop.model.plan.access import AccessChange, GroupContent, includes
 from qlop.model.plan.plan import PlanInput
+from qlop.planner.audit import lost_settings
 
 
 def rules_cut_off(change: AccessChange) -> bool:
@@ -61,6 +62,8 @@ def write_cuts_off(source: PlanInput, service: ServiceName, action: WriteFile) -
     if not isinstance(found := source.observed.guest_files.get(location), Known):
         return False
     old = found.value
+    if balancer and lost_settings.are_stricter(source, service, action, old):
+        return True
     if balancer and path == CONFIG_FILE:
         return bool(balancer_endpoints.ended(old.endpoints, content))
     if old.peers is not None:

@@ -32,7 +32,7 @@ from qlop.planner.access_rules import balancer_lists
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal, precondition_of, replica_of
 from qlop.planner.config import allowed_changes
-from qlop.planner.facets import balancer_certificates, vpn_peers
+from qlop.planner.facets import balancer_certificates, balancer_routes, vpn_peers
 from qlop.planner.ownership.marks import config_of
 
 
@@ -218,6 +218,7 @@ def _allowed(
                 Change(field="sha256", old=write.digest[:12], new=digest[:12], impact=Impact.HOT),
             ),
         )
+        step = balancer_routes.with_routes(builder.source, write, step)
         step, needs_approval = vpn_peers.with_peers(builder.source, write, step)
         if risk := _risk(builder, want, write):
             step, needs_approval = replace(step, reason=risk), True

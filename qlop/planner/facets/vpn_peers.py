@@ -42,6 +42,9 @@ def with_peers(
             ", ".join(names) if len(names) <= vpn_peer.CUT_OFF_MAX else counted(len(names), "peer")
         )
         reason = f"the manifest ends the VPN access of {who}"
+    if old.address != new.address:
+        subnet = f"subnet changes the gateway from {old.address} to {new.address}"
+        reason = f"{reason}; {subnet}" if names else f"{subnet}, which can hide servers from peers"
     step = replace(step, reason=reason, changes=changes or step.changes)
     return step, vpn_peer.needs_approval(old, new, source.cluster_now)
 

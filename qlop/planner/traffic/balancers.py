@@ -3,26 +3,21 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from qlop.model.action.action import SetServers, Verb, WriteFile, verb_of
-from qlop.model.desired.traffic.balancer import CONFIG_FILE
-from qlop.model.guest import balancer_endpoints
+from qlop.model.action.action import SetServers, Verb, verb_of
 from qlop.model.guest.balancer_server import Server
 from qlop.model.guest.guest import Power
-from qlop.model.guest.guest_file import FileLocation
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_FILE
 from qlop.model.observed.balancer import BalancerQuestion, digest_of
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Act, Held, Hold, held_in
-from qlop.model.text import sentence
-from qlop.planner.builder.approvals import approval_hold
+from qlop.model.plan.verdict import Act, Held, held_in
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import in_sequence, precondition_of, replica_of
 from qlop.planner.ownership.marks import config_of
 from qlop.planner.preconditions import availability, suspend
-from qlop.planner.traffic import balancer_verdicts, drain_wait, servers
+from qlop.planner.traffic import balancer_verdicts, cut_off, drain_wait, servers
 from qlop.planner.traffic.balancer_guest import BalancerGuest, balancer_guests, name_of
 from qlop.planner.traffic.servers import Leaving
 
@@ -33,16 +28,22 @@ def plan_servers(builder: PlanBuilder) -> None:
     if not balancers:
         return
     leaving = servers.leaving_guests(builder, {name for one in balancers for name in one.routes})
+    for replica, first in [*leaving.items()]:
+        holds = (drain_wait.port_hold(builder, balancer, first) for balancer in balancers)
+        if held := next(filter(None, holds), None):
+            builder.hold_from(first.action.subject, first.id, held)
+            leaving = {other: one for other, one in leaving.items() if other != replica}
     pending: list[tuple[BalancerGuest, Act | Held | None]] = []
     for balancer in balancers:
         question = BalancerQuestion(
             vmid=balancer.guest.vmid,
             node=balancer.guest.node,
             certificates=tuple(filter(None, (r.certificate for r in balancer.routes.values()))),
-            is_urgent=any(service in balancer.routes for service, _ in leaving),
+            is_urgent=any(service in balancer.routes for service, _ in leaving)
+            or any(map(balancer.is_unproved, balancer.routes)),
         )
         builder.ask(Questions(load_balancers=frozenset({question})))
-        _hold_unpublishing(builder, balancer)
+        cut_off.hold_writes(builder, balancer)
         change = _plan_change(builder, balancer, leaving)
         balancer_verdicts.set_verdicts(builder, balancer, change)
         pending.append((balancer, change))
@@ -52,50 +53,12 @@ def plan_servers(builder: PlanBuilder) -> None:
             builder.hold_from(first.action.subject, first.id, held)
 
 
-def _hold_unpublishing(builder: PlanBuilder, balancer: BalancerGuest) -> None:
-    """Ask before a working service leaves the configuration, or a service loses an endpoint."""
-    name, guest = balancer.want.name, balancer.guest
-    writes = {
-        one.action.file.path: (one, one.action.file.content)
-        for one in builder.actions.get(name, ())
-        if isinstance(one.action, WriteFile)
-    }
-    if CONFIG_FILE not in writes:
-        return
-    planned, config = writes[CONFIG_FILE]
-    location = FileLocation(vmid=guest.vmid, node=guest.node, path=CONFIG_FILE)
-    old = builder.source.observed.guest_files[location]
-    ended = balancer_endpoints.ended(old.value.endpoints, config) if isinstance(old, Known) else []
-    working = {service for (service, _), slot in balancer.slots.items() if slot.is_up}
-    lost = ", ".join([*sorted(working - balancer.routes.keys()), *(one.text for one in ended)])
-    held = _unreadable(balancer)
-    if lost and held is None:
-        held = approval_hold(
-            builder, planned, f"to stop publishing {lost}, which cuts off its users"
-        )
-    if held is not None:
-        # A certificate for the new host would already cut off the users of the old one.
-        paths = {CONFIG_FILE, *(balancer.routes[one.service].certificate for one in ended)}
-        first, _ = next(writes[path] for path in writes if path in paths)
-        builder.hold_from(name, first.id, held)
-
-
-def _unreadable(balancer: BalancerGuest) -> Held | None:
-    if not isinstance(balancer.found, Unknown):
-        return None
-    return Held(
-        reason=Hold.OBSERVATION_INCOMPLETE,
-        message=sentence(f"The servers could not be read: {balancer.found.reason}"),
-        remedy=f"Run in {balancer.want.name}: `systemctl status qemu-guest-agent haproxy`.",
-    )
-
-
 def _plan_change(
     builder: PlanBuilder, balancer: BalancerGuest, leaving: Leaving
 ) -> Act | Held | None:
     """Plan the change of the servers, or return why it waits. None: nothing has to change."""
     if not isinstance(balancer.found, Known):
-        return _unreadable(balancer)
+        return balancer.unreadable
     name, wanted = balancer.want.name, servers.wanted_servers(builder, balancer, leaving)
     verdict, running = builder.verdicts[name], builder.in_flight.get(replica_of(balancer.want))
     is_done = wanted == balancer.found.value.servers and balancer.found.value.is_saved

@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from qlop.model.action.action import Verb, nodes_of
+from qlop.model.action.action import Verb, nodes_of, verb_of
 from qlop.model.guest.health import Condition
 from qlop.model.ids import ReplicaId
 from qlop.model.observed.reading import Unknown
@@ -11,7 +11,7 @@ from qlop.model.plan.verdict import Act, Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.preconditions.readiness import condition_of
-from qlop.planner.traffic.balancer_guest import BalancerGuest, name_of
+from qlop.planner.traffic.balancer_guest import BalancerGuest, has_check_on, name_of
 
 REPLAN_AFTER = timedelta(seconds=1)
 """How often the requests of a drained guest are counted."""
@@ -40,6 +40,25 @@ def hold(
         builder.replan_at(builder.source.now + REPLAN_AFTER)
         return _waiting(f"The guest still answers requests from {name} (publish.drainTimeout).")
     return None
+
+
+def port_hold(builder: PlanBuilder, balancer: BalancerGuest, first: PlannedAction) -> Held | None:
+    """Hold a change that may move the application to a port that HAProxy must not use yet."""
+    route = balancer.routes.get(first.service)
+    if route is None or balancer.written_port(route.service) in {None, route.port}:
+        return None
+    if (
+        verb_of(first.action) in {Verb.MIGRATE, Verb.RESTART}
+        or has_check_on(builder, route.service, route.port)
+        or _has(builder, (first.service, first.index), Condition.UNHEALTHY)
+        or _is_emergency(builder, first)
+    ):
+        return None
+    return Held(
+        reason=Hold.DEPENDENCY,
+        message=f"The guest is changed after {balancer.want.name} has the new publish.port.",
+        remedy=f"See `qlop explain {balancer.want.name}`.",
+    )
 
 
 def _waiting(message: str) -> Held:

@@ -21,7 +21,7 @@ from qlop.model.plan.plan import PlannedAction
 from qlop.model.plan.verdict import Converged
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.preconditions.readiness import readiness_of
-from qlop.planner.traffic.balancer_guest import BalancerGuest
+from qlop.planner.traffic.balancer_guest import BalancerGuest, passes_check_on
 
 Leaving = Mapping[ReplicaId, PlannedAction]
 """The guests to drain, each with the first action that needs this."""
@@ -90,12 +90,23 @@ def _server(builder: PlanBuilder, balancer: BalancerGuest, replica: ReplicaId) -
         return None
     if readiness_of(builder, want)[0] is not Condition.HEALTHY or _is_changing_servers(builder):
         return have
-    address, port = static_address(want), balancer.routes[want.service].port
+    address, port = static_address(want), _port(builder, balancer, replica)
     if have is not None and (have.is_drained or balancer.slots[replica].is_up):
         # A working server stays, until the guest is known to have its new address and port.
         address = address if _is_checked_at_address(builder, want) else have.address
         port = port if isinstance(builder.verdicts[want.name].verdict, Converged) else have.port
     return Server(service=want.service, index=want.index, address=address, port=port)
+
+
+def _port(builder: PlanBuilder, balancer: BalancerGuest, replica: ReplicaId) -> int:
+    """Return the port for a server. A new port must be approved, or proved by a health check."""
+    slot, wanted = balancer.slots[replica], balancer.routes[replica[0]].port
+    written = balancer.written_port(replica[0])
+    if written == wanted or (not slot.is_up and passes_check_on(builder, replica, wanted)):
+        return wanted
+    if slot.server is not None and (slot.is_up or written is None):
+        return slot.server.port
+    return written or wanted
 
 
 def _is_checked_at_address(builder: PlanBuilder, want: DesiredGuest) -> bool:

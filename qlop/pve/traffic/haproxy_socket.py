@@ -17,6 +17,8 @@ from qlop.ports import CommandResult
 _SEND = f"socat -t 3 - UNIX-CONNECT:{SOCKET}"
 _SERVERS = "show stat -1 4 -1"
 _NOT_RUNNING = 3
+_CHECKS_S = 6
+"""The time in which the checks of HAProxy find a closed port, also one that is set after a reload."""
 _READ = f'sha256sum {STATE_FILE}; echo "$1" | {_SEND} || exit {_NOT_RUNNING}'
 _NEW = f"{STATE_FILE}.new"
 _WRITE = (
@@ -103,4 +105,5 @@ def _slot(rows: Mapping[str, Mapping[str, str]], service: ServiceName, index: in
         is_up=replica["status"].startswith("UP"),
         requests=int(replica["scur"]),
         age_s=int(replica["lastchg"]),
+        is_new=int(replica["lastchg"]) < _CHECKS_S,
     )

@@ -79,7 +79,8 @@ def _outage(group: tuple[Outage, Sequence[str]]) -> Fields:
     outage, guests = group
     return {
         "subject": outage.subject,
-        "is_guest": outage.subject != CLUSTER and outage.cause is not Cause.NODE_OFFLINE,
+        "is_guest": outage.subject != CLUSTER
+        and outage.cause not in {Cause.NODE_OFFLINE, Cause.ROUTE_DOWN},
         "cause": outage.cause,
         "node": outage.node,
         "detail": outage.detail,

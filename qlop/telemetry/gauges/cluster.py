@@ -35,6 +35,13 @@ def _nodes_down(status: Status) -> Series:
             yield (node.name,), str(Subject(SubjectKind.NODE, node.name)) in down
 
 
+def _routes_down(status: Status) -> Series:
+    if (down := subjects_down(status)) is not None:
+        for found in status.objects:
+            if found.name.startswith(f"{SubjectKind.ROUTE.value}/"):
+                yield tuple(found.name.split("/")[1:]), found.name in down
+
+
 def _of_nodes(name: str, text: str, value: Callable[[NodeStatus], float | None]) -> StatusGauge:
     return StatusGauge(
         f"node_{name}",
@@ -84,6 +91,12 @@ GAUGES = (
         "1 while the node is offline without a plan; no series while this is unknown.",
         ("node",),
         _nodes_down,
+    ),
+    StatusGauge(
+        "route_down",
+        "1 while no request works through a load balancer, and no down guest explains this.",
+        ("guest", "service"),
+        _routes_down,
     ),
     _of_nodes("guests", "Guests on the node.", lambda node: node.guests),
     _of_nodes("memory_bytes", "Memory of the node.", lambda node: node.memory_bytes),

@@ -111,6 +111,8 @@ class HaproxyServer:
     is_enabled: bool = False
     status: str = ""
     since: float = 0.0
+    steps: tuple[tuple[int, bool], ...] = ()
+    """The connections of its check: the port (0 for its own), and whether a request is sent."""
 
 
 @dataclass(slots=True, kw_only=True)

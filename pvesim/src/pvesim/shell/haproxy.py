@@ -1,6 +1,6 @@
 """Simulate the administration of HAProxy: the check of its keywords, and servers on its socket.
 
-No requests pass through it. A server is up if its guest answers on the port.
+No requests pass through it. A server is up if its guest passes the check of the configuration.
 """
 
 import re
@@ -70,16 +70,19 @@ def _process(session: Session) -> Haproxy | None:
 def _servers(session: Session, config: str) -> dict[str, HaproxyServer]:
     servers: dict[str, HaproxyServer] = {}
     backend = state = ""
+    check: list[list[str]] = []
     for line in config.splitlines():
         match line.split():
             case ["backend", name]:
-                backend = name
+                backend, check = name, []
+            case ["http-check", *words]:
+                check.append(words)
             case ["server-state-file", path]:
                 state = _text(session, path)
-            case ["server-template", prefix, count, *_]:
-                servers |= {
-                    f"{backend}/{prefix}{i + 1}": HaproxyServer() for i in range(int(count))
-                }
+            case ["server-template", prefix, count, *options]:
+                steps = _steps(check, _port_in(options)) if "check" in options else ()
+                for index in range(1, int(count) + 1):
+                    servers[f"{backend}/{prefix}{index}"] = HaproxyServer(steps=steps)
             case _:
                 pass
     for row in map(str.split, state.splitlines()[1:]):
@@ -88,12 +91,37 @@ def _servers(session: Session, config: str) -> dict[str, HaproxyServer]:
     return servers
 
 
+def _steps(check: list[list[str]], check_port: int) -> tuple[tuple[int, bool], ...]:
+    """Return the connections of a check. A port in a rule wins over that of the server line."""
+    steps = [] if check and check[0][:1] == ["connect"] else [(check_port, False)]
+    for words in check:
+        if words[:1] == ["connect"]:
+            steps.append((_port_in(words) or check_port, False))
+        elif words[:1] == ["send"]:
+            steps[-1] = steps[-1][0], True
+    return tuple(steps)
+
+
+def _port_in(words: list[str]) -> int:
+    found = re.search(r"\bport ([0-9]{1,5})\b", " ".join(words))
+    return int(found[1]) if found else 0
+
+
+def _passes(session: Session, server: HaproxyServer) -> bool:
+    guest = applications.reached_from(session.world, session.guest, server.address)
+    for port, has_request in server.steps:
+        answer = applications.serves(session.world, guest, port or server.port) if guest else None
+        if answer is None or not answer.connects:
+            return False
+        if has_request and answer != applications.Served(status=200):
+            return False
+    return True
+
+
 def _row(session: Session, name: str, server: HaproxyServer) -> str:
     world, status = session.world, "MAINT"
     if server.is_enabled:
-        guest = applications.reached_from(world, session.guest, server.address)
-        answer = applications.serves(world, guest, server.port) if guest is not None else None
-        status = "UP" if answer == applications.Served(status=200) else "DOWN"
+        status = ("UP" if _passes(session, server) else "DOWN") if server.steps else "no check"
     if status != server.status:
         server.status, server.since = status, world.now
     age = int(world.now - server.since)

@@ -1,11 +1,14 @@
 """``qlop access``: who may reach a service, and who would be cut off."""
 
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from qlop.cli.support import options, terminal, typed_name
 from qlop.cli.support.terminal import CommandError
+
+if TYPE_CHECKING:
+    from qlop.model.plan.verdict import Held
 
 
 def access(
@@ -38,10 +41,7 @@ def access(
     if status is None:
         for one in result.status.objects:
             if one.name == access_of(ServiceName(name)).object_id:
-                held = held_in(one.verdict)
-                raise CommandError(
-                    held.message if held else "The rules are being changed. See `qlop plan`."
-                )
+                raise _not_shown(name, held_in(one.verdict))
         known = ", ".join(
             one.name for one in result.source.desired.services.values() if one.access
         )
@@ -57,3 +57,15 @@ def access(
     else:
         terminal.show(access_lines(status, undeclared))
     return options.ERROR if undeclared.unread else 0
+
+
+def _not_shown(name: str, held: "Held | None") -> CommandError:
+    from qlop.model.plan.verdict import Hold
+
+    if held is not None and held.reason is not Hold.IN_FLIGHT:
+        return CommandError(held.message, held.remedy)
+    return CommandError(
+        f"The rules of {name} are being changed, so they can't be shown now."
+        f" {held.message if held else 'See `qlop plan`.'}",
+        "a change and its probes take about half a minute; then run this command again",
+    )

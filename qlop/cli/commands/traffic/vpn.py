@@ -90,7 +90,11 @@ def new_peer(
     if address is None:
         raise CommandError(f"{vpn.subnet} has no free address.", "remove an expired peer")
     public_key = public_key or _create_key(root, f"{chosen}.{name}")
-    terminal.show_note(f"Add these lines to the peers of Vpn {chosen}:")
+    terminal.show_note(
+        f"Add these lines to the peers of Vpn {chosen}:"
+        if vpn.peers
+        else f"In Vpn {chosen}, change `peers: []` to `peers:`, and add these lines below it:"
+    )
     terminal.show_text(
         f'    - name: {name}\n      address: {address}\n      publicKey: "{public_key}"\n'
     )

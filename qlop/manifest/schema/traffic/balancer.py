@@ -57,7 +57,7 @@ class AcmeDns(ManifestModel):
     """Validate host names with DNS records, so that the CA does not have to reach the balancer."""
 
     provider: Annotated[str, Matching(r"[a-z0-9-]{1,30}", "DNS provider of lego")] = Field(
-        description="A provider from `lego dnshelp`, such as `rfc2136`."
+        description="A provider that Debian's `lego` contains, such as `rfc2136`."
     )
     credentials: FileSecret = Field(description="Its settings, as lines of `NAME=value`.")
     resolver: field_types.Host | None = Field(

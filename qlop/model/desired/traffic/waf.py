@@ -3,6 +3,8 @@
 The messages of the rules are not used, because some of them quote the request.
 """
 
+DEFAULT_BODY_BYTES = 32 * 1024**2
+
 TOO_LARGE, UNREADABLE, BAD_UPLOAD, TOO_MANY_FIELDS = 1, 2, 3, 4
 """The rules that qlop adds. They refuse requests that the other rules can't check."""
 

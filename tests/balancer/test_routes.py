@@ -1,0 +1,152 @@
+"""A route is converged only while it works, and its servers get a new port only after consent."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from qlop.model.action.action import SetServers
+from qlop.model.desired.traffic.balancer import CONFIG_FILE
+from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_file import DesiredFile, FileLocation, with_mark
+from qlop.model.guest.health import TcpCheck
+from qlop.model.ids import ObjectId
+from qlop.model.observed.balancer import Slot
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.verdict import Hold, held_in
+from tests import builders as b
+from tests.balancer.manifests import HOST
+from tests.balancer.test_plans import (
+    BALANCER,
+    FIRST,
+    FREEZE,
+    LB,
+    ONE,
+    OTHER,
+    ROUTE,
+    SECOND,
+    TWO,
+    UP,
+    WEB,
+    config_with,
+    haproxy,
+    site,
+    with_certificate,
+)
+from tests.planner import planning
+from tests.planner.facets.test_guest_files import read
+
+DOWN = haproxy(Slot(server=ONE, age_s=10), Slot(server=TWO, age_s=10))
+EMPTY = haproxy(Slot(), Slot())
+
+
+def steady(source: PlanInput) -> PlanInput:
+    """Return the site whose guests have had their health for a minute."""
+    since = b.NOW - timedelta(minutes=1)
+    health = {vmid: replace(one, since=since) for vmid, one in source.observed.health.items()}
+    return replace(source, observed=replace(source.observed, health=health))
+
+
+def stopped(source: PlanInput, wanted: Power) -> PlanInput:
+    """Return the site with stopped web servers, which qlop may not start."""
+    guests = {
+        vmid: one if vmid == BALANCER else replace(one, power=Power.STOPPED)
+        for vmid, one in source.observed.guests.items()
+    }
+    wants = {
+        name: replace(one, power=wanted) if one.service == WEB else one
+        for name, one in source.desired.guests.items()
+    }
+    desired, observed = (
+        replace(source.desired, guests=wants),
+        replace(source.observed, guests=guests),
+    )
+    return b.plan_input(desired, observed, orders=FREEZE)
+
+
+def without_guests(source: PlanInput) -> PlanInput:
+    guests = {BALANCER: source.observed.guests[BALANCER]}
+    return replace(source, observed=replace(source.observed, guests=guests))
+
+
+ROUTES: dict[str, tuple[PlanInput, tuple[Hold, bool] | None]] = {
+    "one-server-is-enough": (site(haproxy(Slot(server=ONE)), sick=FIRST), None),
+    "not-checked-yet": (
+        site(haproxy(replace(UP, is_new=True), replace(OTHER, is_new=True))),
+        (Hold.ROLLOUT, False),
+    ),
+    "healthy-guests-fail": (steady(site(DOWN)), (Hold.LOAD_BALANCER, True)),
+    "guests-have-just-recovered": (site(DOWN), (Hold.ROLLOUT, False)),
+    "guests-are-not-there": (without_guests(site(EMPTY)), (Hold.LOAD_BALANCER, True)),
+    "guests-are-down": (stopped(site(DOWN), Power.RUNNING), (Hold.LOAD_BALANCER, False)),
+    "stopped-on-purpose": (stopped(site(EMPTY), Power.STOPPED), (Hold.LOAD_BALANCER, False)),
+    "freeze-keeps-all-out": (steady(site(EMPTY, FREEZE)), (Hold.FROZEN, True)),
+    "freeze-keeps-one-out": (steady(site(haproxy(Slot()), FREEZE)), (Hold.FROZEN, False)),
+    "balancer-is-unhealthy": (site(haproxy(), sick=BALANCER), (Hold.UNHEALTHY, False)),
+    "certificate-expires": (with_certificate(80, 10), (Hold.LOAD_BALANCER, False)),
+    "certificate-has-expired": (with_certificate(90, -1), (Hold.LOAD_BALANCER, True)),
+}
+
+
+@pytest.mark.parametrize("name", ROUTES)
+def test_route_without_a_working_request_is_held(name: str) -> None:
+    source, expected = ROUTES[name]
+    held = held_in(planning.audited(source).object_verdicts[ObjectId("route/lb-1/web")].verdict)
+
+    assert (held and (held.reason, held.is_outage)) == expected
+
+
+def config(port: int) -> DesiredFile:
+    file = config_with(HOST)
+    return replace(file, content=file.content.replace(":8080 ", f":{port} "))
+
+
+def moving(first: Slot = UP, *, written: int = 80, checked: int = 80) -> PlanInput:
+    """Return a site whose manifest changes the port from 80 to 88."""
+    source = site(haproxy(first), routes=(replace(ROUTE, port=88),))
+    services = dict(source.desired.services)
+    services[LB] = replace(services[LB], files=(config(88),))
+    services[WEB] = replace(services[WEB], checks=(TcpCheck(port=checked),))
+    location = FileLocation(vmid=BALANCER, node=b.PVE1, path=CONFIG_FILE)
+    files = {location: read(with_mark(config(written)))}
+    return b.plan_input(
+        replace(source.desired, services=services), replace(source.observed, guest_files=files)
+    )
+
+
+@pytest.mark.parametrize(
+    ("source", "ports", "approvals"),
+    [
+        pytest.param(moving(), [], 1, id="asks"),
+        pytest.param(moving(checked=88), [], 1, id="old-port-is-in-use"),
+        pytest.param(moving(Slot(server=ONE)), [], 1, id="down-server-stays"),
+        pytest.param(moving(Slot()), [80, 80], 1, id="joins-at-the-old-port"),
+        pytest.param(moving(Slot(server=ONE), checked=88), [88, 80], 0, id="proved"),
+        pytest.param(moving(written=88), [88, 88], 0, id="approved"),
+    ],
+)
+def test_servers_follow_only_an_approved_or_proved_port(
+    source: PlanInput, ports: list[int], approvals: int
+) -> None:
+    plan = planning.audited(source)
+    changes = [one for one in planning.actions(plan) if isinstance(one, SetServers)]
+
+    assert [server.port for one in changes for server in one.servers] == ports
+    assert len(plan.awaiting_approval) == approvals
+
+
+def test_audit_refuses_servers_at_a_port_that_is_not_approved() -> None:
+    assert planning.refusals(moving(), planning.audited(moving(written=88))) == ["consent"]
+
+
+def test_new_files_of_the_application_wait_for_the_approval_of_its_port() -> None:
+    source, file = moving(), DesiredFile(path="/etc/app.conf", content="port 88\n")
+    services = {**source.desired.services}
+    services[WEB] = replace(services[WEB], files=(file,))
+    old = read(with_mark(replace(file, content="port 80\n")))
+    files = {FileLocation(vmid=one, node=b.PVE1, path=file.path): old for one in (FIRST, SECOND)}
+    observed = replace(source.observed, guest_files={**source.observed.guest_files, **files})
+    plan = planning.audited(b.plan_input(replace(source.desired, services=services), observed))
+
+    assert plan.actions == ()
+    assert "after lb-1 has the new publish.port" in planning.held(plan, "web-1").message
