@@ -72,6 +72,8 @@ class NodeSpec:
     isolated: Sequence[str] = ()
     """The bridges without a connection to other machines."""
     ip: str = ""
+    mtus: Mapping[str, int] = field(default_factory=dict)
+    """The MTUs of the bridges that do not have 1500."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -46,7 +46,9 @@ def cloud_init_drive(reader: OptionReader, config: GuestConfig) -> dict[str, Yam
     reader.unsupported.extend(other.slot for other in others)
     rest = drive.properties.keys() - {"media", "format"}  # PVE writes the content at each start.
     reader.note(drive.slot, drive.properties, rest)
-    return _storage(drive) | ({} if drive.slot == CLOUD_INIT_SLOT else {"slot": drive.slot})
+    is_modern = config.options.get("bios") == "ovmf" or "q35" in str(config.options.get("machine"))
+    is_default = drive.slot == CLOUD_INIT_SLOT and not is_modern
+    return _storage(drive) | ({} if is_default else {"slot": drive.slot})
 
 
 def export_container_volumes(reader: OptionReader, config: GuestConfig) -> None:

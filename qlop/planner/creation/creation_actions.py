@@ -45,6 +45,8 @@ from qlop.planner.config import (
     config_actions,
     config_diff,
     disk_growth,
+    drives,
+    new_guest,
     node_check,
     password,
     root_only,
@@ -95,6 +97,7 @@ def refusal(request: CreationRequest, node: NodeName) -> choose_node.Refusal:
         found = find_template.find(guest, guest.source, node, request.observed, request.templates)
         if isinstance(found, str):
             return Hold.NO_TEMPLATE, found
+        guest = clone_check.as_cloned(guest, found)
     if isinstance(guest.source, BackupSource):
         content = _restored(request, guest.source).content
         if content.node not in {None, node}:
@@ -327,7 +330,7 @@ def _with_following(
 
 
 def _create_params(request: CreationRequest) -> Mapping[str, str]:
-    guest = request.guest
+    guest = new_guest.completed(request.guest)
     params = {key: render(guest.kind, key, value) for key, value in guest.options.items()}
     params.update(guest.create_options)
     params["description"] = _description(request)
@@ -361,27 +364,15 @@ def _disk_param(disk: DesiredDisk, guest: DesiredGuest) -> str:
     properties = dict(disk.properties)
     if disk.format is not None:
         properties["format"] = disk.format
-    if isinstance(guest.source, ImageSource) and disk is _system_disk(guest):
+    if isinstance(guest.source, ImageSource) and disk is drives.image_disk(guest):
         properties["import-from"] = guest.source.volume
         return new_disk_text(str(disk.storage), 0, properties)
     return config_diff.new_disk_value(disk, properties)
 
 
-def _system_disk(guest: DesiredGuest) -> DesiredDisk | None:
-    """Return the disk into which an image is imported: the first data disk that PVE allocates."""
-    disks = (
-        disk
-        for disk in guest.disks
-        if disk.volume is None and not disk.slot.startswith(("efidisk", "tpmstate"))
-    )
-    return next(disks, None)
-
-
 def _grow_image(request: CreationRequest, node: NodeName) -> tuple[ProposedAction, ...]:
     guest = request.guest
-    if not isinstance(guest.source, ImageSource):
-        return ()
-    disk = _system_disk(guest)
+    disk = drives.image_disk(guest)
     if disk is None or disk.size_bytes is None:
         return ()
     action = disk_growth.resize(guest, request.vmid, node, disk.slot, disk.size_bytes)

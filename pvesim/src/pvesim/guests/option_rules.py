@@ -78,7 +78,7 @@ def bridge_mtu(world: World, node: str, bridge: str) -> int | None:
 
 def set_mtus(world: World, node: str) -> Mapping[str, int]:
     """Return the MTUs in the network configuration of a node."""
-    return next((getattr(one, "mtus", {}) for one in world.spec.nodes if one.name == node), {})
+    return next((one.mtus for one in world.spec.nodes if one.name == node), {})
 
 
 def check_container_mtu(world: World, node: str, option: str, value: str) -> None:
