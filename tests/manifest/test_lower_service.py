@@ -173,7 +173,7 @@ def test_every_setting_of_a_vm_is_converted() -> None:
     assert web.options == {
         "name": "web",
         "description": "The web of web, number 1 {of} 1",
-        "tags": "prod;qlop;web",
+        "tags": "prod;qlop;Web",
         "onboot": "1",
         "startup": {"order": "2", "up": "30", "down": "60"},
         "protection": "1",

@@ -50,7 +50,7 @@ def canonical(kind: GuestKind, key: str, value: str | float) -> OptionValue:
         case Form.NUMBER:
             return _number(text, rule)
         case Form.TAGS:
-            return ";".join(sorted(set(_words(text.lower()))))
+            return ";".join(sorted(set(_words(text)), key=lambda tag: (tag.lower(), tag)))
         case Form.LIST | Form.SET:
             words = _words(text)
             text = ",".join(sorted(set(words))) if rule.form is Form.SET else " ".join(words)
@@ -120,6 +120,9 @@ def is_met(kind: GuestKind, key: str, want: OptionValue, have: OptionValue | Non
         if rule is not None and rule.is_device:
             return False
         have = rule.default if rule is not None else ""
+    if rule is not None and rule.form is Form.TAGS:
+        # PVE writes tags in lower case and sorted, unless the datacenter has another tag-style.
+        return set(_words(str(want).lower())) == set(_words(str(have).lower()))
     if isinstance(want, str) or isinstance(have, str):
         return want == have or (not want and rule is not None and have == rule.default)
     return not _differing(rule, want, have)

@@ -185,8 +185,9 @@ def _with_mark(
     options["description"] = signed_description(option_text(have, "description"), mark)
     tags = want.options.get("tags", "")
     if isinstance(tags, str) and OWN_TAG in tags.split(";"):
-        old_tags = filter(None, option_text(have, "tags").split(";"))
-        options["tags"] = ";".join(sorted({OWN_TAG, *old_tags}))
+        old_tags = [*filter(None, option_text(have, "tags").split(";"))]
+        new_tags = [*dict.fromkeys([*old_tags, OWN_TAG])]
+        options["tags"] = ";".join(sorted(new_tags) if old_tags == sorted(old_tags) else new_tags)
     return replace(have, options=options, mark=mark)
 
 

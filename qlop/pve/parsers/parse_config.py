@@ -32,6 +32,7 @@ from qlop.pve.parsers.payload import (
 
 _UNUSED = re.compile(r"unused\d+")
 _NIC = re.compile(r"net\d+")
+_TAG = re.compile(r"[^;,\s]+")
 _MAC = re.compile(r"(?:[0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}")
 _STORAGE = re.compile(r"([A-Za-z][A-Za-z0-9._-]*):.+")
 _CURRENT = "current"
@@ -127,6 +128,8 @@ def _config(kind: GuestKind, row: Row) -> GuestConfig:
             nics[sys.intern(key)] = parse_nic(kind, key, value)
         elif option.base_of(key) in DISK_BASES[kind]:
             disks[sys.intern(key)] = parse_disk(kind, key, value)
+        elif key == "tags":  # People can choose their order.
+            options[key] = _compact(";".join(_TAG.findall(value)))
         else:
             options[sys.intern(key)] = _compact(option.canonical(kind, key, value))
     description = options.get("description", "")

@@ -22,7 +22,7 @@ AT_20 = {"order": "20", "up": "10"}
 @pytest.mark.parametrize(
     ("kind", "key", "written", "value"),
     [
-        pytest.param(VM, "tags", "zeta, Alpha;beta;alpha", "alpha;beta;zeta", id="tags-sorted"),
+        pytest.param(VM, "tags", "zeta, Beta;alpha;alpha", "alpha;Beta;zeta", id="tags-sorted"),
         pytest.param(VM, "tags", " ", "", id="empty-tags-as-a-space"),
         pytest.param(VM, "startup", "order=20,up=10", AT_20, id="startup-with-its-key"),
         pytest.param(VM, "startup", "up=10,20", AT_20, id="startup-in-any-order"),

@@ -17,6 +17,7 @@ from qlop.model.desired.state import (
     Source,
 )
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
+from qlop.model.guest.option import canonical
 from qlop.model.guest.owner_mark import signed_description
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import History
@@ -29,6 +30,7 @@ from qlop.model.plan.verdict import Converged, Hold
 from qlop.planner import planner
 from qlop.planner.adoption import adopt_guest
 from qlop.planner.audit.audit import audit
+from qlop.pve.parsers.parse_config import parse_config
 from tests import builders as b
 from tests.planner import planning
 
@@ -127,6 +129,16 @@ def test_adoption_and_release_keep_the_white_space_of_notes(notes: str) -> None:
 
     assert adopt.set["description"].startswith(f"{notes}\n\nqlop/v1 ")
     assert release.set["description"] == notes
+
+
+@pytest.mark.parametrize("tags", ["DMZ;Finance", "zone;Finance;DMZ"])
+def test_adoption_keeps_the_letter_case_and_order_of_tags(tags: str) -> None:
+    config = parse_config(GuestKind.VM, {"cores": 2, "tags": tags, "smbios1": "uuid=1111"})
+    want = wanted(options={"tags": canonical(GuestKind.VM, "tags", f"qlop;{tags.lower()}")})
+
+    _, action = only_step(planned(source_of(want, replace(unmanaged(), config=config))))
+
+    assert action.set["tags"] == f"{tags};qlop"
 
 
 def test_adopted_guest_needs_no_further_action() -> None:

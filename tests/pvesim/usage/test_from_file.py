@@ -80,6 +80,20 @@ def test_volumes_storages_and_bridges_of_the_file_exist() -> None:
     assert lab.get("/nodes/pve1/qemu/100/config")["memory"] == "1024"
 
 
+def test_container_keeps_repeated_lxc_lines() -> None:
+    lab = lab_with(CONTAINER, 101)
+
+    config = lab.get("/nodes/pve1/lxc/101/config")
+
+    assert config["cores"] == 2
+    assert config["lxc"] == [
+        ["lxc.mount.entry", "/dev/net/tun dev/net/tun none bind,create=file"],
+        ["lxc.mount.entry", "/dev/dri dev/dri none bind,create=dir"],
+    ]
+    assert lab.cluster.world.guests[101].text().count("lxc.mount.entry: ") == 2
+    assert lab.cluster.world.storages["rpool"].type == "zfspool"
+
+
 @pytest.mark.parametrize(
     ("text", "more", "message"),
     [

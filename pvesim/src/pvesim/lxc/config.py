@@ -20,7 +20,12 @@ def read(call: Call) -> Json:
     guest = call.guest()
     selected = qemu_config.selected(call, guest)
     row = lxc_options.shown(selected)
-    raw: list[Json] = [[key, value] for key, value in selected.items() if key.startswith("lxc.")]
+    raw: list[Json] = [
+        [key, line]
+        for key, value in selected.items()
+        if key.startswith("lxc.")
+        for line in value.split("\n")
+    ]
     row |= {"lxc": raw} if raw else {}
     return {**row, "digest": guest.digest()}
 
