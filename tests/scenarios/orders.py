@@ -108,7 +108,7 @@ def _recreate(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     return [
         Recreate(**sign(), service=replica[0], index=replica[1], missing_since=one.since)
         for replica, one in seen.source.history.vanished.items()
-        if one.guest.name == what
+        if what in {one.guest.name, replica[0]}
     ]
 
 
