@@ -22,10 +22,22 @@ class MigrationQuestion:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StrictRule:
-    """A rule of PVE HA that allows a guest on these nodes only."""
+    """A rule of PVE HA that allows a guest only on ``nodes``, or, if it is negative, elsewhere."""
 
     name: str
     nodes: frozenset[NodeName]
+    is_negative: bool = False
+    kind: str = "rule"
+    """``group`` on PVE 8."""
+
+    @property
+    def title(self) -> str:
+        """Return the rule in the words of PVE."""
+        return f"{'restricted' if self.kind == 'group' else 'strict'} HA {self.kind} {self.name}"
+
+    def allows(self, node: NodeName) -> bool:
+        """Return whether the guest may run on a node."""
+        return (node in self.nodes) != self.is_negative
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

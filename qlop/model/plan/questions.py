@@ -22,6 +22,8 @@ class Questions:
     """Vanished guests: read their tasks from the task lists of the nodes."""
     vmid_uses: bool = False
     """Read which VMIDs are in use on storages and in backup jobs, to create a guest."""
+    vmids: frozenset[VmId] = frozenset()
+    """With ``vmid_uses``: the VMIDs to look for on storages that are too slow to list."""
     past_of: str = ""
     """The user whose tasks are read from the task lists of the nodes."""
     archived: bool = False
@@ -68,6 +70,7 @@ class Questions:
             missing=self.missing | other.missing,
             deleted=self.deleted | other.deleted,
             vmid_uses=self.vmid_uses or other.vmid_uses,
+            vmids=self.vmids | other.vmids,
             past_of=self.past_of or other.past_of,
             archived=self.archived or other.archived,
             site=self.site or other.site,
@@ -95,6 +98,7 @@ class Questions:
             self.missing <= other.missing
             and self.deleted <= other.deleted
             and self.vmid_uses <= other.vmid_uses
+            and self.vmids <= other.vmids
             and self.past_of in {"", other.past_of}
             and self.archived <= other.archived
             and self.site <= other.site
