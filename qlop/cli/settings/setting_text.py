@@ -7,10 +7,9 @@ they should start quickly.
 import os
 from pathlib import Path
 
+import yaml
+
 from qlop import paths
-from qlop.cli.settings import settings_yaml
-from qlop.manifest.yaml.paths import value_at
-from qlop.model.finding import Finding
 
 ENVIRONMENT_PREFIX = "QLOP_"
 
@@ -33,8 +32,21 @@ def find(path: str, file: Path | None, overrides: dict[str, str]) -> str | None:
 
 
 def _in_file(path: str, file: Path) -> str | None:
-    source = settings_yaml.read(file)
-    if isinstance(source, Finding):
-        return None
-    found = value_at(settings_yaml.parse(source).values, tuple(path.split(".")))
+    found = _values(file)
+    for name in path.split("."):
+        found = found.get(name) if isinstance(found, dict) else None
     return str(found) if found is not None else None
+
+
+def _values(file: Path) -> object:
+    """Return the content of the file. The full reader is imported only if PyYAML refuses it."""
+    try:
+        return yaml.safe_load(file.read_bytes())
+    except OSError:
+        return None
+    except Exception:  # noqa: BLE001 - for a tag with a wrong value, PyYAML raises any error
+        from qlop.cli.settings import settings_yaml
+        from qlop.model.finding import Finding
+
+        source = settings_yaml.read(file)
+        return None if isinstance(source, Finding) else settings_yaml.parse(source).values
