@@ -15,7 +15,7 @@ _MESSAGE: Final = re.compile(
     r"|zstd|sed|bash|stdbuf|timeout):) .*"
 )
 """An error message. Other lines contain statements and rows."""
-_VALUE: Final = re.compile(r"""(entry|value:?|(?:type|enum) [\w ."]+:) ['"].*""")
+_VALUE: Final = re.compile(r"""(entry|value:?|(?:type|enum) [\w ."]{1,200}:) ['"].*""")
 _STATEMENT: Final = re.compile(r"""(?: at or)? near ['"].*""")
 _SHOWN: Final = 2
 

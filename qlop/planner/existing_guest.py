@@ -312,7 +312,7 @@ def _slots_of_source(
     """
     if isinstance(want.source, CloneSource):
         for template in builder.templates:
-            if want.source.template in {template.vmid, template.name} and isinstance(
+            if want.source.means(template.vmid, template.name) and isinstance(
                 template.config, Known
             ):
                 return find_template.slots(template)

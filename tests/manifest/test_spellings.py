@@ -34,6 +34,7 @@ def assert_clean(result: Loaded) -> None:
         *(("2GiB", size) for size in ("2Gi", "2gib", "2 GIB", "2048mi")),
         ("cores: 2", 'cores: "2"'),
         ("1.5", "'1.5'"),
+        ("9000", "'9000'"),
         ('"no"', "no"),
         ("# é", "#\u00a0é"),
         ("apiVersion", "%YAML 1.2\n---\napiVersion"),

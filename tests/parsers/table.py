@@ -12,12 +12,13 @@ from zoneinfo import ZoneInfo
 import orjson
 
 from qlop.cli.settings import settings_yaml
+from qlop.dumps import failure
 from qlop.executor import tasks
 from qlop.journal import order_json, record_json
 from qlop.journal.json_values import RecordError
 from qlop.manifest.load import load
 from qlop.model import local_time, masking, units
-from qlop.model.desired import maintenance_window, schedule
+from qlop.model.desired import maintenance_window, retention, schedule
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, SourceTree
 from qlop.model.guest import damaged_mark, guest_file, owner_mark
 from qlop.model.guest.guest import GuestKind
@@ -183,6 +184,10 @@ MESSAGES: Mapping[str, Parser] = {
     "times": Parser(lambda t: local_time.with_local_times(t, ZONE, NOW), "2026-11-25 08:00 UTC"),
     "log line": Parser(_log_line, "after 1.5 s and 1h30m at 0x1f"),
     "Markdown": Parser(markdown.escaped, "@a `b` [c]"),
+    "error of a dump": Parser(
+        lambda t: failure.failed_command("a", CommandResult(status=1, output="", errors=t)),
+        'ERROR: invalid input for type a: "b" at or near "c"',
+    ),
     "error of a task": Parser(
         lambda text: tasks._shortened([text]),  # noqa: SLF001 - its caller needs a cluster
         f"command 'a {'b' * 100}' failed",
@@ -262,6 +267,7 @@ CLUSTER: Mapping[str, Parser] = {
     },
     "size in PVE": Parser(units.parse_pve_size, "1.5G", (ValueError,)),
     "schedule in PVE": Parser(schedule.cron_line, "mon..fri 2,3:00"),
+    "retention": Parser(retention.parse_retention, "keep-last=1,keep-daily=2"),
     "UPID": Parser(upid.find_upid, f"a {test_invalid_answers.UPID}"),
     "head of versions": Parser(vmlist.parse_head, '{"starttime": [1]} {"version": 1}'),
     "firewall log": Parser(

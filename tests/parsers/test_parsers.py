@@ -4,6 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from qlop.model.desired.retention import Retention
+from qlop.model.observed.reading import Known, Unknown
 from tests.parsers.table import ODD, PARSERS
 
 pytestmark = pytest.mark.slow  # megabytes of text
@@ -59,6 +61,7 @@ def test_parsers_end_after_a_long_run_of_one_character(character: str) -> None:
         ("log line", "", "1h"),
         ("clients", "# table:", " key=a exp=1"),
         ("firewall log", "1 6 GROUP-a-IN b c ", "SRC=a DST=b "),
+        ("error of a dump", "ERROR: ", "type "),
         ("error of a task", "", "command 'a "),
         ("file that is not read", "qlop/v1", "-"),
         ("peers", "# ", "[qlop/v1 /a"),
@@ -69,3 +72,12 @@ def test_parser_ends_after_many_beginnings_of_a_match(
     name: str, start: str, repeated: str
 ) -> None:
     PARSERS[name].feed(f"{start}{repeated * (LONG // len(repeated))}\1")
+
+
+def test_impossible_option_makes_only_a_configuration_unknown() -> None:
+    parse, number = PARSERS["PVE: container"].parse, "9" * 5000
+
+    assert isinstance(parse(f'{{"cores": "{number}"}}'), Unknown)
+    assert isinstance(parse('{"rootfs2": "nas:1/a.raw"}'), Unknown)
+    assert isinstance(parse(f'{{"description": "{number}"}}'), Known)
+    assert PARSERS["retention"].parse(f"keep-last={number},keep-daily=2") == Retention(daily=2)

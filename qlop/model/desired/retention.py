@@ -5,6 +5,7 @@ is kept already. Periods are those of the local time zone; weeks begin on Monday
 """
 
 import functools
+import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, fields
 from datetime import datetime
@@ -46,7 +47,8 @@ def parse_retention(text: str) -> Retention:
     """Return the retention in PVE's option ``prune-backups``. Invalid rules are left out."""
     given = dict(part.removeprefix("keep-").partition("=")[::2] for part in text.split(","))
     names = (rule.name for rule in fields(Retention))
-    return Retention(**{one: int(given[one]) for one in names if given.get(one, "").isdecimal()})
+    valid = (one for one in names if re.fullmatch(r"\d{1,18}", given.get(one, "")))
+    return Retention(**{one: int(given[one]) for one in valid})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

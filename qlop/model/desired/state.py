@@ -52,6 +52,10 @@ class CloneSource:
     full: bool = True
     storage: StorageId | None = None
 
+    def means(self, vmid: VmId | None, name: str | None) -> bool:
+        """Return whether this is the template. Its name may be a number too, such as 2404."""
+        return str(self.template) in {str(vmid), name}
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImageSource:

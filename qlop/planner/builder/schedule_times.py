@@ -9,23 +9,25 @@ from datetime import date, datetime, time, timedelta
 from zoneinfo import ZoneInfo
 
 from qlop.model.desired.schedule import Schedule
-from qlop.planner.builder.maintenance_windows import HORIZON, instant
+from qlop.planner.builder.maintenance_windows import instant
 
 _DAY = timedelta(days=1)
+_DAYS_SEARCHED = 366 * 40
+"""A date falls on the same weekday again after at most 40 years: ``0 2 29 2 */7``."""
 
 
 def last_due(schedule: Schedule, now: datetime) -> datetime | None:
-    """Return the last time up to and including ``now``, None if there was none in eight years."""
+    """Return the last time up to and including ``now``, None if there was none."""
     return next((at for at in _times(schedule, now, -_DAY) if at <= now), None)
 
 
 def next_due(schedule: Schedule, now: datetime) -> datetime | None:
-    """Return the first time after ``now``, None if there is none in eight years."""
+    """Return the first time after ``now``, None if there is none."""
     return next((at for at in _times(schedule, now, _DAY) if at > now), None)
 
 
 def all_due(schedule: Schedule, now: datetime) -> Iterator[datetime]:
-    """Yield the times after ``now``, until there is none in eight years."""
+    """Yield the times after ``now``."""
     start = None
     while start != now:
         start = now
@@ -40,7 +42,7 @@ def _times(schedule: Schedule, start: datetime, step: timedelta) -> Iterator[dat
     zone = ZoneInfo(schedule.zone)
     # A skipped time is due on the day of the change, so one day more is enough.
     day = start.astimezone(zone).date() - step
-    for _ in range(HORIZON.days):
+    for _ in range(_DAYS_SEARCHED):
         yield from sorted(_on(schedule, day, zone), reverse=step < timedelta())
         day += step
 

@@ -89,4 +89,4 @@ def _may_create(builder: PlanBuilder, task: ObservedTask, vmid: VmId, want: Desi
         is_possible = vmid == want.vmid if want.vmid is not None else low <= vmid <= high
         return verb is Verb.CREATE and is_possible
     name = next((template.name for template in builder.templates if template.vmid == vmid), None)
-    return verb is Verb.CLONE and want.source.template in {vmid, name}
+    return verb is Verb.CLONE and want.source.means(vmid, name)

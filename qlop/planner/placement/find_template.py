@@ -36,7 +36,7 @@ def find(
     come first, then the lowest VMID.
     """
     of_kind = [candidate for candidate in templates if candidate.kind is guest.kind]
-    found = [one for one in of_kind if source.template in {one.vmid, one.name}]
+    found = [one for one in of_kind if source.means(one.vmid, one.name)]
     if not found:
         existing = _names(of_kind, source.template) or "none"
         return f"lacks template {source.template} ({guest.kind.noun} templates: {existing})"

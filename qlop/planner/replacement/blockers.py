@@ -251,9 +251,9 @@ def _template_hold(
     """Return the hold if the template has a disk in the slot of a persistent disk, else None."""
     if not isinstance(want.source, CloneSource) or not slots:
         return None
-    wanted = want.source.template
+    means = want.source.means
     for template in builder.templates:
-        if wanted not in {template.vmid, template.name} or not isinstance(template.config, Known):
+        if not means(template.vmid, template.name) or not isinstance(template.config, Known):
             continue
         used = sorted(find_template.slots(template) & set(slots))
         if used:

@@ -35,6 +35,7 @@ _NIC = re.compile(r"net\d+")
 _TAG = re.compile(r"[^;,\s]+")
 _MAC = re.compile(r"(?:[0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}")
 _STORAGE = re.compile(r"([A-Za-z][A-Za-z0-9._-]*):.+")
+_LONG_NUMBER = re.compile(r"(?<!\d)\d{301}")
 _CURRENT = "current"
 """The last entry of every list of snapshots. It is the current state, not a snapshot."""
 
@@ -122,6 +123,8 @@ def _config(kind: GuestKind, row: Row) -> GuestConfig:
         if key == "digest":
             continue
         value = _raw_lines(raw) if isinstance(raw, list) else scalar_text(raw, key)
+        if key != "description" and _LONG_NUMBER.search(value):
+            raise FormatError(f"{key} has a number with more than 300 digits")
         if _UNUSED.fullmatch(key):
             unused[sys.intern(key)] = value.partition(",")[0]
         elif _NIC.fullmatch(key):
@@ -203,7 +206,8 @@ def parse_nic(kind: GuestKind, key: str, value: str) -> Nic:
 
 def _properties(kind: GuestKind, key: str, value: str) -> Properties:
     found = _compact(option.canonical(kind, key, value))
-    assert not isinstance(found, str), f"{key} is a list of properties"
+    if isinstance(found, str):
+        raise FormatError(f"{key} is not a valid option")
     return found
 
 

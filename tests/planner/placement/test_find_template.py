@@ -41,6 +41,7 @@ def with_cdrom(volume: str) -> ObservedGuest:
     [
         pytest.param(NAME, b.PVE1, [SHARED_ON_1], 9000, id="on-the-same-node"),
         pytest.param(NAME, b.PVE3, [SHARED_ON_1], 9000, id="on-shared-storage"),
+        pytest.param(2404, b.PVE1, [replace(SHARED_ON_1, name="2404")], 9000, id="number-as-name"),
         pytest.param(NAME, b.PVE2, [SHARED_ON_1, LOCAL_ON_2], 9002, id="same-node-comes-first"),
         pytest.param(
             NAME, b.PVE3, [b.template(9005, node=b.PVE2), SHARED_ON_1], 9000, id="lowest-vmid"

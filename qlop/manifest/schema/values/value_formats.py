@@ -129,6 +129,8 @@ def vmid_range(value: object) -> tuple[int, int]:
 
 def template(value: object) -> int | str:
     """Return the VMID or the name of a template."""
+    if isinstance(value, str) and re.fullmatch(r"[1-9][0-9]{2,8}", value):
+        return int(value)
     if isinstance(value, str) and re.fullmatch(pve_limits.DNS_NAME_PATTERN, value):
         return value
     if isinstance(value, int) and pve_limits.VMID_MIN <= value <= pve_limits.VMID_MAX:
