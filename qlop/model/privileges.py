@@ -276,13 +276,13 @@ def grants_of(features: Iterable[Feature]) -> tuple[Grant, ...]:
 
 
 def role_on(path: str) -> tuple[str, str]:
-    """Return the path on which qlop has a role for ``path``, and this role."""
+    """Return the path on which qlop has a role for ``path``, and this role. It may be empty."""
     if path.startswith("/sdn/zones/"):
         return "/".join(path.split("/")[:4]), "QlopNetwork"
     for grant in GRANTS:
         if grant.path != "/" and (path == grant.path or path.startswith(f"{grant.path}/")):
             return grant.path, grant.role
-    return path, "QlopGuests"
+    return path, ""
 
 
 def privileges_at(path: str, listed: Mapping[str, frozenset[str]]) -> frozenset[str]:

@@ -11,6 +11,7 @@ from qlop.model.history.records import History
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.planner.builder.capacity import Capacity, storage_on
+from qlop.planner.builder.missing_privilege import VNET
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.config import node_check
 from qlop.planner.ownership import ownership
@@ -33,7 +34,8 @@ def check(desired: Desired, observed: Observed) -> tuple[Finding, ...]:
                     code="not-in-cluster",
                     message=f"{want.service}: {message}",
                     origin=want.origin,
-                    hint="Correct the manifest, or add what is missing in PVE.",
+                    hint="Correct the manifest, or add what is missing in PVE."
+                    + (f" {VNET}" if _lacks_bridge(want, capacity) else ""),
                 ),
             )
     unread = observed.site.unread if observed.site is not None else ()
@@ -41,6 +43,14 @@ def check(desired: Desired, observed: Observed) -> tuple[Finding, ...]:
         Finding(severity=Severity.WARNING, code="not-checked", message=text) for text in unread
     )
     return (*found.values(), *warnings)
+
+
+def _lacks_bridge(want: DesiredGuest, capacity: Capacity) -> bool:
+    """Return whether no node lists one of the bridges of a guest."""
+    site = capacity.site()
+    listed = {name for bridges in site.bridges.values() for name in bridges} if site else set()
+    names = {nic.properties["bridge"] for nic in want.nics if "bridge" in nic.properties}
+    return bool(listed) and not names <= listed
 
 
 def _problems(

@@ -3,12 +3,15 @@
 They can be run again: existing roles keep their privileges.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from qlop.model import privileges
+from qlop.model import kept_privileges, privileges
 from qlop.model.privileges import Feature, Grant
 
 CALLER = "qlop@pve!daemon"
+
+Listed = Mapping[str, frozenset[str]]
+"""The privileges of a user or token by path, as PVE lists them."""
 
 
 def user_commands(token_id: str) -> list[str]:
@@ -42,6 +45,42 @@ def role_commands(
     ]
 
 
+def adding_commands(
+    grants: Sequence[Grant], token_id: str, *, of_token: Listed, of_user: Listed, before_9: bool
+) -> list[str]:
+    """Return the commands that add ``grants`` to an existing token, and take nothing away.
+
+    A role on a path replaces all that is inherited from above or from groups. So one command sets
+    all roles of a path: the new ones, and those with the privileges that the path has now.
+    """
+    user = token_id.partition("!")[0]
+    names: dict[str, dict[str, None]] = {}
+    grantees: dict[tuple[str, bool, str], list[str]] = {}
+    for grantee, listed in ((f"--users {user}", of_user), (f"--tokens '{token_id}'", of_token)):
+        roles: dict[tuple[str, bool], dict[str, None]] = {}
+        for grant in kept_privileges.with_kept(grants, listed, before_9=before_9):
+            names.setdefault(grant.role, {}).update(dict.fromkeys(grant.privileges))
+            roles.setdefault((grant.path, grant.propagates), {})[grant.role] = None
+        for (path, propagates), given in roles.items():
+            grantees.setdefault((path, propagates, ",".join(given)), []).append(grantee)
+    return [
+        *(
+            _new_lease(one.path.rpartition("/")[2])
+            for one in grants
+            if one.feature is Feature.LEASE
+        ),
+        *(
+            command
+            for role, given in names.items()
+            for command in _role_with(role, list(given), before_9=before_9)
+        ),
+        *(
+            _acl(path, " ".join(who), given, propagates=propagates)
+            for (path, propagates, given), who in grantees.items()
+        ),
+    ]
+
+
 def lease_token_commands(token_id: str) -> list[str]:
     """Return the commands for the token with which two daemons hold the lease and fence."""
     user, _, name = token_id.partition("!")
@@ -72,6 +111,11 @@ def _role(
     propagates: bool,
 ) -> Iterator[str]:
     user = token_id.partition("!")[0]
+    yield from _role_with(role, names, before_9=before_9)
+    yield _acl(path, f"--users {user} --tokens '{token_id}'", role, propagates=propagates)
+
+
+def _role_with(role: str, names: list[str], *, before_9: bool | None) -> Iterator[str]:
     new = " ".join(dict.fromkeys(names))
     old = " ".join(dict.fromkeys(privileges.BEFORE_9.get(name, name) for name in names))
     add = f"pveum role modify {role} --append 1 --privs"
@@ -80,8 +124,11 @@ def _role(
         yield f"{add} '{new}' 2>/dev/null || {add} '{old}'"
     else:
         yield f"{add} '{old if before_9 else new}'"
+
+
+def _acl(path: str, grantees: str, roles: str, *, propagates: bool) -> str:
     end = "" if propagates else " --propagate 0"
-    yield f"pveum acl modify {path} --users {user} --tokens '{token_id}' --roles {role}{end}"
+    return f"pveum acl modify {path} {grantees} --roles {roles}{end}"
 
 
 FINGERPRINTS = (

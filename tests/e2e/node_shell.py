@@ -47,30 +47,40 @@ def run(server: "SimServer", directory: Path, commands: list[str]) -> str:
     return done.stdout
 
 
-def main(arguments: list[str]) -> int:  # noqa: C901 - one case for each command
-    """Carry out one command like ``pveum``, and return its exit code."""
-    words, options = _split(arguments)
-    output_format = options.pop("output-format", "")
+def request_of(words: list[str]) -> tuple[str, str] | None:
+    """Return the method and the path for the words before the options, None if they are unknown."""
     match words:
-        case ["user", "add", user]:
-            status, data = _call("POST", "/access/users", {"userid": user, **options})
         case ["user", "token", "add", user, name]:
-            status, data = _call("POST", f"/access/users/{quote(user)}/token/{name}", options)
-        case ["user", "modify", user]:
-            status, data = _call("PUT", f"/access/users/{quote(user)}", options)
-        case ["group", "add", group]:
-            status, data = _call("POST", "/access/groups", {"groupid": group})
-        case ["role", "add", role]:
-            status, data = _call("POST", "/access/roles", {"roleid": role, **options})
-        case ["role", "modify", role]:
-            status, data = _call("PUT", f"/access/roles/{role}", options)
-        case ["acl", "modify", path]:
-            status, data = _call("PUT", "/access/acl", {"path": path, **options})
-        case ["create", path]:
-            status, data = _call("POST", path, options)
+            return "POST", f"/access/users/{quote(user)}/token/{name}"
+        case ["user" | "group" | "role" as kind, "add", _]:
+            return "POST", f"/access/{kind}s"
+        case ["user" | "role" as kind, "modify", name]:
+            return "PUT", f"/access/{kind}s/{quote(name)}"
+        case ["acl", "modify", _]:
+            return "PUT", "/access/acl"
+        case ["create" | "set" as verb, path]:
+            return "POST" if verb == "create" else "PUT", path
         case _:
-            sys.stderr.write(f"ERROR: unknown command {arguments}\n")
-            return 255
+            return None
+
+
+def parsed(arguments: list[str]) -> tuple[str, str, dict[str, str]] | None:
+    """Return the call of a command of ``pveum`` or ``pvesh``, None if it is unknown."""
+    words, options = split(arguments)
+    request = request_of(words)
+    if words[1:2] == ["add"] or words[0] == "acl":
+        options["path" if words[0] == "acl" else f"{words[0]}id"] = words[2]
+    return None if request is None else (*request, options)
+
+
+def main(arguments: list[str]) -> int:
+    """Carry out one command like ``pveum``, and return its exit code."""
+    call = parsed(arguments)
+    if call is None:
+        sys.stderr.write(f"ERROR: unknown command {arguments}\n")
+        return 255
+    output_format = call[2].pop("output-format", "")
+    status, data = _call(*call)
     if status != http.client.OK:
         sys.stderr.write(f"{data}\n")
         return 255
@@ -79,7 +89,7 @@ def main(arguments: list[str]) -> int:  # noqa: C901 - one case for each command
     return 0
 
 
-def _split(arguments: list[str]) -> tuple[list[str], dict[str, str]]:
+def split(arguments: list[str]) -> tuple[list[str], dict[str, str]]:
     """Return the words before the options, and the options."""
     first = next((i for i, text in enumerate(arguments) if text.startswith("--")), len(arguments))
     names = [name.removeprefix("--") for name in arguments[first::2]]

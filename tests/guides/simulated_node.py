@@ -78,6 +78,7 @@ def _set_up(guide: Guide, directory: Path, server: sshd.Node) -> dict[str, str]:
     examples = {
         "pve1 pve2 pve3": f"-p {server.port} 127.0.0.1",
         "chown qlop:": f"chown {getpass.getuser()}:",
+        "RUNNER": "800",
         "192.0.2.10": "127.0.0.1",
     }
     shell = Shell(directory=directory, replace=examples)

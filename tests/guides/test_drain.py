@@ -62,6 +62,9 @@ def _maintain(guide: Guide, shell: Shell, node: SimulatedNode) -> None:
     config.write_text("memory: 64\n")
     assert "still has a guest" in node.ssh("reboot pve3")
     config.write_text("template: 1\n")
+    runner = shell.path("/etc/pve/nodes/pve3/qemu-server/800.conf")
+    runner.parent.mkdir()
+    runner.write_text("memory: 512\n")
 
     assert "All nodes are done" in guide.run(shell, "--patch", typed="yes\n")
     assert shell.path("/node/apt.log").read_text() == "update\ndist-upgrade\n"

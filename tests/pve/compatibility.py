@@ -5,28 +5,33 @@ it is up to date. The descriptions are not part of the project. They are the dat
 viewer, one file for each version, in ``schema/`` of the directory in ``QLOP_PVE_REFERENCE``.
 """
 
+import functools
+import inspect
 import itertools
 import json
 import os
 import re
 import sys
 import textwrap
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from qlop.model.action.action import BackUpGuest
-from qlop.model.guest.guest import GuestKind
+from qlop.model.action.action import BackUpGuest, StartGuest, StopCopy
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.option_table import RULES
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.archive import PruneRequest
 from qlop.model.observed.firewall import GuestPlace
+from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.plan.access import group_rule
 from qlop.model.subject import SubjectKind
 from qlop.planner.access_rules.security_group import PASSING_OPTIONS
 from qlop.ports import PveCall, Scalar
-from qlop.pve.calls import action_calls, object_calls, read_calls
+from qlop.pve import migration
+from qlop.pve.calls import action_calls, lease_calls, object_calls, read_calls
 from qlop.pve.traffic import firewall_calls
 from qlop.pve.versions import remark_on
 from tests.pve.test_calls import ACTIONS
@@ -91,6 +96,32 @@ def every_call() -> Iterator[PveCall]:
     yield object_calls.listing(SubjectKind.POOL)
     for _, action, *_ in ACTIONS:
         yield action_calls.call_for(action)
+        if isinstance(action, StartGuest | StopCopy):
+            yield from (action_calls.call_for(replace(action, kind=kind)) for kind in GuestKind)
+    yield lease_calls.tokens("qlop@pve")
+    yield lease_calls.set_expiry("qlop@pve!daemon", 1)
+
+
+def optional_calls() -> Iterator[PveCall]:
+    """Yield the calls that a supported version may lack. qlop then works without them."""
+    yield lease_calls.read("qlop-lease")
+    yield lease_calls.write("qlop-lease", "free", "0a")
+    for kind in GuestKind:
+        asked = MigrationQuestion(
+            vmid=VMID, kind=kind, node=NODE, power=Power.RUNNING, digest="", is_ha=False
+        )
+        yield migration.preconditions(asked)
+    for _, function in inspect.getmembers(migration, inspect.isfunction):
+        signature = inspect.signature(function)
+        if signature.return_annotation is PveCall and not signature.parameters:
+            yield function()
+
+
+@functools.cache
+def listed() -> frozenset[str]:
+    """Return the methods and routes on the page. Every story checks its calls with them."""
+    text = (Path(__file__).parents[2] / "docs" / "compatibility.md").read_text(encoding="utf-8")
+    return frozenset(re.findall(r"^\| `([A-Z]+ /\S+)` ", text, re.MULTILINE))
 
 
 def _firewall_calls() -> Iterator[PveCall]:
@@ -178,11 +209,11 @@ def missing_options(kind: GuestKind, schema: Schema) -> set[str]:
     return set(RULES[kind]) - known
 
 
-def refused(version: str) -> dict[tuple[str, str], list[str]]:
+def refused(version: str, more: Iterable[PveCall] = ()) -> dict[tuple[str, str], list[str]]:
     """Return the reasons why a version would refuse calls, by route and method."""
     schema = load(version)
     found: dict[tuple[str, str], list[str]] = {}
-    for call in every_call():
+    for call in (*every_call(), *more):
         for error in errors_in(call, schema):
             errors = found.setdefault((call.route, call.method.value), [])
             if error not in errors:
@@ -193,9 +224,9 @@ def refused(version: str) -> dict[tuple[str, str], list[str]]:
 def page() -> str:
     """Return ``docs/compatibility.md``."""
     schemas = {version: load(version) for version in VERSIONS}
-    refusals = {version: refused(version) for version in VERSIONS}
+    refusals = {version: refused(version, optional_calls()) for version in VERSIONS}
     rows: dict[tuple[str, str], set[str]] = {}
-    for call in every_call():
+    for call in (*every_call(), *optional_calls()):
         rows.setdefault((call.route, call.method.value), set()).update(call.params, call.arrays)
     lines = [_introduction(), _row(["Call", "Parameters", *VERSIONS])]
     lines.append(_row(["---"] * (2 + len(VERSIONS))))
@@ -230,7 +261,7 @@ def _changes(schemas: Mapping[str, Schema], routes: list[tuple[str, str]]) -> It
             before = _parameters(schemas[older], route, method).keys()
             after = _parameters(schemas[newer], route, method).keys()
             if method not in schemas[older].get(route, {}):
-                changes.append(f"new in {newer}")
+                changes += [f"new in {newer}"] if method in schemas[newer].get(route, {}) else []
                 continue
             words = [
                 f"{verb} {', '.join(f'`{name}`' for name in sorted(names))}"
@@ -276,12 +307,15 @@ work. For example with 7.4:
 
 {remark}
 
-This page is generated: `python -m tests.pve.compatibility > docs/compatibility.md`.
+This page is generated: `python -m tests.pve.compatibility > docs/compatibility.md`. A story of
+the tests fails if qlop makes a call that is not in the table.
 """
 
 
 _REFUSED = """
 ## Invalid calls
+
+In a supported version, qlop works without such a call: without the lease, or without PVE's answer about a migration.
 """
 
 _CHANGES = """

@@ -75,10 +75,19 @@ class Invariants:
             left = [
                 one.vmid
                 for one in self._world.guests.values()
-                if one.node == drain.node and not one.is_template
+                if one.node == drain.node
+                and not one.is_template
+                and not self._is_runner(one, result)
             ]
             if left and drain.state is DrainState.DRAINED:
                 self._report(f"{drain.node} is reported as drained, but has {left}")
+
+    def _is_runner(self, guest: Guest, result: CycleResult) -> bool:
+        """Return whether a guest is the VM of the test network, which no user can reach."""
+        network = result.source.desired.cluster.test_network if result.source else None
+        bridges = set(re.findall(r"bridge=(\w+)", guest.text()))
+        is_closed = bridges <= set(self._world.nodes[guest.node].isolated)
+        return network is not None and guest.vmid == network.runner and is_closed
 
     def forget(self) -> None:
         """Start counting again, because the journal and its entries were lost."""

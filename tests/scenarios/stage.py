@@ -56,10 +56,16 @@ class Played:
     broken: tuple[str, ...]
     last: CycleResult | None = None
     """The result of the last cycle."""
+    calls: frozenset[str] = frozenset()
+    """The methods and routes of all calls of qlop."""
 
 
-def play(story: Story, invariants: type[Invariants] = Invariants) -> Played:
-    """Run a story, and check it with ``invariants``."""
+def play(
+    story: Story,
+    invariants: type[Invariants] = Invariants,
+    run: "Callable[[Story, Start, Path, type[Invariants]], StoryRun] | None" = None,
+) -> Played:
+    """Run a story, and check it with ``invariants``. ``run`` can change its course."""
     spec = replace(story.spec, users=_with_hand_token(story.spec.users))
     start = Start(spec=spec, records=(), cloudinit={})
     if story.converged:
@@ -69,7 +75,7 @@ def play(story: Story, invariants: type[Invariants] = Invariants) -> Played:
         root.mkdir()
         converged_start.write_all(root, story.manifests)
         with structlog.testing.capture_logs():
-            return virtual_time.run(StoryRun(story, start, root, invariants).play())
+            return virtual_time.run((run or StoryRun)(story, start, root, invariants).play())
 
 
 def _with_hand_token(users: Any) -> tuple[UserSpec, ...]:
@@ -163,7 +169,12 @@ class StoryRun:
             daemon.kill()
             await daemon.ended()
             self._stopped.append(daemon)
-        return Played(transcript=self._script.text(), broken=self._broken(), last=self._last)
+        return Played(
+            transcript=self._script.text(),
+            broken=self._broken(),
+            last=self._last,
+            calls=frozenset(self._api.routes),
+        )
 
     async def _wait_until(self, at: float) -> None:
         if at > now_s():
@@ -437,9 +448,11 @@ class _Counting:
     def __init__(self, api: InProcessApi) -> None:
         self._api = api
         self.sent: list[str] = []
+        self.routes: set[str] = set()
 
     async def call(self, call: PveCall) -> Any:
         """Pass the call on."""
+        self.routes.add(f"{call.method.value} {call.route}")
         if call.is_mutation and not is_probe(call):
             self.sent.append(f"{call.method.value} {call.path}")
         return await self._api.call(call)

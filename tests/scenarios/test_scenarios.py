@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.pve import compatibility
 from tests.scenarios import stage, stories, story
 
 
@@ -20,3 +21,4 @@ def test_story(name: str) -> None:
     assert not stories.difference(name, played.transcript), (
         f"run `scripts/stories {name}`, and accept the new transcript if it is correct"
     )
+    assert played.calls - compatibility.listed() == set(), "add them to tests/pve/compatibility.py"

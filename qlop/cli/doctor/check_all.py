@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+from dataclasses import replace
 
 from qlop.cli.doctor import (
     cluster,
@@ -154,10 +155,14 @@ async def _privilege_results(
     if isinstance(listed, Unknown):
         return [skipped(f"The privileges of the token could not be read: {listed.reason}")]
     assert connected.version is not None, "an endpoint has answered"
-    results = token.check(
-        manifests.desired,
-        listed.value,
-        settings.api.token_id,
+    user = settings.api.token_id.partition("!")[0]
+    call = replace(read_calls.permissions(), params={"userid": user})
+    of_user = await api_reads.ask(api, call, parse.parse_permissions)
+    rights = token.Rights(
+        token_id=settings.api.token_id,
+        of_token=listed.value,
+        of_user=listed.value if isinstance(of_user, Unknown) else of_user.value,
         before_9=connected.version[0] < FIRST_VERSION_WITH_AGENT_PRIVILEGES,
     )
-    return results + await lease.check(api, settings, listed.value, connected.version)
+    results = token.check(manifests.desired, rights)
+    return results + await lease.check(api, settings, rights, connected.version)

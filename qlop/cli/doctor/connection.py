@@ -16,7 +16,7 @@ from qlop.pve.http import certificate
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse
 from qlop.settings.connections import ApiSettings
-from qlop.settings.values import Address
+from qlop.settings.values import DEFAULT_API_PORT, Address
 from qlop.telemetry.clock import SystemClock
 
 TIMEOUT = timedelta(seconds=6)
@@ -118,7 +118,18 @@ def _result(answer: Answer, *, is_usable: bool) -> CheckResult:
         f"{answer.endpoint.url} can't be used: {answer.error}",
         "qlop uses the other endpoints meanwhile."
         if is_usable
-        else "Check api.endpoints in the settings, the network, and that pveproxy runs on the node.",
+        else "Check api.endpoints in the settings, the network, and that pveproxy runs on the node."
+        + port_hint(answer.endpoint),
+    )
+
+
+def port_hint(endpoint: Address) -> str:
+    """Return a sentence for an endpoint that does not answer on the default port, else nothing."""
+    if endpoint.port != DEFAULT_API_PORT:
+        return ""
+    proxy = endpoint.model_copy(update={"port": 443})
+    return (
+        f" Without a port, qlop uses {DEFAULT_API_PORT}. For a reverse proxy, write {proxy.url}."
     )
 
 

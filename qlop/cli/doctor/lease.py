@@ -1,9 +1,9 @@
 """Check that the lease is set up, which keeps a second qlop from changing the cluster."""
 
 import contextlib
-from collections.abc import Mapping
 from dataclasses import replace
 
+from qlop.cli.doctor.token import Rights
 from qlop.controller.lease import fence, lease_setup
 from qlop.controller.lease.quorate_api import ENDPOINTS_MIN
 from qlop.model import privileges
@@ -12,16 +12,16 @@ from qlop.model.privileges import Feature
 from qlop.ports import PortError, PveApi
 from qlop.pve.calls import lease_calls
 from qlop.pve.http.client import ProxmoxerApi
-from qlop.render import pveum
 from qlop.settings.settings import Settings
 
 _STEPS = "Compare the installation with the steps of `qlop setup --standby`."
 
 
 async def check(
-    api: PveApi, settings: Settings, listed: Mapping[str, frozenset[str]], version: tuple[int, ...]
+    api: PveApi, settings: Settings, rights: Rights, version: tuple[int, ...]
 ) -> list[CheckResult]:
-    """Return the result, or none for a token that only reads. ``listed`` are its privileges."""
+    """Return the result, or none for a token that only reads."""
+    listed = rights.of_token
     if settings.standby is not None or settings.etcd is not None:
         return []  # See ``check_options``.
     if not any("VM.PowerMgmt" in given for given in listed.values()):
@@ -43,8 +43,7 @@ async def check(
             return [passed(f"The lease is set up: {entry.text.partition(' #')[0]!r:.120}.")]
         reason = f"the API token lacks Mapping.Modify on {path}"
     grants = [replace(grant, path=path) for grant in privileges.grants_of([Feature.LEASE])]
-    commands = ["As root on any node:", *pveum.role_commands(grants, settings.api.token_id)]
-    return [warning(f"The lease is not set up: {reason}. {risk}", "\n".join(commands))]
+    return [warning(f"The lease is not set up: {reason}. {risk}", rights.commands(grants))]
 
 
 async def check_options(settings: Settings) -> tuple[list[CheckResult], bool]:

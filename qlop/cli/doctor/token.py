@@ -1,11 +1,12 @@
 """Check that the API token has the privileges that the manifests need."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 
 from qlop.model import privileges
 from qlop.model.check_result import CheckResult, failure, passed, warning
 from qlop.model.desired.state import Desired
-from qlop.model.privileges import Feature
+from qlop.model.privileges import Feature, Grant
 from qlop.planner import required_privileges
 from qlop.planner.required_privileges import PrivilegeCheck
 from qlop.render import pveum
@@ -19,27 +20,43 @@ _WORKS_WITHOUT = {
 """Features that few sites need, or that have a replacement. Without them there is a warning."""
 
 
-def check(
-    desired: Desired | None,
-    listed: Mapping[str, frozenset[str]],
-    token_id: str,
-    *,
-    before_9: bool,
-) -> list[CheckResult]:
-    """Return the results for each feature. ``listed`` are the privileges of the token by path."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Rights:
+    """What the API token and its user may do now."""
+
+    token_id: str
+    of_token: pveum.Listed
+    of_user: pveum.Listed
+    before_9: bool
+
+    def commands(self, grants: Sequence[Grant], title: str = "As root on any node:") -> str:
+        """Return the commands that add ``grants``, and take nothing away."""
+        commands = pveum.adding_commands(
+            grants,
+            self.token_id,
+            of_token=self.of_token,
+            of_user=self.of_user,
+            before_9=self.before_9,
+        )
+        return "\n".join([title, *commands])
+
+
+def check(desired: Desired | None, rights: Rights) -> list[CheckResult]:
+    """Return the results for each feature."""
+    listed, before_9 = rights.of_token, rights.before_9
     if desired is None:
         features = {Feature.READ}
         checks = required_privileges.check_features(features, None, listed, before_9=before_9)
     else:
         checks = required_privileges.check(desired, listed, before_9=before_9)
     if _is_read_only(checks, listed):
-        checks = tuple(found for found in checks if found.feature is Feature.READ)
+        grants = required_privileges.required_grants([Feature.GUESTS], desired)
         note = warning(
             "The token can only read: `qlop plan` works, but qlop can't change guests.",
-            _grant_text([Feature.GUESTS], desired, token_id, before_9=before_9),
+            rights.commands(grants, "To allow changes, as root on any node:"),
         )
-        return [*_results(checks, token_id, before_9=before_9), note]
-    return _results(checks, token_id, before_9=before_9)
+        return [*(_result(one, rights) for one in checks if one.feature is Feature.READ), note]
+    return [*(_result(one, rights) for one in checks), *_hidden(checks, desired, rights)]
 
 
 def _is_read_only(checks: Iterable[PrivilegeCheck], listed: Mapping[str, frozenset[str]]) -> bool:
@@ -55,29 +72,37 @@ def _is_read_only(checks: Iterable[PrivilegeCheck], listed: Mapping[str, frozens
     return needs_changes and not given & changing
 
 
-def _results(
-    checks: Iterable[PrivilegeCheck], token_id: str, *, before_9: bool
-) -> list[CheckResult]:
-    return [_result(found, token_id, before_9=before_9) for found in checks]
-
-
-def _result(found: PrivilegeCheck, token_id: str, *, before_9: bool) -> CheckResult:
+def _result(found: PrivilegeCheck, rights: Rights) -> CheckResult:
     if not found.missing:
         return passed(f"The token has all privileges to {found.feature.value}.")
     lacking = "; ".join(
         f"{', '.join(grant.privileges)} on {grant.path}" for grant in found.missing
     )
-    commands = "\n".join(pveum.role_commands(found.missing, token_id, before_9=before_9))
     text = f"The token can't {found.feature.value}. It lacks {lacking}."
-    remedy = f"As root on any node:\n{commands}"
     if found.feature in _WORKS_WITHOUT:
-        return warning(f"{text} {_WORKS_WITHOUT[found.feature]}", remedy)
-    return failure(text, remedy)
+        return warning(f"{text} {_WORKS_WITHOUT[found.feature]}", rights.commands(found.missing))
+    return failure(text, rights.commands(found.missing))
 
 
-def _grant_text(
-    features: Iterable[Feature], desired: Desired | None, token_id: str, *, before_9: bool
-) -> str:
-    grants = required_privileges.required_grants(features, desired)
-    commands = pveum.role_commands(grants, token_id, before_9=before_9)
-    return "\n".join(["To allow changes, as root on any node:", *commands])
+def _hidden(
+    checks: Iterable[PrivilegeCheck], desired: Desired | None, rights: Rights
+) -> Iterator[CheckResult]:
+    """Yield a warning for each guest or storage on which a narrower role hides needed privileges."""
+    grants = required_privileges.required_grants([one.feature for one in checks], desired)
+    for path in dict.fromkeys(grant.path for grant in grants):
+        above = path.rpartition("/")[0]
+        lost = rights.of_token.get(above, frozenset()) - privileges.privileges_at(
+            path, rights.of_token
+        )
+        hidden = [
+            replace(grant, path=path, privileges=names)
+            for grant in grants
+            if grant.path == above and grant.feature in {Feature.READ, Feature.GUESTS}
+            if (names := tuple(name for name in grant.privileges if name in lost))
+        ]
+        if hidden:
+            lacking = ", ".join(name for grant in hidden for name in grant.privileges)
+            yield warning(
+                f"The roles on {path} replace those on {above}. So the token lacks {lacking} there.",
+                rights.commands(hidden),
+            )

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from pydantic import SecretStr, TypeAdapter, ValidationError
 
+from qlop.cli.doctor import connection
 from qlop.cli.settings.setting_text import variable_of
 from qlop.cli.setup import files, join_cluster, pasted
 from qlop.cli.setup.dialog import Dialog
@@ -119,7 +120,8 @@ def read_certificate(server: Address) -> ServerCertificate:
     except (OSError, ValueError) as error:
         raise CommandError(
             no_answer.unsent(server.authority, error).message,
-            "Write the name or address of a node. Port 8006 must be open from this machine.",
+            f"Write the name or address of a node. Port {server.port} must be open from this machine."
+            + connection.port_hint(server),
         ) from None
 
 

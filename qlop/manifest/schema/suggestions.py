@@ -65,6 +65,9 @@ _PVE_NUMBERED: Mapping[str, str] = {
     "rng": "rng",
 }
 
+_ONLY_IN_PVE = frozenset({"usb", "hostpci", "parallel", "audio", "args", "lxc", "ivshmem"})
+"""Options of PVE without a key in manifests. Similar keys mean something else."""
+
 
 def closest(word: str, known: Iterable[str]) -> str | None:
     """Return the word in ``known`` that is most similar to ``word``, or None."""
@@ -88,6 +91,8 @@ def hint_for_key(top: type[ManifestModel], path: Path) -> str:
     here = {_loose(name): name for name in known}
     if _loose(key) in here:
         return f"did you mean `{here[_loose(key)]}`?"
+    if key.lower().rstrip("0123456789").partition(".")[0] in _ONLY_IN_PVE:
+        return f"{key} is not supported in manifests. Set it in PVE: qlop leaves it as it is."
     pve = _PVE_WORDS.get(key) or _PVE_NUMBERED.get(key.rstrip("0123456789"))
     elsewhere = _elsewhere(top)
     if pve is not None and _loose(key) not in elsewhere:

@@ -136,6 +136,8 @@ class Health:
     checks: tuple[CheckState, ...] = ()
     no_guest_answers: bool = field(default=False, repr=False)
     """The health is unknown, because all guests are silent. The fault may be qlop's network."""
+    recovered_at: datetime | None = field(default=None, repr=False)
+    """When a failed check has last stopped failing. None if no check has failed."""
 
 
 def health_of(checks: tuple[CheckState, ...]) -> Health:

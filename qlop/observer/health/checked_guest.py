@@ -1,6 +1,6 @@
 """Keep the results of the health checks of one guest."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 
 from qlop.model.desired.contact_address import gateway, static_address
@@ -50,6 +50,8 @@ class CheckedGuest:
     """The address of the gateway with its prefix, which that VM takes. A copy answers to it."""
     since: datetime = _LONG_AGO
     """When ``power`` was first seen."""
+    recovered_at: datetime | None = None
+    """When a failed check has last stopped failing."""
     found: str = ""
     turn: int = 0
     progress: list[CheckProgress] = field(default_factory=list)
@@ -72,7 +74,7 @@ class CheckedGuest:
 
     def health(self) -> Health:
         """Return the health of the guest from all of its checks."""
-        return health_of(
+        health = health_of(
             tuple(
                 self._running(check)
                 if isinstance(check, RunningCheck) or self.power is not Power.RUNNING
@@ -80,6 +82,7 @@ class CheckedGuest:
                 for check, progress in zip(self.checks, self.progress, strict=True)
             )
         )
+        return replace(health, recovered_at=self.recovered_at) if self.recovered_at else health
 
     def network_replies(self) -> set[Reply]:
         """Return the last replies to the checks over the network."""

@@ -234,6 +234,8 @@ class HealthMonitor:
         shown = (before.condition, before.message, was_silent)
         self._stale |= shown != (after.condition, after.message, is_silent)
         if after.condition is not before.condition:
+            if before.condition is Condition.UNHEALTHY:
+                checked.recovered_at = after.since
             self._on_change()
 
     def _health(self) -> Mapping[VmId, Health]:

@@ -12,6 +12,7 @@ from datetime import timedelta
 from qlop.model import privileges
 from qlop.model.history.records import Failure
 from qlop.model.plan.verdict import Held, Hold
+from qlop.model.privileges import Feature
 from qlop.model.text import sentence
 
 PAUSE = timedelta(minutes=5)
@@ -19,6 +20,9 @@ PAUSE = timedelta(minutes=5)
 
 CALLER = "qlop@pve!daemon"
 """The token of qlop, if it is not known: the one from docs/install.md."""
+
+VNET = "If it is a VNet, the token needs SDN.Use on its zone: see docs/install.md#vnets."
+"""For a bridge that was not found. PVE hides the VNets that a token may not use, and their zones."""
 
 _MISSING = re.compile(
     r"Permission check failed \((/[^,]*), ((?:\|?[A-Z][A-Za-z]*(?:\.[A-Za-z]+)+)+)"
@@ -58,16 +62,17 @@ def _grant(path: str, privilege: str, caller: str) -> str:
     """Return the command that grants a privilege to the user and to its token. Both need it."""
     user = caller.partition("!")[0]
     grantees = f"--users {user}" + (f" --tokens '{caller}'" if caller != user else "")
-    if path == "/":
-        role = f"Qlop{privilege.replace('.', '')}"
-        return (
-            f"Grant the user and the token {privilege} on /. As root on any node:"
-            f" `pveum role add {role} --privs {privilege} && pveum acl modify /"
-            f" {grantees} --roles {role} --propagate 0`."
-        )
     role_path, role = privileges.role_on(path)
+    if not role:
+        role = f"Qlop{privilege.replace('.', '')}"
+    is_new = all(
+        grant.role != role for grant in privileges.grants_of([Feature.GUESTS, Feature.READ])
+    )
+    roles = f"QlopCluster,{role}" if is_new and role_path != "/" else role
     return (
-        f"Grant the user and the token {privilege} on {role_path}. As root on any node:"
-        f" `pveum role modify {role} --append 1 --privs {privilege} && pveum acl"
-        f" modify {role_path} {grantees} --roles {role}`."
+        f"Grant the user and the token {privilege} on {role_path}. As root on any node: `"
+        + (f"pveum role add {role} 2>/dev/null; " if is_new else "")
+        + f"pveum role modify {role} --append 1 --privs {privilege} && pveum acl"
+        f" modify {role_path} {grantees} --roles {roles}"
+        + (" --propagate 0`." if role_path == "/" else "`.")
     )

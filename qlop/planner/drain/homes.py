@@ -8,6 +8,7 @@ from qlop.model.history.drains import NO_SERVICE, Home
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Known
 from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.drain import runner
 from qlop.planner.drain.move import Move, moves_of
 from qlop.planner.placement import choose_node
 
@@ -26,7 +27,10 @@ def open_moves(builder: PlanBuilder) -> list[Move]:
     source, drained = builder.source, builder.capacity.drained
     homes = _valid_homes(builder)
     guests = (
-        one for one in source.observed.guests.values() if one.node in drained or one.vmid in homes
+        one
+        for one in source.observed.guests.values()
+        if one.vmid in homes or one.node in drained
+        if one.node not in drained or not runner.stays(builder, one)
     )
     moves = []
     for move in moves_of(builder, guests):

@@ -12,7 +12,7 @@ from qlop.model.plan.plan import (
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import MIB
 from qlop.planner.builder.plan_builder import REPLAN_AFTER, PlanBuilder
-from qlop.planner.drain import homes, move_order
+from qlop.planner.drain import homes, move_order, runner
 from qlop.planner.drain.move import Move, is_starting, waiting
 
 SETUP_S = 10
@@ -74,6 +74,8 @@ def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeD
     state, warning = DrainState.RETURNING, ""
     if node in builder.capacity.drained:
         state, warning = _state(builder, node, moves, guests)
+    if state is DrainState.DRAINED:
+        warning = f"{runner.note(builder, node)} {warning}".strip()
     return NodeDrain(
         node=node,
         state=state,

@@ -218,8 +218,8 @@ def _reason_to_wait(
         builder.replan_at(source.now)
         minutes = int(COOLDOWN.total_seconds() // 60)
         return (
-            f"half of the guests {group} were unhealthy within the last {minutes} minutes,"
-            " so the cause is probably not in this guest"
+            f"half of the guests {group} are not healthy, or were unhealthy within the last"
+            f" {minutes} minutes, so the cause is probably not in this guest"
         )
     rule = unhealthy.rules[0]
     if any(

@@ -19,7 +19,7 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 
 COOLDOWN = timedelta(minutes=5)
-"""How long a guest has to be healthy until it counts as healthy for its groups."""
+"""How long a guest still counts as unhealthy for its groups after it has recovered."""
 
 Network = tuple[str, str]
 """A bridge and a VLAN."""
@@ -114,13 +114,13 @@ class SharedFailures:
         return totals, unhealthy
 
     def _is_healthy(self, name: GuestName, at_least: timedelta) -> bool:
-        """Return whether a guest has been healthy for some time."""
+        """Return whether a guest is healthy, and no check has failed for some time."""
         source = self._builder.source
         health = source.observed.health.get(self._checked[name].vmid)
         return (
             health is not None
             and health.condition is Condition.HEALTHY
-            and source.now - health.since >= at_least
+            and (health.recovered_at is None or source.now - health.recovered_at >= at_least)
         )
 
 

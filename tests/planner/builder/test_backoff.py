@@ -214,13 +214,13 @@ BY_HAND = "PVE allows this to root@pam only, not to API tokens. Do it by hand, o
         pytest.param(
             "denied",
             "Permission check failed (/, Sys.Modify)",
-            "Grant the user and the token Sys.Modify on /. As root on any node: `pveum role add QlopSysModify --privs Sys.Modify && pveum acl modify / --users qlop@pve --tokens 'qlop@pve!daemon' --roles QlopSysModify --propagate 0`.",
+            "Grant the user and the token Sys.Modify on /. As root on any node: `pveum role add QlopSysModify 2>/dev/null; pveum role modify QlopSysModify --append 1 --privs Sys.Modify && pveum acl modify / --users qlop@pve --tokens 'qlop@pve!daemon' --roles QlopSysModify --propagate 0`.",
             id="privilege-on-root-path",
         ),
         pytest.param(
             "denied",
             "Permission check failed (/, Sys.Modify for modifying tag 'prod')",
-            "Grant the user and the token Sys.Modify on /. As root on any node: `pveum role add QlopSysModify --privs Sys.Modify && pveum acl modify / --users qlop@pve --tokens 'qlop@pve!daemon' --roles QlopSysModify --propagate 0`.",
+            "Grant the user and the token Sys.Modify on /. As root on any node: `pveum role add QlopSysModify 2>/dev/null; pveum role modify QlopSysModify --append 1 --privs Sys.Modify && pveum acl modify / --users qlop@pve --tokens 'qlop@pve!daemon' --roles QlopSysModify --propagate 0`.",
             id="privilege-for-a-registered-tag",
         ),
         pytest.param(
@@ -234,6 +234,12 @@ BY_HAND = "PVE allows this to root@pam only, not to API tokens. Do it by hand, o
             "Permission check failed (/sdn/zones/dmz/vnet1/20, SDN.Use)",
             "Grant the user and the token SDN.Use on /sdn/zones/dmz. As root on any node: `pveum role modify QlopNetwork --append 1 --privs SDN.Use && pveum acl modify /sdn/zones/dmz --users qlop@pve --tokens 'qlop@pve!daemon' --roles QlopNetwork`.",
             id="privilege-on-a-network",
+        ),
+        pytest.param(
+            "denied",
+            "Permission check failed (/mapping/hwrng, Mapping.Use)",
+            "Grant the user and the token Mapping.Use on /mapping. As root on any node: `pveum role add QlopMappings 2>/dev/null; pveum role modify QlopMappings --append 1 --privs Mapping.Use && pveum acl modify /mapping --users qlop@pve --tokens 'qlop@pve!daemon' --roles QlopCluster,QlopMappings`.",
+            id="role-that-setup-does-not-create",
         ),
         pytest.param(
             "denied",

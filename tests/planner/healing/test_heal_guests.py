@@ -153,6 +153,14 @@ def test_action_has_the_reason_and_is_only_sent_to_a_running_guest() -> None:
 
 
 Change = Callable[[Site], object]
+RECOVERED = replace(health(GOOD, MINUTE), recovered_at=b.NOW - MINUTE)
+
+
+def test_guests_that_were_only_started_or_changed_do_not_delay_healing() -> None:
+    site = Site(silent_s=130)
+    site.health.update(lis=health(GOOD, MINUTE), db=health(GOOD, MINUTE))
+
+    assert planning.answer(site.plan(), WEB) == ("restart-unit",)
 
 
 def node_is_unhealthy(site: Site) -> None:
@@ -171,7 +179,7 @@ def alone_in_its_network(site: Site) -> None:
     [
         pytest.param(node_is_unhealthy, "half of the guests on node pve2", id="sick-node"),
         pytest.param(
-            lambda site: site.health.update(lis=health(GOOD, MINUTE), db=health(GOOD, MINUTE)),
+            lambda site: site.health.update(lis=RECOVERED, db=RECOVERED),
             "half of the guests in network vmbr0",
             id="others-recovered-a-minute-ago",
         ),

@@ -1,0 +1,56 @@
+"""Run commands of a node's shell as root on a simulated cluster, without a process."""
+
+import re
+import shlex
+from urllib.parse import unquote
+
+from pvesim.accidents import colleague, root_commands
+from pvesim.accidents.colleague import Step
+from pvesim.cluster import Cluster
+from pvesim.messages import ApiError
+from tests.e2e import node_shell
+
+QUIET = " 2>/dev/null"
+
+
+def run(cluster: Cluster, script: str, node: str = "pve1") -> None:
+    """Run lines of commands. Only those that hide their errors may fail."""
+    for line in re.split(r"\n|; ", script):
+        if not line.startswith(("pveum", "pvesh")):
+            _guest_command(cluster, node, shlex.split(line))
+            continue
+        for command in line.removesuffix(" || true").split(" && "):
+            call = node_shell.parsed(shlex.split(command.removesuffix(QUIET))[1:])
+            assert call is not None, f"unknown command: {command}"
+            try:
+                _call(cluster, *call)
+            except ApiError:
+                if not command.endswith(QUIET):
+                    raise
+
+
+def _guest_command(cluster: Cluster, node: str, words: list[str]) -> None:
+    if "&&" in words and words[1] == "unlock":
+        joint = words.index("&&")
+        _guest_command(cluster, node, words[:joint])
+        words = words[joint + 1 :]
+    match words:
+        case ["qm" | "pct", "unlock", vmid]:
+            cluster.world.guests[int(vmid)].config.pop("lock")
+        case ["qm" | "pct", "start" | "destroy" | "migrate" as verb, vmid, *rest]:
+            path = colleague.path_of(cluster.world.guests[int(vmid)])
+            options = {word[2:]: "1" for word in rest if word.startswith("--")}
+            if verb == "migrate":
+                _call(cluster, "POST", f"{path}/migrate", {"target": rest[0], **options})
+            elif verb == "start":
+                _call(cluster, "POST", f"{path}/status/start", options)
+            else:
+                _call(cluster, "DELETE", path, options)
+        case _:
+            root_commands.root(cluster, [node, *words])
+
+
+def _call(cluster: Cluster, method: str, path: str, params: dict[str, str]) -> None:
+    colleague.act(
+        cluster, colleague.ROOT, [Step(method=method, path=unquote(path), params=params)]
+    )
