@@ -25,6 +25,7 @@ from qlop.controller.loop import DEFAULT_INTERVAL
 from qlop.controller.manifests.active import KnownManifests
 from qlop.controller.manifests.reader_process import ManifestProcess
 from qlop.controller.prediction import preview
+from qlop.controller.prediction.unread import UnreadError
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.desired.manifest_files import SourceTree
@@ -37,6 +38,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
 from qlop.model.orders import Order
 from qlop.model.plan.preview import Preview
+from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.status import BEFORE_FIRST_CYCLE
 from qlop.notify.notifier import Notifier
 from qlop.ports import ErrorKind, PortError
@@ -352,7 +354,7 @@ class Daemon:
 
         async def predict(pull_request: PullRequest) -> str:
             tree = await self.manifests_at(f"refs/pull/{pull_request.number}/head")
-            found = await self.preview(tree)
+            found = await self._preview_with_reads(tree)
             if found.problem and all(one.severity is not Severity.ERROR for one in found.findings):
                 raise PortError(ErrorKind.TRANSIENT, found.problem)
             return preview_markdown(found)
@@ -370,6 +372,20 @@ class Daemon:
             revision=lambda: (self._last and self._last.status.revision) or "",
             reports=reports,
         )
+
+    async def _preview_with_reads(self, tree: SourceTree) -> Preview:
+        """Return ``preview``. If data is missing, the next cycles read it for the next attempt."""
+        try:
+            found = await self.preview(tree)
+        except UnreadError as error:
+            assert self._parts is not None, "a plan was made"
+            runner = self._parts.cycle_runner
+            runner.for_previews = runner.for_previews.joined(error.questions)
+            self._parts.triggers.request_cycle()
+            raise
+        assert self._parts is not None, "a plan was made"
+        self._parts.cycle_runner.for_previews = NO_QUESTIONS
+        return found
 
     async def preview(self, tree: SourceTree) -> Preview:
         """Return the plan for other manifests, with the last observation of the cluster."""

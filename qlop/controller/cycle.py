@@ -126,6 +126,8 @@ class CycleRunner:
     """Returns the problems with the git repository of the manifests."""
     also_read: Questions = NO_QUESTIONS
     """Data that a command needs in addition to the plan."""
+    for_previews: Questions = NO_QUESTIONS
+    """Data that the plan of a pull request needs."""
     last: CycleResult | None = None
     _wanted: tuple[Desired, WantedReads] | None = None
     """The wanted reads of the last manifests."""
@@ -226,7 +228,7 @@ class CycleRunner:
         executor: Executor | None,
     ) -> PlanInput:
         """Return all data for a plan, including the answers to ``questions``."""
-        asked = questions.joined(self.also_read)
+        asked = questions.joined(self.also_read).joined(self.for_previews)
         wanted = replace(self._wanted_reads(desired, now), questions=asked)
         observed = await self.observer.observe(wanted)
         if own := self.guest_tasks():

@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 from qlop.controller.cycle import CycleResult, CycleRunner, wanted_reads
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
+from qlop.controller.prediction import unread
 from qlop.controller.prediction.lookahead import Lookahead, look_ahead
 from qlop.controller.status.failure_check import FailureCheck
 from qlop.model.active_orders import Orders
@@ -68,6 +69,8 @@ async def planned(
     result = await cycle_runner.cycle(read_manifests=True, act=False)
     if result.plan is None or result.source is None or problem_of(result):
         return preview_of(result, Lookahead(), records)
+    asked = seen.plan.questions if seen.plan is not None else result.plan.questions
+    unread.check(result.plan.questions, asked, source.observed)
     return preview_of(result, look_ahead(result.source, result.plan, records), records)
 
 

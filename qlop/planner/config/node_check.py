@@ -17,6 +17,7 @@ from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import GIB
 from qlop.planner.builder.capacity import Capacity, storage_on
+from qlop.planner.builder.missing_privilege import VNET
 from qlop.planner.config.config_diff import ConfigDiff
 
 Problem = tuple[str, Hold, str]
@@ -138,7 +139,8 @@ def hold_back(
             Held(
                 reason=reason,
                 message=f"{', '.join(sorted(refused))} not changed: node {guest.node} {text}.",
-                remedy="Correct the manifest, or add what is missing on the node.",
+                remedy="Correct the manifest, or add what is missing on the node."
+                + (f" {VNET}" if reason is Hold.NO_BRIDGE else ""),
             ),
         )
 

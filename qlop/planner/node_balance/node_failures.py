@@ -19,7 +19,7 @@ from qlop.model.plan.plan import (
 )
 from qlop.planner.builder.capacity import promised_bytes
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.drain import targets
+from qlop.planner.drain import runner, targets
 from qlop.planner.drain.move import Move, moves_of
 from qlop.planner.facets import migration
 from qlop.planner.ownership.marks import config_of
@@ -50,7 +50,7 @@ def node_failures(source: PlanInput) -> tuple[NodeFailure, ...]:
     builder = PlanBuilder(replace(source, observed=observed))
     copies = {guest.vmid for guest in builder.ownership.copies.values()}
     running: dict[NodeName, list[Move]] = {name: [] for name in online}
-    for move in moves_of(builder, guests):
+    for move in moves_of(builder, (one for one in guests if not runner.is_runner(builder, one))):
         if promised_bytes(move.guest, move.want) and move.guest.vmid not in copies:
             if move.guest.ha_state:
                 move.check = _ha_rules_of(move.guest.vmid, observed)

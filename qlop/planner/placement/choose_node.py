@@ -17,6 +17,7 @@ from qlop.model.observed.state import Observed
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import GIB
 from qlop.planner.builder.capacity import Capacity
+from qlop.planner.builder.missing_privilege import VNET
 
 Refusal = tuple[Hold, str] | None
 """Why a node can't run a guest: the reason, and a text that follows the name of the node.
@@ -197,6 +198,6 @@ _REMEDIES = {
     Hold.NO_TEMPLATE: "Choose another template in spec.source, or create or correct this one. A"
     " template with a drive on local storage is needed on each node.",
     Hold.NO_BRIDGE: "Create the bridge on the node, choose another one in networks, or allow"
-    " other nodes in spec.placement.",
+    f" other nodes in spec.placement. {VNET}",
     Hold.NO_NODE: "Bring a node back, or allow other nodes in spec.placement.",
 }

@@ -21,7 +21,8 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.local_time import utc_text
 from qlop.model.orders import ConfirmMissing
 from qlop.model.plan.verdict import Hold, held_in
-from qlop.planner.existence import deleted_guests
+from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.existence import deleted_guests, possible_duplicate
 from qlop.planner.existence.deleted_guests import DeletedGuest
 from qlop.render.formats.line import Line, Span, Tone, line, table
 
@@ -83,6 +84,7 @@ def list_lines(result: CycleResult, created: list[DesiredGuest]) -> list[Line]:
         (Span(name, Tone.STRONG), Span(held.message))
         for name, held in sorted(missing_guests(result).items())
     ]
+    builder = PlanBuilder(result.source)
     for want in created:
         backup = archived.get((want.service, want.index))
         text = (
@@ -90,6 +92,8 @@ def list_lines(result: CycleResult, created: list[DesiredGuest]) -> list[Line]:
             if backup is None
             else f"has a backup (VMID {backup.vmid}): stays missing until you restore it"
         )
+        if backup is None and (held := possible_duplicate.hold(builder, want)):
+            text = f"{held.message} {held.remedy}"
         rows.append((Span(want.name, Tone.STRONG), Span(text)))
     return [
         line("These guests are in the manifests, but do not exist:"),
