@@ -298,9 +298,11 @@ def _disk_text(disk: DesiredDisk) -> str:
 
 
 def _option_text(key: str, value: OptionValue | Properties) -> str:
-    if key in SECRET_KEYS:
+    if key in SECRET_KEYS and value:
         return MASK
-    return short(value if isinstance(value, str) else render_properties(value))
+    if isinstance(value, str):
+        return short(value or "none")
+    return short(render_properties({name: text or "none" for name, text in value.items()}))
 
 
 def _shutdown_text(want: DesiredGuest) -> str:

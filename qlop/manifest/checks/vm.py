@@ -136,11 +136,12 @@ def _check_disk(
             message = f"{key} is not possible for a disk on {bus}"
             hint = "use scsi" if key == "ssd" else "use scsi or virtio"
             yield origins.error((*path, key), "not-on-this-bus", message, hint)
-    limits = option_map.to_options(devices.values_of(disk), option_map.DISK) if disk.limits else {}
-    if pair := excluding(GuestKind.VM, slot, limits):
-        message = " and ".join(option_map.DISK[name][0] for name in pair) + " exclude each other"
-        hint = "remove one of them: PVE refuses this disk"
-        yield origins.warning((*path, "limits"), "either-or", message, hint)
+    properties = option_map.to_options(devices.values_of(disk), option_map.DISK)
+    if pair := excluding(GuestKind.VM, slot, properties):
+        names = [name.partition("=")[0] for name in pair]
+        first, second = (f"{option_map.DISK[name][0]}: {properties[name]}" for name in names)
+        message = f"a disk can't have both {first} and {second}"
+        yield origins.warning(path, "either-or", message, "remove one of them")
     if disk.iothread and bus == "scsi" and spec.scsi_controller != "virtio-scsi-single":
         message = "iothread on scsi has no effect without scsiController: virtio-scsi-single"
         hint = "add scsiController: virtio-scsi-single"

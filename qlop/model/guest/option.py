@@ -161,14 +161,22 @@ def excluding(kind: GuestKind, key: str, properties: Properties) -> tuple[str, .
     """Return two properties that PVE refuses together, or none."""
     rule = rule_for(kind, key)
     pairs = rule.excludes if rule is not None else ()
-    return next((pair for pair in pairs if all(map(properties.get, pair))), ())
+    return next((pair for pair in pairs if _has_both(properties, pair)), ())
+
+
+def _has_both(properties: Properties, pair: tuple[str, str]) -> bool:
+    parts = (one.partition("=") for one in pair)
+    return all(
+        properties.get(name) and value in {"", properties[name]} for name, _, value in parts
+    )
 
 
 def _is_invalid(rule: OptionRule, name: str, after: Properties, before: Properties) -> bool:
     """Return whether a property does not fit the other properties of its option."""
-    if any(name in pair and all(other in after for other in pair) for pair in rule.excludes):
+    with_value = f"{name}={after[name]}"
+    if any({name, with_value} & {*pair} and _has_both(after, pair) for pair in rule.excludes):
         return True
-    required = rule.requires.get(name) or rule.requires.get(f"{name}={after[name]}")
+    required = rule.requires.get(name) or rule.requires.get(with_value)
     if required is None:
         return False
     other, pattern = required
@@ -246,11 +254,12 @@ def _scalar_impact(key: str, rule: OptionRule, want: str, have: str) -> Impact:
 
 def _differing(rule: OptionRule | None, want: Properties, have: Properties) -> list[str]:
     defaults = rule.property_defaults if rule is not None else {}
+    harmless = {} if rule is not None and rule.is_device else defaults
     return [
         name
         for name, value in want.items()
         if (current := have.get(name, defaults.get(name, ""))) != value
-        and (value or defaults.get(name)) != (_family(rule, current) if rule else current)
+        and (value or harmless.get(name)) != (_family(rule, current) if rule else current)
     ]
 
 

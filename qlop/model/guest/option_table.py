@@ -78,7 +78,7 @@ class OptionRule:
     requires: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     """For ``property`` or ``property=value``: another property, and a pattern for its value."""
     excludes: tuple[tuple[str, str], ...] = ()
-    """Pairs of properties that are invalid together."""
+    """Pairs of ``property`` or ``property=value`` that are invalid together."""
     is_device: bool = False
     """Without the option the guest has no such device, so the defaults do not apply."""
 
@@ -146,6 +146,10 @@ _BURSTS = {f"mbps{way}_max": (f"mbps{way}", ".+") for way in _WAYS} | {
     for way in _WAYS
 }
 _LIMITS = tuple((unit, f"{unit}{way}") for unit in ("mbps", "iops") for way in _WAYS[1:])
+_NATIVE_IO = tuple(
+    ("aio=native", f"cache={mode}") for mode in ("writeback", "writethrough", "unsafe")
+)
+"""QEMU does not start with native I/O through the cache of the node."""
 
 # `parse_ipconfig` (PVE/QemuServer/Network.pm) discards all addresses of a NIC if a gateway has no
 # fixed address.
@@ -164,7 +168,7 @@ def _drive(impact: Impact) -> OptionRule:
         default_property_impact=Impact.REBOOT,
         numbered=True,
     )
-    return replace(rule, requires=_BURSTS, excludes=_LIMITS)
+    return replace(rule, requires=_BURSTS, excludes=_LIMITS + _NATIVE_IO)
 
 
 # For the first four, `vmconfig_update_net` removes the NIC and adds it again, which breaks the

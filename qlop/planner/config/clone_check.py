@@ -28,6 +28,14 @@ def hold(want: DesiredGuest, source: CloneSource, template: ObservedGuest) -> He
     # A disk that is too large (``Hold.DATA_LOSS``) does not matter: its size is a minimum.
     holds = [held for held in diff.holds if held.reason is Hold.UNSUPPORTED_CHANGE]
     holds += _empty_boot_disk(want, have)
+    if want.create_options:
+        holds.append(
+            Held(
+                reason=Hold.UNSUPPORTED_CHANGE,
+                message="PVE writes container.sshKeys only into a container from an archive.",
+                remedy="Put the keys into the template, and write container: {sshKeys: []}.",
+            )
+        )
     if _lacks_cloud_init_drive(want, have):
         holds.append(
             Held(
@@ -55,7 +63,7 @@ def clone_diff(want: DesiredGuest, have: GuestConfig) -> config_diff.ConfigDiff:
 
 
 def as_cloned(want: DesiredGuest, template: ObservedGuest) -> DesiredGuest:
-    """Return the guest with the NICs and snippets that it keeps from its template."""
+    """Return the guest with the NICs and snippets of its template, and only its new disks."""
     if not isinstance(template.config, Known):
         return want
     have = template.config.value
@@ -66,6 +74,7 @@ def as_cloned(want: DesiredGuest, template: ObservedGuest) -> DesiredGuest:
     ]
     return replace(
         want,
+        disks=tuple(disk for disk in want.disks if disk.slot not in have.disks),
         options={**want.options, "cicustom": merged(want.kind, "cicustom", *snippets)},
         nics=tuple(
             DesiredNic(slot=slot, mac=None, properties=nic.properties)

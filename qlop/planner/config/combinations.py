@@ -54,6 +54,10 @@ def _vm_conflicts(diff: ConfigDiff, have: GuestConfig) -> Iterator[Conflict]:
             f"PVE can't start a VM with {vcpus} vcpus and only {cores} cores",
             "Write a lower cpu.vcpus in the manifest, or cpu.vcpus: none.",
         )
+    cpu = after.get("cpu", "")
+    if after.get("kvm") == "0" and isinstance(cpu, Mapping) and cpu.get("cputype") == "host":
+        why = "the processor type host requires hardware virtualization"
+        yield {"cpu", "kvm"}, why, "Write kvm: true in the manifest, or another cpu.type."
     for key, value in sorted(after.items()):
         is_express = isinstance(value, Mapping) and value.get("pcie") == "1"
         if is_express and not drives.is_q35(after.get("machine")):

@@ -113,8 +113,8 @@ def mismatch(
     current = have.disks.get(disk.slot)
     found: tuple[str, str] | None = None
     if pair := excluding(kind, disk.slot, disk.properties):
-        message = f"PVE refuses {disk.slot} with both {' and '.join(pair)}."
-        found = message, "Remove one of these limits from the manifest."
+        message = f"{disk.slot} can't have both {' and '.join(pair)}."
+        found = message, "Remove one of them from the manifest."
     elif disk.volume == CLOUD_INIT_VOLUME:
         found = _cloud_init_mismatch(disk, current, have)
     elif current is not None:

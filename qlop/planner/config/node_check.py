@@ -5,8 +5,15 @@ start, or the node runs out of memory. Unknown data never leads to a refusal.
 """
 
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
 
-from qlop.model.desired.state import ArchiveSource, DesiredGuest, ImageSource, IsoSource
+from qlop.model.desired.state import (
+    ArchiveSource,
+    DesiredGuest,
+    EmptySource,
+    ImageSource,
+    IsoSource,
+)
 from qlop.model.guest.guest import GuestKind, Power, Properties
 from qlop.model.guest.hotplug import cores_of
 from qlop.model.guest.option import merged
@@ -18,12 +25,16 @@ from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import GIB
 from qlop.planner.builder.capacity import Capacity, storage_on
 from qlop.planner.builder.missing_privilege import VNET
+from qlop.planner.config import drives
 from qlop.planner.config.config_diff import ConfigDiff
 
 Problem = tuple[str, Hold, str]
 """An option that does not fit a node, the reason, and the message that follows the node's name."""
 
 _FROM_FILE = IsoSource | ArchiveSource | ImageSource
+
+_ONLY_RAW = frozenset({"lvmthin", "zfspool", "zfs", "rbd"})
+"""Storage types whose ``alloc_image`` refuses other formats. PVE converts an imported image."""
 
 
 def problems(
@@ -93,7 +104,8 @@ def _new_value_problems(
         path = f"/storage/{volume.partition(':')[0]}"
         sees_all = rights is not None and not rights.lacks("Datastore.Allocate", path)
         if sees_all and files is not None and volume not in files:
-            yield "cicustom", Hold.NO_TEMPLATE, f"lacks the file {volume}"
+            text = f"lacks the file {volume} (copy it there, or correct cloudInit)"
+            yield "cicustom", Hold.NO_TEMPLATE, text
     for slot, nic in nics.items():
         site = capacity.site() if slot in keys else None
         bridges = site.bridges.get(node) if site is not None else None
@@ -106,7 +118,13 @@ def storage_refusal(want: DesiredGuest, storage: StorageId, seen: ObservedStorag
     content = "images" if want.kind is GuestKind.VM else "rootdir"
     if seen is None:
         return f"has no active storage {storage}"
-    return "" if content in seen.content else f"does not allow {content} on storage {storage}"
+    if content not in seen.content:
+        return f"does not allow {content} on storage {storage}"
+    for disk in want.disks if seen.plugin in _ONLY_RAW else ():
+        is_allocated = disk.storage == storage and disk is not drives.image_disk(want)
+        if is_allocated and disk.format not in {None, "raw"}:
+            return f"has storage {storage} without the format {disk.format} (write format: raw)"
+    return ""
 
 
 def hold_back(
@@ -161,7 +179,9 @@ def hold_back_disks(
         if disk.slot in have.disks or disk.slot not in diff.set or disk.storage is None:
             continue
         seen = storage_on(observed, disk.storage, guest.node)
-        text = storage_refusal(want, disk.storage, seen)
+        text = storage_refusal(
+            replace(want, disks=(disk,), source=EmptySource()), disk.storage, seen
+        )
         if text:
             held = Held(
                 reason=Hold.NO_STORAGE,
@@ -214,5 +234,5 @@ def bridge_problem(
     mtu, limit = nic.get("mtu", ""), bridge.mtu or (bridge.default_mtu if is_new else None)
     has_mtu = mtu.isdecimal() and nic.get("model", "virtio") == "virtio"
     if has_mtu and limit is not None and int(mtu) > limit:
-        return f"has bridge {name} with MTU {limit}, but the interface has MTU {mtu}"
+        return f"has bridge {name} with MTU {limit} (raise it to {mtu}, or write mtu: none)"
     return ""

@@ -59,6 +59,12 @@ def test_vm_has_one_cloud_init_drive_where_its_system_sees_it(
         ("", {"memory": "4096", "balloon": "2048"}, "balloon 2GiB is more than memory 1GiB"),
         ("cpu: {cores: 2}", {"cores": "4", "vcpus": "4"}, "with 4 vcpus and only 2 cores"),
         ("disks: [{slot: scsi0, limits: {iops: 5, iopsRead: 3}}]", {}, "both iops and iops_rd"),
+        ("kvm: false", {"cpu": "host"}, "host requires hardware virtualization"),
+        (
+            "disks: [{slot: scsi1, storage: local-lvm, size: 1GiB, format: qcow2}]",
+            {},
+            "without the format qcow2",
+        ),
         ("hotplug: [memory]", {}, "Write cpu.numa: true"),
         ("bootOrder: [virtio0]", {}, "the guest has no virtio0 to boot from"),
         (
@@ -149,7 +155,7 @@ EVERYTHING = {
     "cpuunits": "200",
     "scsi0": "local-lvm:4,serial=abc,mbps=10,mbps_max=20,iops_rd=50",
     "net0": "virtio,bridge=vmbr0,tag=30,trunks=5;6,rate=10,mtu=1400,queues=2",
-    "watchdog": "i6300esb,action=reset",
+    "watchdog": "i6300esb",
     "rng0": "/dev/urandom,period=500",
     "serial0": "socket",
     "ciuser": "admin",
@@ -184,10 +190,10 @@ def test_none_removes_options_and_properties(source: str) -> None:
     assert config["net0"].split(",")[1:] == ["bridge=vmbr0"]
 
 
-def test_new_limit_replaces_the_limits_that_it_excludes() -> None:
-    spec = f"{CLONE}\ndisks: [{{slot: scsi0, limits: {{mbpsRead: 5, iops: 9}}}}]"
-    config = build(spec, {"scsi0": EVERYTHING["scsi0"]}).converged()
-    assert config["scsi0"].split(",")[1:] == ["iops=9", "mbps_rd=5", "serial=abc", "size=4G"]
+def test_new_property_replaces_those_that_it_excludes() -> None:
+    spec = f"{CLONE}\ndisks: [{{slot: scsi0, limits: {{mbpsRead: 5, iops: 9}}, aio: native}}]"
+    config = build(spec, {"scsi0": EVERYTHING["scsi0"] + ",cache=writeback"}).converged()
+    assert config["scsi0"].partition(",")[2] == "aio=native,iops=9,mbps_rd=5,serial=abc,size=4G"
 
 
 @pytest.mark.parametrize("source", [CLONE, "source: {empty: true}"])
@@ -208,6 +214,18 @@ def test_disk_has_its_size_or_that_of_its_larger_source(source: str, size: str, 
 def test_vm_boots_from_its_image_and_not_from_an_empty_disk() -> None:
     disks = "[{slot: virtio0, storage: local-lvm}, {slot: scsi1, storage: local-lvm, size: 1GiB}]"
     assert build(f"{IMAGE}\ndisks: {disks}").converged()["boot"] == "order=virtio0"
+
+
+def test_clone_of_a_container_is_held_if_it_would_lack_its_keys() -> None:
+    config = {"hostname": "base", "template": "1", "rootfs": "local-lvm:2", "ostype": "debian"}
+    guests = [{"vmid": 801, "node": "pve1", "kind": "lxc", "config": config}]
+    spec = "source: {clone: {template: 801}}\ncontainer: {sshKeys: [%s]}"
+    key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIMlxLBQ3sBfQSFeU9VXEnmjdK8kVZTZ2pJ0M5o7Yc1aB"
+    assert (
+        "only into a container from an"
+        in build(spec % key, kind="container", guests=guests).refusal()
+    )
+    assert build(spec % "", kind="container", guests=guests).converged()["hostname"] == "web"
 
 
 def test_vlan_1_is_on_every_bridge() -> None:

@@ -43,6 +43,16 @@ def is_valid_drive(drive: Mapping[str, str]) -> bool:
     )
 
 
+def check_format(world: World, option: str, value: str) -> None:
+    """Refuse a new, empty disk in a format that its storage does not have (``alloc_image``)."""
+    drive = drives.parse(value) if drives.is_drive(option) else {}
+    requested, format_ = drives.new_disk(drive.get("file", "")), drive.get("format", "raw")
+    if requested is None or format_ == "raw" or "import-from" in drive:
+        return
+    if volumes.config_of(world, requested[0]).type in {"lvmthin", "zfspool", "rbd"}:
+        raise ApiError(f"unsupported format '{format_}'")
+
+
 def check_tpm(old: str, new: str) -> None:
     """Refuse another version for the same volume (``prohibit_tpm_version_change``)."""
     before, after = drives.parse(old), drives.parse(new)

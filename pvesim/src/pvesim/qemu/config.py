@@ -333,6 +333,7 @@ def _set_one(
     if drives.is_drive(option):
         qemu_options.check_drive_permission(call, guest.vmid, guest.config.get(option, value))
         qemu_options.check_drive_permission(call, guest.vmid, value)
+        option_rules.check_format(call.world, option, value)
         if option == "tpmstate0" and option in guest.config:
             option_rules.check_tpm(guest.config[option], value)
         if option in guest.pending:

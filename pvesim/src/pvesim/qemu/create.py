@@ -67,6 +67,7 @@ def _create(call: Call, task: Task, config: dict[str, str]) -> Worker:
         _refuse_undefined(config)
         for option, value in config.items():
             option_rules.check_hardware(option, value)
+            option_rules.check_format(world, option, value)
         qemu_disks.create(world, call.node, vmid, config, created)
         for line in created.lines:
             task.say(line)

@@ -90,7 +90,7 @@ class Source(ManifestModel):
 class Cpu(OptionsModel):
     """The processor."""
 
-    removable = keys("sockets cores type flags limit units numa vcpus")
+    removable = keys("cores flags limit units vcpus")
 
     sockets: int | None = Field(None, ge=1, description="VM: processor sockets.")
     cores: int | None = Field(
@@ -167,7 +167,7 @@ class DiskLimits(OptionsModel):
 class Disk(OptionsModel):
     """A disk of a VM: in a `slot`, or on a `bus` at an `index`."""
 
-    removable = keys("discard ssd iothread backup readOnly replicate aio serial limits")
+    removable = keys("aio serial limits")
 
     slot: field_types.DiskSlot | None = Field(
         None, description="Bus and number together: `scsi0`."
@@ -213,7 +213,7 @@ class Disk(OptionsModel):
 class RootFs(OptionsModel):
     """The root file system of a container."""
 
-    removable = keys("acl quota readOnly replicate mountOptions")
+    removable = keys("acl mountOptions")
 
     storage: field_types.StorageRef | None = Field(
         None, description="Storage for the new file system. Not needed for a clone."
@@ -230,8 +230,6 @@ class RootFs(OptionsModel):
 
 class MountPoint(RootFs):
     """An additional volume of a container, or a directory of its node."""
-
-    removable = RootFs.removable | keys("backup shared")
 
     slot: field_types.MountSlot | None = Field(
         None, description="Slot; by default `mp0` for the first of the list and so on."
@@ -261,9 +259,7 @@ _Macs = Annotated[list[field_types.Mac], field_types.ONE_OR_LIST]
 class Network(OptionsModel):
     """A network interface. VMs get their addresses from cloud-init."""
 
-    removable = keys(
-        "vlan trunks firewall rate mtu queues linkDown address gateway address6 gateway6"
-    )
+    removable = keys("vlan trunks rate mtu queues address gateway address6 gateway6")
 
     slot: field_types.NicSlot | None = Field(
         None, description="Slot; by default `net0` for the first of the list and so on."
@@ -325,7 +321,7 @@ class Dns(OptionsModel):
 class CloudInit(OptionsModel):
     """Settings for the first boot of a VM."""
 
-    removable = keys("user password sshKeys upgrade type userData vendorData networkData metaData")
+    removable = keys("user password sshKeys type userData vendorData networkData metaData")
 
     storage: field_types.StorageRef | None = Field(
         None,
@@ -365,7 +361,7 @@ class CloudInit(OptionsModel):
 class Features(OptionsModel):
     """Additional features of a container. Only root@pam can set them, except `nesting`."""
 
-    removable = keys("nesting keyctl fuse mknod forceRwSys mount")
+    removable = keys("mount")
 
     nesting: bool | None = Field(
         None, description="Allow nested containers (systemd needs it too)."
@@ -382,7 +378,7 @@ class Features(OptionsModel):
 class Container(OptionsModel):
     """Settings that only containers have."""
 
-    removable = keys("features timezone console consoleMode tty")
+    removable = keys("features timezone")
 
     unprivileged: bool | None = Field(
         None,
@@ -408,10 +404,8 @@ class Container(OptionsModel):
     )
 
 
-class Agent(OptionsModel):
+class Agent(ManifestModel):
     """The QEMU guest agent. `agent: true` is short for `agent: {enabled: true}`."""
-
-    removable = keys("type trim freeze")
 
     enabled: bool | None = Field(
         None, description="The agent is installed in the VM, and PVE uses it; `true` by default."
@@ -439,10 +433,8 @@ class DisplayPart(OptionsModel):
     memory: field_types.Size | None = Field(None, description="Video memory, 4MiB to 512MiB.")
 
 
-class Rng(OptionsModel):
+class Rng(ManifestModel):
     """A source of randomness."""
-
-    removable = keys("maxBytes period")
 
     source: pve_limits.RngSource | None = Field(None, description="Source on the node. Required.")
     max_bytes: int | None = Field(None, ge=0, description="Bytes in each period; `0`: no limit.")
