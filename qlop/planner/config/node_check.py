@@ -231,6 +231,9 @@ def bridge_problem(
         return f"has bridge {name}, which is not VLAN-aware, but trunks are configured"
     if tag.isdecimal() and not bridge.carries(int(tag)):
         return f"has bridge {name}, which does not carry VLAN {tag}"
+    if tag and is_new and bridge.is_closed and not bridge.filters_vlans:
+        # ``activate_bridge_vlan`` (PVE/Network.pm) makes the VLAN on a physical port.
+        return f"has bridge {name}, which has no port and is not VLAN-aware, but a VLAN is set"
     mtu, limit = nic.get("mtu", ""), bridge.mtu or (bridge.default_mtu if is_new else None)
     has_mtu = mtu.isdecimal() and nic.get("model", "virtio") == "virtio"
     if has_mtu and limit is not None and int(mtu) > limit:

@@ -1,6 +1,6 @@
 """Values that PVE refuses or ignores have a finding, and `none` is valid where it removes a setting."""
 
-import jsonschema
+import jsonschema  # type: ignore[import-untyped]
 import pytest
 import yaml
 

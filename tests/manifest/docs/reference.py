@@ -69,7 +69,7 @@ profile. In the `defaults` of the cluster it is ignored.
 """
 
 _PATTERN_WORDS = (
-    ("MiB|GiB", "size"),
+    ("[Ii][Bb]", "size"),
     ("ms|s|m|h|d", "duration"),
     ("%$", "percentage"),
     (r"^\d{3,9}-", "range"),

@@ -232,6 +232,12 @@ def test_vlan_1_is_on_every_bridge() -> None:
     assert "tag=1" in build(f"{CLONE}\nnetworks: [{{bridge: vmbr0, vlan: 1}}]").converged()["net0"]
 
 
+def test_vlan_on_a_bridge_without_a_port_requires_that_it_is_vlan_aware() -> None:
+    nodes = [{"name": name, "isolated": ["vmbr0"]} for name in ("pve1", "pve2", "pve3")]
+    built = build(f"{CLONE}\nnetworks: [{{bridge: vmbr0, vlan: 5}}]", nodes=nodes)
+    assert "has no port and is not VLAN-aware" in built.refusal()
+
+
 def test_vnet_is_a_bridge_that_carries_vlans_only_if_it_is_vlan_aware() -> None:
     sdn = [
         "POST /cluster/sdn/zones zone=ward type=simple",

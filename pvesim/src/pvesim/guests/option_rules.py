@@ -109,13 +109,15 @@ def check_nic_at_start(world: World, guest: Guest, option: str) -> None:
     if (bridge := net.get("bridge")) is None:
         return
     limit, mtu = bridge_mtu(world, guest.node, bridge), int(net.get("mtu", "1"))
-    vnet = world.vnets.get(bridge)
+    vnet, node = world.vnets.get(bridge), world.nodes[guest.node]
     is_virtio = "virtio" in net or net.get("model") == "virtio"
     error = ""
     if limit is None:
         error = f"bridge '{bridge}' does not exist"
     elif vnet is not None and vnet.get("vlanaware") != "1" and net.keys() & {"tag", "trunks"}:
         error = f"vm vlans are not allowed on vnet {bridge}"
+    elif "tag" in net and bridge in node.isolated - node.vlan_aware:
+        error = f"no physical interface on bridge '{bridge}'"
     elif mtu > limit and (is_virtio or guest.kind is Kind.LXC):
         error = f"netdev {option}: MTU '{mtu}' is bigger than the bridge MTU '{limit}'"
     elif is_virtio and 1 < mtu < _VM_MTU_MIN:
