@@ -57,7 +57,9 @@ def hold_writes(builder: PlanBuilder, balancer: BalancerGuest) -> None:
             what = (
                 f"{' and '.join(risks)}, which {'cuts off its' if lost else 'can cut off'} users"
             )
-            held = approval_hold(builder, replace(planned, reason=f"to {what}"), f"to {what}")
+            held = approval_hold(
+                builder, replace(planned, reason=f"the new file would {what}"), f"to {what}"
+            )
         if held is not None:
             # A certificate for the new host would already cut off the users of the old one.
             paths = {path, *(balancer.routes[one.service].certificate for one in ended)}
