@@ -10,8 +10,8 @@ from qlop.manifest.lower.devices import CLOUD_INIT_SLOT
 from qlop.manifest.lower.option_map import Table
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.guest.device import is_cloud_init_drive
-from qlop.model.guest.guest import Disk, GuestKind, Nic
-from qlop.model.guest.option import base_of
+from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue
+from qlop.model.guest.option import base_of, merged
 from qlop.model.observed.state import GuestConfig
 from qlop.model.units import format_size
 
@@ -67,17 +67,25 @@ def export_container_volumes(reader: OptionReader, config: GuestConfig) -> None:
 def export_networks(reader: OptionReader, config: GuestConfig, *, has_cloud_init: bool) -> None:
     """Add the networks of a guest to its manifest, with the addresses from cloud-init."""
     found: list[Yaml] = []
-    table = option_map.NIC[reader.guest.kind]
-    if reader.guest.kind is GuestKind.CONTAINER:
-        table = {**table, **option_map.ADDRESSES}
+    kind = reader.guest.kind
     for slot, nic in _sorted(config.nics):
         network: dict[str, Yaml] = {"slot": slot, **({"mac": nic.mac} if nic.mac else {})}
+        table, option = option_map.NIC[kind], slot.replace("net", "ipconfig")
+        if kind is GuestKind.CONTAINER and _is_valid(kind, slot, nic.properties):
+            table = {**table, **option_map.ADDRESSES}
         reader.note(slot, nic.properties, option_map.from_options(nic.properties, table, network))
-        if has_cloud_init:
-            reader.take_option(slot.replace("net", "ipconfig"), option_map.ADDRESSES, network)
+        if has_cloud_init and _is_valid(kind, option, reader.left.get(option, {})):
+            reader.take_option(option, option_map.ADDRESSES, network)
         found.append(network)
     if found:
         reader.spec["networks"] = found
+
+
+def _is_valid(kind: GuestKind, option: str, value: OptionValue) -> bool:
+    """Return whether addresses fit their gateways. If not, a manifest would correct them."""
+    properties = {} if isinstance(value, str) else value
+    addresses = {name: properties[name] for name in ("ip", "ip6") if name in properties}
+    return merged(kind, option, addresses, properties).keys() >= properties.keys()
 
 
 def _values(

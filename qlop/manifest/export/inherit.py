@@ -1,10 +1,13 @@
 """Remove inherited settings from a manifest, and override those that the guest does not have."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from typing import cast, get_args
 
 from qlop.manifest.inherit import merge
 from qlop.manifest.inherit.merge import Base
 from qlop.manifest.lower import option_map
+from qlop.manifest.schema.base import NONE, ManifestModel, OptionsModel
+from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.paths import put, value_at
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
 from qlop.model.units import parse_size
@@ -74,7 +77,10 @@ def minimal(full: Mapping[str, Yaml], base: Base, node: str) -> dict[str, Yaml]:
     own = {key: value for key, value in own.items() if value != [] or _has_meaning(key, base)}
     inherited = {**base.spec}
     for path, default in _missing(full, base):
-        if default is not None and default != value_at(inherited, path):
+        if default is None:
+            if removable := _removable_part(path, full):
+                put(own, removable, NONE)
+        elif default != value_at(inherited, path):
             put(own, path, default)
     nodes = value_at(inherited, ("placement", "nodes"))
     if isinstance(nodes, list) and node not in nodes:
@@ -104,6 +110,29 @@ def _missing(full: Mapping[str, Yaml], base: Base) -> Iterator[tuple[Path, Yaml]
         is_of_guest = path[0] in _OF_GUEST or path_text(path[:2]) in _OF_GUEST
         if is_of_guest and not merge.overrides(full, path):
             yield path, defaults.get(path_text(path))
+
+
+def _removable_part(path: Path, full: Mapping[str, Yaml]) -> Path:
+    """Return the largest part with ``path`` that the guest lacks, and that can be ``none``."""
+    model: type[ManifestModel] | None = ServiceSpec
+    for depth, key in enumerate(path, start=1):
+        if model is None:
+            break
+        is_removable = issubclass(model, OptionsModel) and key in model.removable
+        if is_removable and not merge.overrides(full, path[:depth]):
+            return path[:depth]
+        fields = (field for field in model.model_fields.values() if field.alias == key)
+        model = _model_in(field.annotation for field in fields)
+    return ()
+
+
+def _model_in(types: Iterable[object]) -> type[ManifestModel] | None:
+    """Return the mapping that is one of these types, or part of one."""
+    for one in types:
+        is_model = isinstance(one, type) and issubclass(one, ManifestModel)
+        if found := cast("type[ManifestModel]", one) if is_model else _model_in(get_args(one)):
+            return found
+    return None
 
 
 def _has_meaning(key: str, base: Base) -> bool:

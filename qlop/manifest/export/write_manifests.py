@@ -92,7 +92,9 @@ class _Draft:
         """Remove the value at ``path``. Return whether this changes the manifest."""
         if value_at(self.full, path) is not None:
             self.left_out.append(f"{label_of(self.full, path)}: {why}")
-            self.full = without(self.full, {path})
+            # Even without keys, cloudInit is needed for dns and for addresses.
+            kept: dict[str, Yaml] = {"cloudInit": {}} if path[:-1] == ("cloudInit",) else {}
+            self.full = kept | without(self.full, {path})
             return True
         is_new = path not in self.not_overridden and value_at(self.own(), path) is not None
         self.not_overridden.add(path)
@@ -121,6 +123,9 @@ class _Draft:
                 "Left out, because the new value takes effect after a restart"
                 " only: " + ", ".join(self.exported.pending)
             )
+        cloud_init = self.full.get("cloudInit")
+        if isinstance(cloud_init, dict) and "storage" not in cloud_init:
+            yield "The guest has no cloud-init drive. A guest built from this manifest gets one."
         different = [
             f"{path} (from {label})"
             for path, label in inherit.unwanted(self.full, self.own(), self.base)

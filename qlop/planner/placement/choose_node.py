@@ -158,12 +158,20 @@ def _held(guest: DesiredGuest, refusals: dict[NodeName, tuple[Hold, str]]) -> He
 
 def _source_remedy(guest: DesiredGuest, refusals: Mapping[NodeName, tuple[Hold, str]]) -> str:
     """Return how to get the file, backup or template from which a guest is created."""
-    source = guest.source
+    source, snippets = guest.source, guest.options.get("cicustom", "")
+    node, text = min(
+        (node, text) for node, (hold, text) in refusals.items() if hold is Hold.NO_TEMPLATE
+    )
+    for volume in () if isinstance(snippets, str) else snippets.values():
+        if volume in text.split():
+            return (
+                f"Correct cloudInit, or copy the file to each node. `pvesm path {quote(volume)}`"
+                " prints its path."
+            )
     if isinstance(source, BackupSource):
         return "Allow the node with the backup in spec.placement, or choose another backup."
     if not isinstance(source, ArchiveSource | ImageSource | IsoSource):
         return _REMEDIES[Hold.NO_TEMPLATE]
-    node = min(node for node, (hold, _) in refusals.items() if hold is Hold.NO_TEMPLATE)
     storage, _, path = source.volume.partition(":")
     content, _, name = path.partition("/")
     command = (

@@ -6,9 +6,11 @@ existing storage, a bridge, a template) are defined here.
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from itertools import pairwise
 from random import Random
 from urllib.parse import quote
 
+from pvesim.guests import drives
 from pvesim.schema import formats, schema
 from pvesim.schema.schema import Spec
 
@@ -87,6 +89,10 @@ class Generator:
         if int(params.get("balloon", "0")) > memory:
             params["balloon"] = str(memory // 2)
         sockets, cores = int(params.get("sockets", "1")), int(params.get("cores", "1"))
+        if "clipboard" in params.get("vga", ""):
+            params["vga"] = drives.show(
+                drives.parse(params["vga"], "type") | {"type": "qxl"}, "type"
+            )
         if "vcpus" in params:
             params["vcpus"] = str(self.random.randint(1, sockets * cores))
         return params
@@ -97,8 +103,10 @@ class Generator:
         params["ostemplate"] = ARCHIVE
         params.setdefault("rootfs", f"{STORAGE}:4")
         for number, key in enumerate(sorted(key for key in params if key.startswith("net"))):
-            if key != "net":
-                params[key] = params[key].replace("name=?", f"name=eth{number}")
+            net = drives.parse(params[key]) | {"name": f"eth{number}"}
+            if "mtu" in net:
+                net["bridge"] = "vmbr0"  # PVE compares it with the MTU of the bridge.
+            params[key] = drives.show(net)
         return params
 
     def _options(self, kind: str) -> dict[str, str]:
@@ -113,8 +121,8 @@ class Generator:
             for number in self.random.sample(range(top), self.random.randint(1, min(2, top))):
                 key = f"{name}{number}"
                 params[key] = self.value(kind, key, spec)
-        drives = [key for key, value in params.items() if value.endswith(":cloudinit")]
-        return params | dict.fromkeys(drives[1:], "none,media=cdrom")  # PVE allows only one.
+        slots = [key for key, value in params.items() if value.endswith(":cloudinit")]
+        return params | dict.fromkeys(slots[1:], "none,media=cdrom")  # PVE allows only one.
 
     def value(self, kind: str, name: str, spec: Spec) -> str:
         """Return a value that ``spec`` allows for an option."""
@@ -193,7 +201,22 @@ class Generator:
             for key, spec in keys.items()
             if key not in _NOT_OF_NEW_DISKS and not spec.alias and self.random.random() < 0.15
         ]
-        return ",".join([f"{STORAGE}:{size}", *rest])
+        return drives.show(
+            self._with_valid_limits(drives.parse(",".join([f"{STORAGE}:{size}", *rest])))
+        )
+
+    def _with_valid_limits(self, drive: dict[str, str]) -> dict[str, str]:
+        """Return a drive whose speed limits fit together (``parse_drive`` of qemu-server)."""
+        for unit, length in (("mbps", "bps"), ("iops", "iops")):
+            unused = self.random.choice([("",), ("_rd", "_wr")])
+            for way in ("", "_rd", "_wr"):
+                keys = (f"{length}{way}_max_length", f"{unit}{way}_max", f"{unit}{way}")
+                for key, required in pairwise(keys):
+                    if key in drive:
+                        drive.setdefault(required, "100")
+                if way in unused:
+                    drive = {key: value for key, value in drive.items() if key not in keys}
+        return drive
 
     def mount(self, name: str) -> str:
         """Return a new volume of a container."""
@@ -254,6 +277,7 @@ INNER: Mapping[tuple[str, str], Special] = {
     ("", "macaddr"): lambda generator, _: generator.mac(),
     ("", "hwaddr"): lambda generator, _: generator.mac(),
     ("net", "name"): lambda *_: "?",
+    ("net", "mtu"): lambda generator, _: generator.random.choice(["576", "1280", "1500"]),
     ("", "serial"): lambda generator, _: generator.random.choice(["S%20x", "abc-1", "W_D.5"]),
     ("cicustom", "vendor"): lambda generator, _: generator.random.choice(SNIPPETS),
     ("", "gw"): lambda *_: "10.1.2.1",

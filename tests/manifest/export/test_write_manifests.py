@@ -186,6 +186,34 @@ def test_facts_in_the_name_of_a_volume_are_written_or_named() -> None:
     )
 
 
+def test_missing_cloud_init_drive_is_named() -> None:
+    drive = b.disk("ide2", volume="nas:vm-100-cloudinit", media="cdrom")
+    options = {"ciuser": "admin"}
+
+    assert "has no cloud-init drive" in comments_of(exported(unmanaged(options=options)))
+    assert "cloud-init" not in comments_of(exported(unmanaged(options=options, disks=(drive,))))
+
+
+def test_name_servers_stay_in_force_if_the_only_key_of_cloud_init_is_refused() -> None:
+    found = exported(unmanaged(options={"ciuser": "With Space", "nameserver": "9.9.9.9"}))
+
+    assert found.loaded.desired is not None
+    (want,) = found.loaded.desired.guests.values()
+    assert want.options["nameserver"] == "9.9.9.9"
+
+
+def test_addresses_with_a_gateway_that_does_not_fit_are_left_out() -> None:
+    addresses = {"ip": "dhcp", "gw": "10.0.0.1"}
+    vm = exported(unmanaged(options={"ipconfig0": addresses}, nics=(b.nic(),)))
+    container = exported(
+        unmanaged(kind=GuestKind.CONTAINER, nics=(b.container_nic(ip="dhcp", gw="10.0.0.1"),))
+    )
+
+    assert "address" not in str(spec_of(vm)) + str(spec_of(container))
+    assert "unchanged: ipconfig0" in comments_of(vm)
+    assert "unchanged: net0: gw, ip" in comments_of(container)
+
+
 def test_pending_devices_and_removals_are_left_out_and_named() -> None:
     guest = unmanaged(
         disks=(b.disk("scsi0", volume="nas:vm-100-disk-0"),),
@@ -358,17 +386,20 @@ def test_manifest_has_only_the_differences_from_its_profile() -> None:
 
 
 def test_wrong_inherited_settings_are_overridden_or_named() -> None:
-    found = exported(unmanaged(), profiles=("linux",))
+    more = PROFILE.partition("spec:")[0].replace("linux", "more")
+    more += "spec: {display: {type: qxl}, rng: {source: /dev/urandom}, cpu: {units: 5}}\n"
+    found = exported(unmanaged(), profiles=("linux", "more"), more=more)
 
     spec = spec_of(found)
-    assert spec["cpu"] == {"cores": 1, "type": "kvm64"}
+    assert (spec["startup"], spec["rng"]) == ("none", "none")
+    assert spec["cpu"] == {"cores": 1, "type": "kvm64", "units": "none"}
     assert spec["onBoot"] is False
     assert spec["tags"] == []
     assert spec["agent"] == {"enabled": False, "trim": False}
     assert spec["placement"] == {"nodes": ["pve1"]}
     head = " ".join(found.manifests[0].text.split("apiVersion")[0].replace("#", "").split())
     assert "DIFFERENT FROM THE GUEST" in head
-    assert head.endswith("The guest can't be adopted: startup.order (from linux)")
+    assert head.endswith("The guest can't be adopted: display.type (from more)")
 
 
 def test_profile_for_vms_is_not_used_for_a_container() -> None:
