@@ -142,8 +142,11 @@ def merged(kind: GuestKind, key: str, want: Properties, have: Properties) -> Pro
     if start and (pinned := _PINNED.fullmatch(have.get(rule.default_key, ""))):
         is_same = _family(rule, pinned[0]) == want[rule.default_key]
         found[rule.default_key] = pinned[0] if is_same else f"{start}{pinned[2]}"
+    kept = {*want}
+    if base_of(key) == "net":  # PVE accepts any gateway here. It goes only with its address.
+        kept |= {name for name, (other, _) in rule.requires.items() if other not in want}
     while invalid := [
-        name for name in found if name not in want and _is_invalid(rule, name, found, have)
+        name for name in found if name not in kept and _is_invalid(rule, name, found, have)
     ]:
         del found[invalid[0]]
     return {name: rule.property_defaults[name] for name in rule.required} | found

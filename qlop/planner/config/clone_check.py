@@ -22,7 +22,7 @@ def hold(want: DesiredGuest, source: CloneSource, template: ObservedGuest) -> He
     """Return why a clone of ``template`` can't match the manifest, None if it can."""
     if not isinstance(template.config, Known):
         return None
-    have = _cloned(template.config.value, source)
+    have = _without_removed_nics(want, _cloned(template.config.value, source))
     diff = clone_diff(want, have)
     combinations.hold_back(diff, want.kind, _with_nics(want, have))
     # A disk that is too large (``Hold.DATA_LOSS``) does not matter: its size is a minimum.
@@ -91,6 +91,16 @@ def _with_nics(want: DesiredGuest, have: GuestConfig) -> GuestConfig:
         properties = merged(want.kind, nic.slot, nic.properties, old)
         nics[nic.slot] = Nic(slot=nic.slot, mac="", properties=properties)
     return replace(have, nics=nics)
+
+
+def _without_removed_nics(want: DesiredGuest, have: GuestConfig) -> GuestConfig:
+    """Return the configuration with the boot order that PVE leaves when NICs are removed."""
+    removed = have.nics.keys() - _with_nics(want, have).nics.keys()
+    order = combinations.boot_order(have.options)
+    if removed.isdisjoint(order):
+        return have
+    boot = {"order": ";".join(name for name in order if name not in removed)}
+    return replace(have, options={**have.options, "boot": boot})
 
 
 def _empty_boot_disk(want: DesiredGuest, have: GuestConfig) -> Iterator[Held]:

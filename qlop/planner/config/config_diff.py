@@ -149,6 +149,9 @@ def compare_option(
     impact = _by_hotplug(kind, key, have, impact)
     if not isinstance(want, str):
         want = merged(kind, key, want, current if isinstance(current, Mapping) else {})
+    elif key == "tags":  # The tags that stay keep their letter case.
+        spelling = {tag.lower(): tag for tag in _text(current).split(";")}
+        want = ";".join(spelling.get(tag.lower(), tag) for tag in want.split(";"))
     change = change_of(key, _text(current), _text(want), impact)
     rule = rule_for(kind, key)
     if rule is not None and rule.create_only:

@@ -112,10 +112,10 @@ def mismatch(
     """Return why no write can give a guest this drive, None if one can."""
     current = have.disks.get(disk.slot)
     found: tuple[str, str] | None = None
-    if pair := excluding(kind, disk.slot, disk.properties):
-        message = f"{disk.slot} can't have both {' and '.join(pair)}."
-        found = message, "Remove one of them from the manifest."
-    elif disk.volume == CLOUD_INIT_VOLUME:
+    has_pair = current is not None and excluding(kind, disk.slot, current.properties)
+    if (is_template or not has_pair) and (held := exclusion_hold(kind, disk)):
+        return held
+    if disk.volume == CLOUD_INIT_VOLUME:
         found = _cloud_init_mismatch(disk, current, have)
     elif current is not None:
         found = _volume_mismatch(disk, current, is_template=is_template) or _fixed_mismatch(
@@ -124,6 +124,18 @@ def mismatch(
     if found is None:
         return None
     return Held(reason=Hold.UNSUPPORTED_CHANGE, message=found[0], remedy=found[1])
+
+
+def exclusion_hold(kind: GuestKind, disk: DesiredDisk) -> Held | None:
+    """Return the hold of a disk with two properties that exclude each other, else None."""
+    pair = excluding(kind, disk.slot, disk.properties)
+    if not pair:
+        return None
+    return Held(
+        reason=Hold.UNSUPPORTED_CHANGE,
+        message=f"{disk.slot} can't have both {' and '.join(pair)}.",
+        remedy="Remove one of them from the manifest.",
+    )
 
 
 def _cloud_init_mismatch(

@@ -270,6 +270,9 @@ def _restore(request: CreationRequest, node: NodeName, source: BackupSource) -> 
 
 def _create(request: CreationRequest, node: NodeName) -> Proposal:
     guest = request.guest
+    for disk in guest.disks:
+        if held := drives.exclusion_hold(guest.kind, disk):
+            return Proposal(held=held)
     storages = frozenset(_bytes_needed(request, node))
     action = CreateGuest(
         subject=guest.name,

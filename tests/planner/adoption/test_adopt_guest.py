@@ -17,7 +17,7 @@ from qlop.model.desired.state import (
     Source,
 )
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
-from qlop.model.guest.option import canonical
+from qlop.model.guest.option import canonical, merged
 from qlop.model.guest.owner_mark import signed_description
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import History
@@ -139,6 +139,21 @@ def test_adoption_keeps_the_letter_case_and_order_of_tags(tags: str) -> None:
     _, action = only_step(planned(source_of(want, replace(unmanaged(), config=config))))
 
     assert action.set["tags"] == f"{tags};qlop"
+
+
+def test_new_tag_leaves_the_letter_case_of_the_others() -> None:
+    adopted = b.guest(100, config=b.config(MARK, options={"cores": "2", "tags": "DMZ;qlop"}))
+
+    _, action = only_step(planned(source_of(wanted(options={"tags": "dmz;Lab;qlop"}), adopted)))
+
+    assert action.set == {"tags": "DMZ;Lab;qlop"}
+
+
+def test_change_of_a_nic_leaves_a_gateway_whose_address_is_not_in_the_manifest() -> None:
+    nic = b.container_nic(ip="dhcp", gw="10.0.0.1").properties
+
+    assert merged(GuestKind.CONTAINER, "net0", {"firewall": "1"}, nic)["gw"] == "10.0.0.1"
+    assert "gw" not in merged(GuestKind.CONTAINER, "net0", {"ip": "dhcp"}, nic)
 
 
 def test_adopted_guest_needs_no_further_action() -> None:

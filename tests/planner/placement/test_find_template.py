@@ -10,6 +10,7 @@ from qlop.model.desired.state import (
     CloneSource,
     DesiredDisk,
     DesiredGuest,
+    EmptySource,
     IsoSource,
     Placement,
     Source,
@@ -207,6 +208,32 @@ def test_guest_is_not_created_if_its_clone_could_not_match_the_manifest(
     assert plan.actions == ()
     assert planning.held(plan).reason is Hold.UNSUPPORTED_CHANGE
     assert message in planning.held(plan).message
+
+
+def test_clone_is_not_made_if_it_would_boot_from_a_nic_that_it_loses() -> None:
+    boot = {"boot": {"order": "scsi0;net0"}}
+    config = b.config(options=boot, disks=[b.disk()], nics=[b.nic()], hardware_id="uuid:t")
+    have = b.observed(replace(SHARED_ON_1, config=planning.known(config)), with_template=False)
+
+    plan = planning.plan_of(b.desired(b.desired_guest(options=boot, networks_declared=True)), have)
+
+    assert plan.actions == ()
+    assert "no net0 to boot from" in planning.held(plan).message
+
+
+def test_disk_properties_that_exclude_each_other_hold_only_a_new_guest() -> None:
+    pair = {"aio": "native", "cache": "writeback"}
+    want = b.desired_guest(source=EmptySource(), disks=(replace(NEW_DISK, properties=pair),))
+    existing = b.guest(
+        config=b.config(
+            b.mark(), disks=[b.disk("scsi1", size_gib=2, aio="native", cache="writeback")]
+        )
+    )
+
+    assert (
+        planning.answer(planning.plan_of(b.desired(want), b.observed())) is Hold.UNSUPPORTED_CHANGE
+    )
+    assert planning.answer(planning.plan_one(want, existing)) is None
 
 
 def test_clone_of_a_larger_template_is_not_shrunk() -> None:
