@@ -1,5 +1,6 @@
 """The scripts of a run in a real machine, with the real shell, Ansible and apt."""
 
+import shlex
 import uuid
 from collections.abc import Iterator
 from dataclasses import replace
@@ -10,6 +11,7 @@ import pytest
 from pvesim.real.machine import Machine
 from pvesim.real.network import closed_network
 from qlop.executor.software.run_archive import archive
+from qlop.manifest.traffic import generated
 from qlop.model.action.action import ProvisionGuest
 from qlop.model.desired.software.provision import DesiredProvision
 from qlop.model.guest.guest import GuestKind
@@ -20,6 +22,7 @@ from qlop.pve.calls import run_scripts
 from qlop.pve.software.run_records import parse_records
 from tests import builders as b
 from tests.e2e.served import wait_until
+from tests.packaging.machine import HAS_SYSTEMD, booted
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]
 
@@ -45,6 +48,24 @@ dpkg -i apt/1.deb; echo mine > /etc/app.ini
   echo SHA256: $(sha256sum < apt/2.deb | cut -c-64); } > apt/Packages
 rm -rf /etc/apt/*; echo 'deb [trusted=yes] file:/srv/apt ./' > /etc/apt/sources.list
 """
+HOLD_LOCK = """
+import fcntl, os, sys, time
+held = open(sys.argv[1], "w")
+fcntl.lockf(held, fcntl.LOCK_EX)
+if not os.fork():
+    held.close()
+    os.mknod("/tmp/locked")
+    sys.exit()
+while not os.path.exists("/tmp/waited"):
+    time.sleep(0.02)
+"""
+WAITING = r"""
+mkdir -p /run/cloud-init; cd /usr/local/sbin
+printf '#!/bin/sh\ntouch /tmp/waited; /bin/sleep 0.1\n' > sleep
+printf '#!/bin/sh\ntest "$*" = "status --wait" && mv /srv/*.list /etc/apt/\nexit 2\n' > cloud-init
+chmod +x sleep cloud-init; mv /etc/apt/sources.list /srv
+"""
+"""apt has no source until cloud-init has ended, and a lock is held until a script pauses."""
 
 
 @pytest.fixture
@@ -129,10 +150,21 @@ def test_failed_playbook_names_the_cause(machine: Machine, hosts: str, error: st
     assert error in run(machine, playbook(hosts, "fail: {msg: no licence}")).error
 
 
-def test_update_keeps_changed_configuration_and_notices_a_new_kernel(machine: Machine) -> None:
+def with_real_apt(machine: Machine) -> None:
     machine.sh(REPOSITORY)
     real_apt = Path("/usr/bin/apt-get").read_bytes()
     machine.run(["install", "-D", "/dev/stdin", "/usr/local/sbin/apt-get"], stdin=real_apt)
+
+
+def as_at_first_boot(machine: Machine, lock: str) -> None:
+    with_real_apt(machine)
+    machine.sh(WAITING)
+    machine.sh(f"setsid python3 -c {shlex.quote(HOLD_LOCK)} {lock} > /dev/null 2>&1 < /dev/null &")
+    wait_until(lambda: machine.run(["test", "-e", "/tmp/locked"]).status == 0)
+
+
+def test_update_keeps_changed_configuration_and_notices_a_new_kernel(machine: Machine) -> None:
+    with_real_apt(machine)
     version = "grep ^Version /var/lib/dpkg/status; cat /etc/app.ini"
 
     check = run(machine, replace(RUN, run=RunKind.UPDATE_CHECK))
@@ -143,3 +175,86 @@ def test_update_keeps_changed_configuration_and_notices_a_new_kernel(machine: Ma
     update = run(machine, replace(RUN, run=RunKind.UPDATE))
     assert (update.error, update.changes, update.needs_reboot) == ("", 1, True)
     assert machine.sh(version) == "Version: 2\nmine\n"
+
+
+@pytest.mark.parametrize("lock", ["/var/lib/apt/lists/lock", "/var/cache/apt/archives/lock"])
+def test_update_waits_for_cloud_init_and_the_locks_of_apt(machine: Machine, lock: str) -> None:
+    as_at_first_boot(machine, lock)
+
+    update = run(machine, replace(RUN, run=RunKind.UPDATE))
+
+    assert (update.error, update.changes) == ("", 1)
+    assert machine.sh("grep ^Version /var/lib/dpkg/status") == "Version: 2\n"
+
+
+def test_installation_waits_too_and_restarts_no_other_service(machine: Machine) -> None:
+    as_at_first_boot(machine, "/var/lib/apt/lists/lock")
+    hook = 'DPkg::Post-Invoke {"test $NEEDRESTART_SUSPEND || touch /tmp/restarted";};'
+    machine.sh(f"dpkg -P app; echo '{hook}' > /etc/apt/apt.conf")
+
+    installed = machine.run(generated.packages("test", ["app"]).prepare)
+    unknown = machine.run(generated.packages("test", ["typo"]).prepare)
+
+    assert (installed.status, machine.sh("cat /etc/app.ini; ls /tmp")) == (
+        0,
+        "2\nlocked\nwaited\n",
+    )
+    assert unknown.status == 100
+    assert unknown.err.endswith(b"E: Unable to locate package typo\n")
+
+
+def test_playbook_needs_neither_space_nor_programs_in_run(machine: Machine) -> None:
+    action = playbook(
+        "web", "script: hello.sh\n- get_url: {url: 'file:///srv/large', dest: /srv/copy}"
+    )
+    assert action.provision is not None
+    files = {f"provision/web/{n}": bytes(2**20) for n in range(26)}
+    files["provision/roles/app/files/hello.sh"] = b"#!/bin/sh\necho hello > /srv/hello"
+    large = replace(action.provision, files={**action.provision.files, **files})
+    machine.sh("truncate -s 26M /srv/large")
+
+    found = run(machine, replace(action, provision=large))
+
+    assert (found.error, found.changes) == ("", 2)
+    assert machine.sh("cat /srv/hello; wc -c < /srv/copy") == f"hello\n{26 * 2**20}\n"
+    assert machine.sh(f"find /run {run_scripts.HOME} -name 'qlop-run.*' -o -name tmp") == ""
+
+
+def test_run_with_incomplete_files_is_not_started(machine: Machine) -> None:
+    data = archive(script("touch /srv/ran"), b.intended(), {"key": "rahasia"})
+
+    refused = machine.run(START, stdin=data[:-8].encode())
+
+    assert (refused.status, refused.err) == (1, b"the files were not saved completely\n")
+    assert machine.sh("ls /srv; find /run -name 'qlop-run.*'") == ""
+
+
+def test_second_start_of_a_run_does_nothing(machine: Machine) -> None:
+    again = 'echo run >> /srv/runs; for it in /run/qlop-run.*; do cp "$it/run.sh" /srv; echo "$it" > /srv/private; test -e /srv/again || { touch /srv/again; sh "$it/run.sh" "$it"; }; done'
+    done = run(machine, script(again))
+
+    machine.run(["sh", "-c", 'sh /srv/run.sh "$(cat /srv/private)"'])
+
+    assert (done.state, machine.sh("cat /srv/runs")) == (RunState.SUCCEEDED, "run\n")
+    assert parse_records(machine.sh(f"cat {run_scripts.RECORDS}")) == {RunKind.PROVISION: done}
+
+
+def test_run_is_not_restarted_with_the_services(tmp_path: Path) -> None:
+    """After an update of libc, Ubuntu's needrestart restarts all services with one command."""
+    intended = b.intended()
+    restart = f"systemctl restart qlop-run-{run_id(intended)}.service systemd-journald.service"
+    holds_lock = f"! flock -n {run_scripts.HOME}/lock true"
+    job = f"echo run >> /srv/runs; {restart if HAS_SYSTEMD else 'true'} || true; {holds_lock}"
+    with booted(tmp_path / "machine") as guest:
+        guest.path("/srv/archive").write_text(archive(script(job), intended, {}))
+        guest.run(
+            f"{'' if HAS_SYSTEMD else 'rmdir /run/systemd/system'}\n{shlex.join(START)} < /srv/archive"
+        )
+        wait_until(lambda: guest.path("/srv/runs").exists())
+        read = f"flock {run_scripts.HOME}/lock cat {run_scripts.RECORDS}"
+        wait_until(lambda: " running " not in guest.run(read))
+
+        assert parse_records(guest.run(read))[RunKind.PROVISION].state is RunState.SUCCEEDED
+        assert guest.run("cat /srv/runs") == "run\n"
+        if HAS_SYSTEMD:
+            assert guest.run("journalctl -o cat | grep -c 'Started qlop-run'") == "1\n"

@@ -1,4 +1,4 @@
-"""Pack everything that a guest needs for a run. The archive exists only in memory."""
+"""Pack everything that a guest needs for a run. Its secrets exist only in memory."""
 
 import gzip
 import io
@@ -21,7 +21,7 @@ LINE_CHARS_MIN = 4
 
 
 def archive(action: RunAction, intended: Intended, secrets: Mapping[str, str]) -> str:
-    """Return the archive in base64. ``secrets`` are the values of the secret variables."""
+    """Return both archives in base64. ``secrets`` are the values of the secret variables."""
     record = GuestRun(
         id=run_id(intended),
         at=intended.at,
@@ -31,11 +31,11 @@ def archive(action: RunAction, intended: Intended, secrets: Mapping[str, str]) -
         fallback=action.fallback,
     )
     files: dict[str, str | bytes] = {
-        "launch.sh": run_scripts.launch(action, record.id),
         "run.sh": run_scripts.run(action, run_records.heading(action.run, record)),
         "changes": "0",
         "reboot": "0",
     }
+    kept = b""
     if (provision := action.provision) is None:
         files["job.sh"] = run_scripts.update_job(action.run)
     else:
@@ -45,8 +45,9 @@ def archive(action: RunAction, intended: Intended, secrets: Mapping[str, str]) -
         files["secrets.yml"] = _literal_variables(secrets)
         files["masks"] = _masks(secrets.values())
         if digest == provision.digest:  # To undo a run, the guest uses the files that it has.
-            files["files.tar"] = _tar(_kept_files(provision, intended))
-    return b64encode(gzip.compress(_tar(files), compresslevel=3, mtime=0)).decode()
+            kept = _tar(_kept_files(provision, intended))
+    files["launch.sh"] = run_scripts.launch(action, record.id, len(kept))
+    return "\n".join(b64encode(packed).decode() for packed in (_tar(files), kept))
 
 
 def _kept_files(provision: DesiredProvision, intended: Intended) -> Mapping[str, str | bytes]:
@@ -97,4 +98,4 @@ def _tar(files: Mapping[str, str | bytes]) -> bytes:
             entry = tarfile.TarInfo(path)
             entry.size, entry.mode = len(data), 0o755 if data.startswith(b"#!") else 0o644
             tar.addfile(entry, io.BytesIO(data))
-    return packed.getvalue()
+    return gzip.compress(packed.getvalue(), compresslevel=3, mtime=0)

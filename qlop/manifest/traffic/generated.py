@@ -10,15 +10,17 @@ from dataclasses import replace
 from functools import cache
 from importlib import resources
 
+from qlop.model.guest.apt import APT_GET, NO_RESTARTS, wait_for_cloud_init
 from qlop.model.guest.guest_file import DesiredFile
 
 FOLDER = "/etc/qlop-guest"
 
-_APT = "apt-get -qq -y -o DPkg::Lock::Timeout=600 -o Dpkg::Options::=--force-confold"
+_APT = f"{APT_GET} -qq -y -o Dpkg::Options::=--force-confold"
 _INSTALL = f"""\
-export DEBIAN_FRONTEND=noninteractive
+export DEBIAN_FRONTEND=noninteractive {NO_RESTARTS}
 for name in "$@"; do
   if test "$(dpkg-query -W -f '${{db:Status-Status}}' "$name" 2> /dev/null)" != installed; then
+    {wait_for_cloud_init()}
     {_APT} update > /dev/null
     {_APT} --no-install-recommends --no-upgrade --no-remove install "$@" > /dev/null
     exit

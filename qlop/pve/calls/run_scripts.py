@@ -1,6 +1,8 @@
 """Return the shell scripts of a run. Pure.
 
-The guest gets one archive, and unpacks it in a private folder in memory (``$1`` in the scripts).
+The guest gets two archives, one in each line. The first has the scripts and the secrets, and is
+unpacked in a private folder in ``/run`` (``$1`` in the scripts). ``/run`` is in memory, is small,
+and allows no programs. So the second archive, with the files of the user, goes to the disk.
 ``launch.sh`` starts ``run.sh`` in the background, which records the result of ``job.sh``.
 """
 
@@ -10,6 +12,7 @@ from collections.abc import Mapping
 
 from qlop.model.action.action import RunAction
 from qlop.model.desired.software.provision import DesiredProvision
+from qlop.model.guest.apt import APT_GET, NO_RESTARTS, wait_for_cloud_init
 from qlop.model.guest.run import RunKind
 
 HOME = "/var/lib/qlop-runs"
@@ -20,7 +23,10 @@ CONFLICT = 75
 """The exit status if the guest is not in the state that the plan expects."""
 
 _UPLOAD = "/run/qlop-upload"
-_APT = "apt-get -q -y -o DPkg::Lock::Timeout=600"
+_TEMPORARY = f"{HOME}/tmp"
+"""The folder on the disk for the run that has the lock."""
+_FILES = f"{_TEMPORARY}/files.tar.gz"
+_APT = f"{APT_GET} -q -y"
 _UPGRADE = "--with-new-pkgs upgrade"  # Unlike dist-upgrade, it never removes a package.
 _NO_PLAY = "ERROR! No play is for this guest. Write hosts: all, or use provision.groups"
 _MASK = """NR == FNR { secrets[++count] = $0; next }
@@ -45,22 +51,27 @@ def log_path(kind: RunKind) -> str:
 
 
 def upload_command(*, is_first: bool, is_last: bool) -> tuple[str, ...]:
-    """Return the command that reads a part of the archive. After the last part it starts the run."""
-    script = f"umask 077; cat {'>' if is_first else '>>'} {_UPLOAD} || exit 1"
-    if is_last:
-        script += f"""
-private=$(mktemp -d /run/qlop-run.XXXXXX) && base64 -d {_UPLOAD} | tar -xzmf - -C "$private" && sh "$private/launch.sh" "$private"
+    """Return the command that reads a part of the archives. After the last part it starts the run."""
+    if not is_last:
+        return "sh", "-c", f"umask 077; cat {'>' if is_first else '>>'} {_UPLOAD} || exit 1"
+    earlier_parts = "" if is_first else f"{{ cat {_UPLOAD}; cat; }} | "
+    script = f"""umask 077
+{earlier_parts}{{
+private=$(mktemp -d /run/qlop-run.XXXXXX) && read -r scripts && printf %s "$scripts" | base64 -d | tar -xzmf - -C "$private" && sh "$private/launch.sh" "$private"
 status=$?
+cat > /dev/null
 rm -f {_UPLOAD}
 test $status = 0 || rm -rf "$private"
-exit $status"""
+exit $status
+}}"""
     return "sh", "-c", script
 
 
-def launch(action: RunAction, run_id: str) -> str:
-    """Return the script that starts a run, unless another one came first.
+def launch(action: RunAction, run_id: str, files_bytes: int = 0) -> str:
+    """Return the script that reads the second archive and starts a run, unless another came first.
 
-    A unit of its own survives a restart of the guest agent, which an update may cause.
+    A unit of its own survives a restart of the guest agent, which an update may cause. The unit
+    refuses a restart: after an update, Ubuntu restarts each service that uses an old library.
     The first lines fail with a message if the disk is full or a program is missing.
     """
     command = f'flock -n -o {HOME}/lock sh "$1/run.sh" "$1" {run_id}'
@@ -69,15 +80,17 @@ def launch(action: RunAction, run_id: str) -> str:
 flock -n {HOME}/started true && setsid true || exit 1
 flock -n {HOME}/lock true || {{ echo 'another run is in progress' >&2; exit {CONFLICT}; }}
 {unchanged if action.after else "true"} || {{ echo 'the guest has changed since it was read' >&2; exit {CONFLICT}; }}
+rm -rf {_TEMPORARY} && mkdir {_TEMPORARY} && base64 -d > {_FILES} && test "$(wc -c < {_FILES})" = {files_bytes} ||
+  {{ rm -rf {_TEMPORARY}; echo 'the files were not saved completely' >&2; exit 1; }}
 if test -d /run/systemd/system; then
-  systemd-run --quiet --collect --property=KillMode=process --unit=qlop-run-{run_id} {command} && exit 0
+  systemd-run --quiet --collect --property=KillMode=process --property=RefuseManualStop=yes --unit=qlop-run-{run_id} {command} && exit 0
 fi
 setsid {command} < /dev/null > /dev/null 2>&1 &
 """
 
 
 def run(action: RunAction, heading: str) -> str:
-    """Return the script that records a run. Its record begins with ``heading``."""
+    """Return the script that records a run, at most once. Its record begins with ``heading``."""
     log, raw = log_path(action.run), f"{HOME}/output"
 
     def record(rest: str) -> str:
@@ -86,6 +99,7 @@ def run(action: RunAction, heading: str) -> str:
         return f"{{ {others}; {line}; }} > {RECORDS}.new && sync {RECORDS}.new && mv {RECORDS}.new {RECORDS}"
 
     return f"""umask 077
+mkdir "$1/started" || exit 0
 export HOME=/root LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 rm -f {log}
@@ -108,7 +122,7 @@ if test $status != 0; then
   test $status != 124 || error='it did not end within {action.timeout_s} s'
 fi
 result="$state $(cat "$1/changes") $(cat "$1/reboot") $(printf %s "$error" | head -c 1500)"
-rm -rf "$1" {raw}
+rm -rf "$1" {raw} {_TEMPORARY}
 {record("$result")}
 """
 
@@ -118,6 +132,7 @@ def update_job(kind: RunKind) -> str:
     keep = "-o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold"
     install = f"{_APT} {keep} {_UPGRADE} || exit 1" if kind is RunKind.UPDATE else ""
     return f"""umask 022
+{wait_for_cloud_init()}
 {_APT} -o APT::Update::Error-Mode=any update || exit 1
 {_APT} --simulate {_UPGRADE} > "$1/updates" || exit 1
 grep '^Inst ' "$1/updates"
@@ -131,12 +146,12 @@ def provision_job(action: RunAction, digest: str) -> str:
     folder = f"{HOME}/files/{digest}"
     is_check = action.run is RunKind.DRIFT_CHECK
     return f"""umask 022
-if test -d /run/cloud-init; then cloud-init status --wait > /dev/null 2>&1; fi
+{wait_for_cloud_init(action.timeout_s)}
 for name in $(ls {HOME}/files); do
   test "$name" = {digest} || test "$name" = '{action.fallback}' || rm -rf "{HOME}/files/$name"
 done
-if test -e "$1/files.tar"; then
-  rm -rf {folder} && mkdir {folder} && tar -xmf "$1/files.tar" -C {folder} || exit 1
+if test -s {_FILES}; then
+  rm -rf {folder} && mkdir {folder} && tar -xzmf {_FILES} -C {folder} || exit 1
 fi
 exec sh {folder}/start.sh "$1" {folder} {"--check" if is_check else ""}
 """
@@ -147,10 +162,10 @@ def start_playbooks(provision: DesiredProvision) -> str:
     playbooks = " ".join(f'"$2/{path}"' for path in provision.playbooks)
     return f"""if test -z "$3" && ! which ansible-playbook > /dev/null; then
   {_APT} update
-  {_APT} install --no-install-recommends ansible-core python3-apt || exit 1
+  {NO_RESTARTS} {_APT} install --no-install-recommends ansible-core python3-apt || exit 1
 fi
 cd "$2/{provision.playbooks[0].rpartition("/")[0]}" || exit 1
-export ANSIBLE_HOME="$1/ansible" ANSIBLE_LOCAL_TEMP="$1/local" ANSIBLE_REMOTE_TEMP="$1/remote"
+export ANSIBLE_HOME="$1/ansible" ANSIBLE_LOCAL_TEMP="$1/local" ANSIBLE_REMOTE_TEMP={_TEMPORARY}
 export ANSIBLE_ROLES_PATH="$2/provision/roles:/etc/ansible/roles:/usr/share/ansible/roles"
 export ANSIBLE_COLLECTIONS_PATH="$2/provision/collections:/usr/share/ansible/collections"
 export ANSIBLE_STDOUT_CALLBACK=default ANSIBLE_NOCOLOR=1 ANSIBLE_NOCOWS=1 ANSIBLE_PIPELINING=1

@@ -27,7 +27,8 @@ def enter(image: Path, disk: Path) -> None:
     root = image.with_name("root")
     _overlay(root, str(image), disk / "root")
     _overlay(root / "usr", f"{image}/usr:/usr", disk / "usr")
-    _mount("tmpfs", root / "run", "tmpfs", options="mode=755")
+    # As in Debian with 256 MiB of memory: a tenth of it, and no programs.
+    _mount("tmpfs", root / "run", "tmpfs", _LOCKED, options="mode=755,size=25m")
     _mount("tmpfs", root / "tmp", "tmpfs")
     _mount("sysfs", root / "sys", "sysfs", _READ_ONLY | _LOCKED)
     _mount_proc(root / "proc")
