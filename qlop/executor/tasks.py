@@ -29,7 +29,8 @@ some 33 times a second, a tenth of what one node can answer."""
 FAILURE_PAUSE_MAX_S = 10.0
 """The longest pause while a node does not answer."""
 
-LOG_LINES = 500
+LOG_LINES = 5000
+"""The end of a log in which errors are searched. A migration writes a line each second."""
 LOG_TAIL = 3
 LOG_TAIL_CHARS = 600
 
@@ -118,12 +119,12 @@ class TaskWatch:
     async def _log_of(self, node: NodeName, upid: Upid) -> list[str]:
         """Return the lines of the task's log for people, empty if it can't be read."""
         try:
-            answer = await self._api.call(read_calls.task_log(node, upid, limit=LOG_LINES))
+            answer = await self._api.call(read_calls.task_log(node, upid, limit=0))  # 0: all lines
         except PortError:
             return []
         reading = parse_task_log(answer)
         lines = reading.value if isinstance(reading, Known) else ()
-        return [line.strip() for line in lines if line.strip()]
+        return [line.strip() for line in lines[-LOG_LINES:] if line.strip()]
 
 
 _ERROR = re.compile(

@@ -152,7 +152,8 @@ class FakeCluster:
             case "status":
                 return self._task_status(call)
             case "log":
-                return [{"n": n, "t": line} for n, line in enumerate(self.task_log, 1)]
+                lines = self.task_log[: int(str(call.params["limit"])) or None]
+                return [{"n": n, "t": line} for n, line in enumerate(lines, 1)]
             case "config":
                 return dict(self._guest(call).config)
             case "exec-status":

@@ -176,6 +176,17 @@ async def test_message_has_the_errors_of_a_long_log_and_not_its_end() -> None:
     )
 
 
+async def test_error_after_hours_of_progress_is_found() -> None:
+    harness = Harness(cluster := cluster_for(Verb.MIGRATE))
+    cluster.exit_status = "migration aborted"
+    progress = [f"mirror-scsi0: transferred {n} MiB" for n in range(7200)]
+    cluster.task_log = [*progress, "mirror-scsi0: No space left on device", "aborting phase 2"]
+
+    end = await harness.carry_out(planned(Verb.MIGRATE))
+
+    assert end.message == "migration aborted (log: mirror-scsi0: No space left on device)"
+
+
 async def test_long_log_is_shortened() -> None:
     harness = Harness(cluster := cluster_for(Verb.MIGRATE))
     cluster.exit_status = "migration aborted"
