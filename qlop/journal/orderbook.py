@@ -6,6 +6,7 @@ its orders can't be read, every cycle gets an error and changes nothing.
 """
 
 import contextlib
+import errno
 import os
 import sqlite3
 import stat
@@ -179,14 +180,17 @@ def _give_to_daemon(path: Path) -> None:
         try:
             # The daemon's user could have put a link to one of root's files here, to become its
             # owner. O_NOFOLLOW and the number of links prevent that.
-            opened = os.open(f"{path}{suffix}", os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC)
+            # Without O_PATH, closing the file would drop the locks that SQLite holds on it.
+            opened = os.open(f"{path}{suffix}", os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC)
         except FileNotFoundError:
             continue
         try:
             found = os.fstat(opened)
+            if stat.S_ISLNK(found.st_mode):
+                raise OSError(errno.ELOOP, os.strerror(errno.ELOOP))
             is_plain_file = stat.S_ISREG(found.st_mode) and found.st_nlink == 1
             if is_plain_file and found.st_uid == 0 != folder.st_uid:
-                os.fchown(opened, folder.st_uid, folder.st_gid)
+                os.chown(f"/proc/self/fd/{opened}", folder.st_uid, folder.st_gid)
         finally:
             os.close(opened)
 

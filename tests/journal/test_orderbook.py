@@ -1,5 +1,7 @@
 import os
 import stat
+import subprocess
+import sys
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -217,6 +219,21 @@ def test_order_corrects_the_owner_of_the_book_but_not_of_a_linked_file(tmp_path:
 
     assert owner == book.parent.stat().st_uid
     assert secret.stat().st_uid == os.getuid()
+
+
+def test_order_keeps_the_locks_of_a_reader_in_the_same_process(tmp_path: Path) -> None:
+    book = SqliteOrderBook(tmp_path / "orders")
+    book.append(FREEZE)
+    book.orders()
+    probe = "import fcntl, sys; fcntl.lockf(open(sys.argv[1], 'a'), fcntl.LOCK_EX | fcntl.LOCK_NB)"
+
+    book.append(SUSPEND)
+
+    other = subprocess.run(
+        [sys.executable, "-IS", "-c", probe, tmp_path / "orders"], capture_output=True, check=False
+    )
+    book.close()
+    assert b"BlockingIOError" in other.stderr
 
 
 def test_several_orders_are_saved_together(tmp_path: Path) -> None:
