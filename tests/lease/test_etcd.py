@@ -9,6 +9,7 @@ from base64 import b64encode
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -24,19 +25,21 @@ pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # a
 Given = dict[str, str]
 
 
-def post(etcd: Given, path: str, **sent: object) -> bool:
-    """Call etcd as its administrator, and return whether this worked."""
+def post(etcd: Given, path: str, **sent: object) -> dict[str, Any]:
+    """Call etcd as its administrator, and return its answer; empty if this failed."""
     context = client_context(Path(etcd["ca_file"]))
     context.load_cert_chain(etcd["cert_file"], etcd["key_file"])
     url = f"{etcd['endpoints'].split()[-1]}/v3/{path}"
-    with contextlib.suppress(OSError):
-        urllib.request.urlopen(url, json.dumps(sent).encode(), 10, context=context).close()
-        return True
-    return False
+    with (
+        contextlib.suppress(OSError),
+        urllib.request.urlopen(url, json.dumps(sent).encode(), 10, context=context) as answer,
+    ):
+        return {"header": {}, **json.load(answer)}
+    return {}
 
 
 @pytest.fixture
-def etcd(tmp_path: Path) -> Iterator[Given]:
+def etcd(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Given]:
     """Yield the settings. The first of their endpoints is down."""
     create = (
         "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key -out cert"
@@ -48,6 +51,7 @@ def etcd(tmp_path: Path) -> Iterator[Given]:
         f"etcd --listen-client-urls {url} --advertise-client-urls {url} --listen-peer-urls {peer}"
         " --cert-file cert --key-file key --trusted-ca-file cert --client-cert-auth"
         " --heartbeat-interval 20 --election-timeout 200 --bcrypt-cost 4"
+        f" {getattr(request, 'param', '')}"
     )
     files = {"ca_file": "cert", "cert_file": "cert", "key_file": "key"}
     given = {name: str(tmp_path / file) for name, file in files.items()}
@@ -116,3 +120,19 @@ def test_each_wrong_setting_has_its_message(etcd: Given) -> None:
     ):
         with pytest.raises(PortError, match=message):
             asyncio.run(store(etcd, **{name: value}).read())
+
+
+@pytest.mark.parametrize("etcd", ["--quota-backend-bytes 100000"], indirect=True)
+def test_full_etcd_names_the_remedy_and_works_after_it(etcd: Given) -> None:
+    lease = store(etcd, endpoints=etcd["endpoints"].split()[-1])
+    wait_until(lambda: not post(etcd, "kv/put", key="YQ==", value="QUFB" * 8000))
+    with pytest.raises(PortError, match=r"space exceeded.*--auto-compaction-retention"):
+        asyncio.run(lease.write("free", "0"))
+
+    status = post(etcd, "maintenance/status")["header"]
+    assert post(etcd, "kv/compaction", revision=status["revision"], physical=True)
+    assert post(etcd, "maintenance/defragment")
+    alarm = {"action": "DEACTIVATE", "alarm": "NOSPACE", "memberID": status["member_id"]}
+    assert post(etcd, "maintenance/alarm", **alarm)
+
+    assert asyncio.run(lease.write("free", "0"))

@@ -22,6 +22,7 @@ from qlop.tls import client_context
 TIMEOUT_S = 3.0
 """If a member hangs, the others must be asked before the lease expires."""
 ANSWER_BYTES_MAX = 64 * 1024
+_COMPACT = "; compact it and set --auto-compaction-retention, see docs/high-availability.md"
 
 
 class EtcdStore:
@@ -93,6 +94,8 @@ class EtcdStore:
                 return found
             text = found.get("message") or body.decode(errors="replace").strip()
             reason = f"answers with the status {answer.status}: {text!r:.160}"
+            if "database space exceeded" in reason:
+                reason += _COMPACT
         raise PortError(ErrorKind.TRANSIENT, f"etcd at {member.authority} {reason}")
 
 
