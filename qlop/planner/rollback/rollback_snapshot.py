@@ -16,7 +16,7 @@ from qlop.model.text import sentence
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.facets import snapshot_support, snapshots
-from qlop.planner.rollback import replication_base
+from qlop.planner.rollback import replication_base, tpm_snapshot
 
 AGE_MAX = timedelta(hours=1)
 """How old the snapshot of an earlier attempt may be. qlop replaces older ones, because a rollback
@@ -52,6 +52,9 @@ def prepare(
         return ()
     if kept := replication_base.needed(builder, want, guest).get(name):
         return _no_snapshot(f"its name is in use: {kept}", "Repair the replication of the guest.")
+    if kept := tpm_snapshot.undeletable(builder, want, guest, have).get(name):
+        remedy = f"Take a newer snapshot on {guest.node}: `qm snapshot {guest.vmid} newer`."
+        return _no_snapshot(f"its name is in use: {kept}", remedy)
     why = snapshot_support.refusal(
         guest, have, builder.source.observed, builder.capacity, memory=memory
     )
@@ -113,6 +116,7 @@ def cleanup(
     if not isinstance(guest.snapshots, Known):
         return ()
     names -= replication_base.needed(builder, want, guest).keys()
+    names -= tpm_snapshot.undeletable(builder, want, guest, have).keys()
     return tuple(
         _deletion(want, guest, have, snapshot, "the change is complete")
         for snapshot in guest.snapshots.value
@@ -127,6 +131,9 @@ def note(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: G
     """
     rollback = builder.source.desired.services[want.service].rollback
     notes = [*replication_base.needed(builder, want, guest).values()]
+    leftovers = builder.source.history.leftovers.get(replica_of(want), frozenset())
+    stuck = tpm_snapshot.undeletable(builder, want, guest, have)
+    notes += [why for name, why in stuck.items() if name in leftovers]
     if rollback.mode is RollbackMode.NONE or not isinstance(guest.snapshots, Known):
         return "; ".join(notes)
     needed_room = builder.capacity.was_used

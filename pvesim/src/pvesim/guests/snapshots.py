@@ -362,6 +362,7 @@ def _delete(call: Call, task: Task) -> Worker:
             task.say("trying to acquire lock...\n OK")
         raise TaskError(f"snapshot '{name}' does not exist")
     check_lock(guest)
+    _check_tpm(world, guest, name)
     section = guest.snapshots[name]
     section["snapstate"] = "delete"
     guest.config["lock"] = "snapshot-delete"
@@ -383,6 +384,21 @@ def _delete(call: Call, task: Task) -> Worker:
     del guest.snapshots[name]
     guest.config.pop("lock", None)
     write(world, guest)
+
+
+def _check_tpm(world: World, guest: Guest, name: str) -> None:
+    """Refuse as ``assert_tpm_snapshot_delete_possible`` of ``PVE/API2/Qemu.pm`` does."""
+    volume = dict(_saved_volumes(world, guest, guest.config)).get("tpmstate0")
+    saved = dict(_saved_volumes(world, guest, guest.snapshots[name])).get("tpmstate0")
+    if volume is None or volume is not saved or guest.run is None:
+        return
+    storage = world.storages[volume.volid.partition(":")[0]]
+    is_chain = volume.format == "qcow2" and storage.options.get("snapshot-as-volume-chain") == "1"
+    if is_chain and guest.config.get("parent") == name:
+        raise TaskError(
+            f"top-most snapshot of TPM state '{volume.volid}' on storage with"
+            " 'snapshot-as-volume-chain' cannot be removed while the VM is running."
+        )
 
 
 def _routes(kind: str) -> Handlers:
