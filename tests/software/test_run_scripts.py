@@ -217,7 +217,7 @@ def test_playbook_needs_neither_space_nor_programs_in_run(machine: Machine) -> N
 
     assert (found.error, found.changes) == ("", 2)
     assert machine.sh("cat /srv/hello; wc -c < /srv/copy") == f"hello\n{26 * 2**20}\n"
-    assert machine.sh(f"find /run {run_scripts.HOME} -name 'qlop-run.*' -o -name tmp") == ""
+    assert machine.sh(f"find /run {run_scripts.HOME} -name 'qlop-run.*' -o -name work") == ""
 
 
 def test_run_with_incomplete_files_is_not_started(machine: Machine) -> None:

@@ -1,83 +1,128 @@
-"""Check that the guest agents answer that health checks, playbooks and updates need."""
+"""Check that the guest agents answer, and allow the commands that the manifests need."""
 
 import asyncio
 
-from qlop.model.check_result import CheckResult, passed, skipped, warning
-from qlop.model.desired.state import Desired
+from qlop.model.check_result import CheckResult, failure, passed, skipped, warning
+from qlop.model.desired.healing import StepKind
+from qlop.model.desired.state import Desired, DesiredService
+from qlop.model.guest import agent_limits
+from qlop.model.guest.agent_limits import READ_COMMANDS, RUN_COMMANDS
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import AgentCheck
 from qlop.model.history.records import History
 from qlop.model.ids import VmId
+from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.units import counted
 from qlop.observer.health.checked_guest import checked_guests
 from qlop.planner.ownership import ownership
 from qlop.ports import PortError, PveApi
 from qlop.pve.calls import read_calls
+from qlop.pve.parsers.parse_agent import parse_blocked_commands
 
 AT_ONCE = 6
 """Two for each worker of pvedaemon."""
 TIMEOUT_S = 7.0
 """A silent agent takes three seconds. Agents that were not asked in this time are left out."""
 
+_WHILE_FROZEN = frozenset({"guest-fsfreeze-freeze", "guest-get-time"})
+"""Distributions allow these commands. An agent disables them too while a backup freezes it."""
+
 
 async def check(api: PveApi, desired: Desired, observed: Observed) -> list[CheckResult]:
-    """Return a result for each agent that does not answer, and one for all others."""
-    vmids = {
-        vmid
-        for vmid, checked in sorted(checked_guests(desired, observed).items())
-        if any(isinstance(check, AgentCheck) for check in checked.checks)
-        and checked.power is Power.RUNNING
-    }
-    wanted = [observed.guests[vmid] for vmid in sorted(vmids | _with_runs(desired, observed))]
-    if not wanted:
-        return [skipped("No running guest has a health check with the guest agent.")]
-    errors = await _ask_all(api, wanted)
-    silent = [(guest, errors[guest.vmid]) for guest in wanted if errors.get(guest.vmid)]
+    """Return a result for each agent that is silent or blocks a command, and one for all others."""
+    needs = _needs(desired, observed)
+    if not needs:
+        return [skipped("No running guest needs its guest agent.")]
+    wanted = [observed.guests[vmid] for vmid in sorted(needs)]
+    answers = await _ask_all(api, wanted)
     results = [
-        warning(
-            f"The guest agent of {guest.name} ({guest.vmid}) does not answer: {error}",
-            "In the guest: systemctl status qemu-guest-agent",
-        )
-        for guest, error in silent
+        result
+        for guest in wanted
+        if guest.vmid in answers
+        and (result := _problem(guest, answers[guest.vmid], needs[guest.vmid]))
     ]
-    answered = sum(not error for error in errors.values())
-    if answered:
+    if answered := len(answers) - len(results):
         results.append(passed(f"{counted(answered, 'guest agent')} answered."))
-    if len(errors) < len(wanted):
-        left = counted(len(wanted) - len(errors), "guest agent")
+    if len(answers) < len(wanted):
+        left = counted(len(wanted) - len(answers), "guest agent")
         results.append(skipped(f"{left} could not be asked in time."))
     return results
 
 
-def _with_runs(desired: Desired, observed: Observed) -> set[VmId]:
-    """Return the running VMs that get playbooks, a script or updates."""
-    names = {name for name, one in desired.services.items() if one.provision or one.os_updates}
-    owned = ownership.identify(desired.cluster.name, observed, History()).owned if names else {}
+def _problem(
+    guest: ObservedGuest, answer: Reading[frozenset[str]], needed: frozenset[str]
+) -> CheckResult | None:
+    agent = f"The guest agent of {guest.name} ({guest.vmid})"
+    if isinstance(answer, Unknown):
+        remedy = "In the guest: systemctl status qemu-guest-agent"
+        return warning(f"{agent} does not answer: {answer.reason}", remedy)
+    if not isinstance(answer, Known) or not (blocked := ", ".join(sorted(answer.value & needed))):
+        return None
+    if answer.value >= _WHILE_FROZEN:
+        remedy = "A backup freezes it for a moment. Run qlop doctor again."
+        return warning(f"{agent} is frozen, or blocks almost all commands.", remedy)
+    return failure(
+        f"{agent} blocks commands that qlop needs: {blocked}.", agent_limits.unblock(guest.name)
+    )
+
+
+def _needs(desired: Desired, observed: Observed) -> dict[VmId, frozenset[str]]:
+    """Return the running VMs whose agents must answer, with the commands that they must allow."""
+    needs = {
+        vmid: frozenset[str]()
+        for vmid, checked in checked_guests(desired, observed).items()
+        if any(isinstance(check, AgentCheck) for check in checked.checks)
+    }
+    runners = {one.load_test.runner for one in desired.services.values() if one.load_test}
+    owned = ownership.identify(desired.cluster.name, observed, History()).owned
+    for (name, _), guest in owned.items():
+        if name in desired.services and (commands := _commands(desired.services[name], guest)):
+            needs[guest.vmid] = commands
+    senders = {guest.vmid for guest in owned.values() if guest.name in runners}
+    if desired.cluster.test_network is not None:
+        senders.add(desired.cluster.test_network.runner)
+    for vmid in senders & observed.guests.keys():
+        needs[vmid] = needs.get(vmid, frozenset()) | RUN_COMMANDS
     return {
-        guest.vmid
-        for (service, _), guest in owned.items()
-        if service in names and (guest.kind, guest.power) == (GuestKind.VM, Power.RUNNING)
+        vmid: commands
+        for vmid, commands in needs.items()
+        if (observed.guests[vmid].kind, observed.guests[vmid].power)
+        == (GuestKind.VM, Power.RUNNING)
     }
 
 
-async def _ask_all(api: PveApi, guests: list[ObservedGuest]) -> dict[int, str]:
-    """Return the error of each agent by VMID, empty if it has answered."""
+def _commands(service: DesiredService, guest: ObservedGuest) -> frozenset[str]:
+    """Return the commands for files, runs and healing. A run over SSH reads the host key."""
+    has_runs = bool(service.provision or service.os_updates)
+    over_ssh = service.provision is not None and service.provision.over_ssh
+    has_agent = isinstance(guest.config, Known) and guest.config.value.has_agent
+    steps = {step.kind for rule in service.healing for step in rule.steps}
+    commands = READ_COMMANDS if service.files or has_runs else frozenset()
+    if service.files or (has_runs and not over_ssh):
+        return commands | RUN_COMMANDS
+    return commands | RUN_COMMANDS if has_agent and StepKind.RESTART_UNIT in steps else commands
+
+
+async def _ask_all(
+    api: PveApi, guests: list[ObservedGuest]
+) -> dict[VmId, Reading[frozenset[str]]]:
+    """Return the blocked commands of each agent that was asked in time."""
     limit = asyncio.Semaphore(AT_ONCE)
-    errors: dict[int, str] = {}
+    answers: dict[VmId, Reading[frozenset[str]]] = {}
 
     async def ask(guest: ObservedGuest) -> None:
         async with limit:
             try:
-                await api.call(read_calls.agent_info(guest.node, guest.vmid))
+                info = await api.call(read_calls.agent_info(guest.node, guest.vmid))
             except PortError as error:
-                errors[guest.vmid] = str(error)
+                answers[guest.vmid] = Unknown(str(error))
             else:
-                errors[guest.vmid] = ""
+                answers[guest.vmid] = parse_blocked_commands(info)
 
     tasks = [asyncio.create_task(ask(guest)) for guest in guests]
     _, late = await asyncio.wait(tasks, timeout=TIMEOUT_S)
     for task in late:
         task.cancel()
     await asyncio.gather(*late, return_exceptions=True)
-    return errors
+    return answers

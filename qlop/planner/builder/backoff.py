@@ -4,6 +4,7 @@ from datetime import datetime, timedelta
 
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.site_policy import Policy
+from qlop.model.guest import agent_limits
 from qlop.model.history.records import Failure, History, Repetition
 from qlop.model.ids import ActionId
 from qlop.model.local_time import utc_seconds_text
@@ -46,7 +47,8 @@ def hold(
         waits.append((resend_at(unsent, policy), message))
     if waits:
         at, message = max(waits)
-        return _held(sentence(message), f"Next attempt: {utc_seconds_text(at)}."), at
+        remedy = f"{agent_limits.remedy(message)} Next attempt: {utc_seconds_text(at)}."
+        return _held(sentence(message), remedy.lstrip()), at
     repetition = history.repetitions.get(action)
     if repetition is None:
         return None

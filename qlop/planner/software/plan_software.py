@@ -11,6 +11,7 @@ from datetime import timedelta
 from qlop.model.action.action import CloneGuest, CreateGuest, Verb
 from qlop.model.desired.software.provision import DesiredProvision
 from qlop.model.desired.state import DesiredService
+from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import Power
 from qlop.model.guest.run import RunKind
 from qlop.model.history.folds.run_fold import EXPECTS_RUN
@@ -205,5 +206,6 @@ def _unread(one: RunGuest) -> Held:
     return Held(
         reason=Hold.GUEST_UNREACHABLE,
         message=sentence(f"The state of the software in the guest is unknown: {one.unread}"),
-        remedy=f"If the guest has finished booting, check that {way} {one.want.name}.",
+        remedy=agent_limits.remedy(one.unread, one.want.name)
+        or f"If the guest has finished booting, check that {way} {one.want.name}.",
     )

@@ -23,7 +23,7 @@ CONFLICT = 75
 """The exit status if the guest is not in the state that the plan expects."""
 
 _UPLOAD = "/run/qlop-upload"
-_TEMPORARY = f"{HOME}/tmp"
+_TEMPORARY = f"{HOME}/work"
 """The folder on the disk for the run that has the lock."""
 _FILES = f"{_TEMPORARY}/files.tar.gz"
 _APT = f"{APT_GET} -q -y"

@@ -9,6 +9,8 @@ from qlop.ports import CommandResult, Json
 from qlop.pve.parsers.payload import flag, integer, reading_of, row_of, rows_of, text
 
 _LOOPBACK = "lo"
+_LOOPBACK_ADDRESSES = frozenset({"127.0.0.1", "::1"})
+"""Windows and BSD have other names for this interface."""
 
 
 @reading_of("network interfaces")
@@ -24,12 +26,12 @@ def parse_addresses(kind: GuestKind, payload: Json) -> tuple[str, ...]:
 
 def _from_agent(payload: Json) -> list[str]:
     """Return the addresses in ``GET …/agent/network-get-interfaces``."""
-    return [
-        text(address, "ip-address")
+    interfaces = (
+        [text(address, "ip-address") for address in rows_of(row.get("ip-addresses", []))]
         for row in rows_of(row_of(payload).get("result"))
         if text(row, "name") != _LOOPBACK
-        for address in rows_of(row.get("ip-addresses", []))
-    ]
+    )
+    return [one for found in interfaces if _LOOPBACK_ADDRESSES.isdisjoint(found) for one in found]
 
 
 def _from_node(payload: Json) -> list[str]:
@@ -44,6 +46,13 @@ def _from_node(payload: Json) -> list[str]:
         for address in (text(row, "inet"), text(row, "inet6"))
         if address
     ]
+
+
+@reading_of("commands of the agent")
+def parse_blocked_commands(payload: Json) -> frozenset[str]:
+    """Return the commands that ``GET …/agent/info`` shows as disabled."""
+    rows = rows_of(row_of(row_of(payload).get("result")).get("supported_commands", []))
+    return frozenset(text(row, "name") for row in rows if not flag(row, "enabled"))
 
 
 @reading_of("process id")

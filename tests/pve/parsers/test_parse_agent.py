@@ -30,6 +30,17 @@ def interface(name: str, *addresses: str) -> Json:
             ("10.0.0.1", "10.1.0.1", "2001:db8::1"),
             id="ipv4-first-and-no-link-local",
         ),
+        pytest.param(
+            VM,
+            {
+                "result": [
+                    interface("Ethernet", "fe80::5c1b:2f0e:1:2%6", "169.254.7.9"),
+                    interface("Loopback Pseudo-Interface 1", "::1", "127.0.0.1"),
+                ]
+            },
+            (),
+            id="windows-without-a-lease",
+        ),
         pytest.param(VM, {"result": [{"name": "eth0"}]}, (), id="no-address-yet"),
         pytest.param(CT, None, (), id="stopped-container"),
         pytest.param(

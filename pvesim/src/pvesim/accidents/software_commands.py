@@ -8,6 +8,7 @@ from pvesim.core.software import App, Unit, UnitState
 from pvesim.core.state import Guest, Run
 from pvesim.guests import files, power, units
 from pvesim.messages import ScriptError
+from pvesim.qemu import agent
 from pvesim.shell import packages
 
 HELP = """\
@@ -18,6 +19,7 @@ guest VMID recover                               everything in the guest works a
 guest VMID unit NAME [PORT…]                     install a systemd service with these ports
 guest VMID updates PACKAGE…                      apt-get finds newer versions of these packages
 guest VMID agent hang | answer                   the guest agent stops answering, or answers again
+guest VMID agent block | allow                   the agent refuses programs and files, as in RHEL
 guest VMID acpi deaf | listen                    the guest ignores shutdown requests, or not
 guest VMID app ok | slow | wrong | hung | down   how the guest's services answer, also after restarts
 guest VMID app needs KEY=VALUE                   the services fail without this option
@@ -68,6 +70,13 @@ def command(world: World, guest: Guest, verb: str, words: list[str]) -> str:
         case "updates":
             files.write(world, guest, packages.UPDATES, " ".join(words).encode())
             return f"guest {guest.vmid} can update {', '.join(words)}"
+        case "agent" if words[0] in {"block", "allow"}:
+            if world.real_system(guest):
+                raise ScriptError(f"the agent of the real guest {guest.vmid} has no settings")
+            files.make_directory(world, guest, agent.SETTINGS.rpartition("/")[0])
+            settings = agent.RHEL_SETTINGS if words[0] == "block" else b"FILTER_RPC_ARGS=\n"
+            files.write(world, guest, agent.SETTINGS, settings)
+            return f"guest {guest.vmid}: the agent {words[0]}s programs and files"
         case "load":
             return _set_load(guest, words[0], float(words[1].rstrip("%")))
         case "app":

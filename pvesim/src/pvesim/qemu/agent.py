@@ -4,6 +4,7 @@ The answers follow ``PVE/API2/Qemu/Agent.pm``, ``PVE/QemuServer/Agent.pm`` (qemu
 recordings of real agents. ``agent_programs`` has programs and files.
 """
 
+import re
 from collections.abc import Callable
 from ipaddress import IPv6Address
 
@@ -74,6 +75,14 @@ _SILENT = {"shutdown", "suspend-disk", "suspend-hybrid", "suspend-ram"}
 _WHILE_FROZEN = {"fsfreeze-status", "fsfreeze-thaw", "ping", "info", "sync", "sync-delimited"}
 """Commands that a frozen agent still accepts."""
 
+SETTINGS = "/etc/sysconfig/qemu-ga"
+"""RHEL's settings of the agent. ``--block-rpcs`` and ``--allow-rpcs`` in it apply at once."""
+RHEL_SETTINGS = (
+    b'FILTER_RPC_ARGS="--block-rpcs=guest-file-open,guest-file-close,guest-file-read,'
+    b'guest-file-write,guest-file-seek,guest-file-flush,guest-exec,guest-exec-status"\n'
+)
+_FILTER = re.compile(rb'^FILTER_RPC_ARGS="?--(allow|block)-rpcs=([\w,-]*)', re.MULTILINE)
+
 
 def reach(call: Call) -> tuple[Guest, Run]:
     """Return the guest with its process, if its agent answers (``assert_agent_available``).
@@ -94,11 +103,17 @@ def reach(call: Call) -> tuple[Guest, Run]:
     return guest, guest.run
 
 
-def refusal(run: Run, name: str) -> str:
-    """Return the error of a command that a frozen agent refuses. Empty: it accepts the command."""
-    if not run.frozen or name in _WHILE_FROZEN:
+def refusal(run: Run, name: str, software: Software | None = None) -> str:
+    """Return the error of a command that the agent refuses. Empty: it accepts the command."""
+    disabled = f"Command guest-{name} has been disabled"
+    if run.frozen and name not in _WHILE_FROZEN:
+        return f"{disabled}: the agent is in frozen state"
+    if software is None or not (found := _FILTER.search(software.files.get(SETTINGS, b""))):
         return ""
-    return f"Command guest-{name} has been disabled: the agent is in frozen state"
+    is_listed = f"guest-{name}".encode() in found[2].split(b",")
+    if found[1] == b"block":
+        return disabled if is_listed else ""
+    return "" if is_listed else f"{disabled}: the command is not allowed"
 
 
 def index(call: Call) -> Json:
@@ -118,7 +133,7 @@ def _handler(name: str) -> Handler:
 
 def _command(call: Call, name: str) -> Json:
     guest, run = reach(call)
-    if text := refusal(run, name):
+    if text := refusal(run, name, power.installed(call.world, guest)):
         return {"result": {"error": {"class": "CommandNotFound", "desc": text}}}
     if name in _SILENT:
         return {"result": _leave(call, guest, run, name)}
@@ -198,7 +213,7 @@ def _info(guest: Guest, software: Software) -> Json:
     commands: list[Json] = [
         {
             "name": f"guest-{name}",
-            "enabled": name != "get-devices" and not refusal(guest.run, name),
+            "enabled": name != "get-devices" and not refusal(guest.run, name, software),
             "success-response": name not in _SILENT,
         }
         for name in sorted(names)

@@ -33,7 +33,7 @@ _MODULE = "/usr/share/perl5/PVE/API2/Qemu/Agent.pm"
 def _reach(call: Call, command: str) -> tuple[Guest, Run]:
     """Return the guest with its process, if its agent accepts ``command``."""
     guest, run = agent.reach(call)
-    if text := agent.refusal(run, command):
+    if text := agent.refusal(run, command, power.installed(call.world, guest)):
         raise ApiError(f"Agent error: {text}")
     return guest, run
 
