@@ -3,6 +3,7 @@
 import subprocess
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -18,9 +19,12 @@ from qlop.model.guest.guest_file import DesiredFile
 from qlop.model.guest.health import AgentCheck
 from qlop.model.history.records import Failure, History
 from qlop.model.ids import ActionId
+from qlop.model.observed.reading import Unknown
+from qlop.planner import planner
 from qlop.planner.builder import backoff
 from tests import builders as b
 from tests.software.test_guest_runs import connected
+from tests.software.test_plans import NEW, site
 
 PROVISION = DesiredProvision(digest="a1", script="provision/a.sh", files={})
 READ = "guest-file-close, guest-file-open, guest-file-read"
@@ -36,7 +40,9 @@ BOTH = f"guest-exec, guest-exec-status, {READ}"
         ({"checks": (AgentCheck(),)}, ""),
     ],
 )
-async def test_doctor_names_the_blocked_commands_that_are_needed(needs, blocked) -> None:
+async def test_doctor_names_the_blocked_commands_that_are_needed(
+    needs: dict[str, Any], blocked: str
+) -> None:
     cluster, runner = connected()
     guest = cluster.world.guests[b.WEB_VMID]
     desired = b.desired(b.desired_guest())
@@ -93,3 +99,13 @@ def test_failed_action_has_the_remedy_for_its_error(error: str, remedy: str) -> 
 
     assert found is not None
     assert found[0].remedy.startswith(remedy)
+
+
+def test_hold_of_a_new_guest_has_the_commands() -> None:
+    source = site([None] * 3, NEW)
+    blocked = Unknown("Agent error: Command guest-file-open has been disabled")
+    observed = replace(source.observed, guest_runs=dict.fromkeys(source.observed.guests, blocked))
+
+    plan = planner.plan(replace(source, observed=observed))
+
+    assert "run in web-1 and in its template: `sed -i" in str(plan.verdicts)

@@ -2,14 +2,17 @@
 
 from dataclasses import replace
 from datetime import timedelta
+from typing import Any
 
 import pytest
 
 from qlop.model.action.action import Verb
 from qlop.model.guest.guest import Power
-from qlop.model.history.records import Finished
+from qlop.model.history.records import Finished, JournalRecord
 from qlop.model.history.trial import TrialResult, TrialRole
 from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedSnapshot
+from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Converged
 from tests import builders as b
 from tests.planner import planning, three_replicas
@@ -32,8 +35,15 @@ REFUSED = tuple(
 NEWER = replace(snapshot(taken_at=b.NOW), name="by-hand", ours=False)
 
 
-def _plan(plugin, journal=(), newer=(), power=Power.RUNNING, cores="4"):
+def _plan(
+    plugin: str,
+    journal: tuple[JournalRecord, ...] = (),
+    newer: tuple[ObservedSnapshot, ...] = (),
+    power: Power = Power.RUNNING,
+    cores: str = "4",
+) -> Plan:
     vm = guest(1, cores, snapshots=(snapshot(taken_at=TAKEN), *newer), power=power)
+    assert isinstance(vm.config, Known)
     disks = {**vm.config.value.disks, "tpmstate0": b.disk(slot="tpmstate0", volume=VOLUME)}
     disks["scsi0"] = replace(disks["scsi0"], volume="local-lvm:vm-10001-disk-0.qcow2")
     have = observed(replace(vm, config=Known(replace(vm.config.value, disks=disks))))
@@ -43,7 +53,7 @@ def _plan(plugin, journal=(), newer=(), power=Power.RUNNING, cores="4"):
 
 
 @pytest.mark.parametrize(("plugin", "journal"), [("lvm", ()), ("nfs", REFUSED)])
-def test_snapshot_is_kept_with_a_note(plugin, journal) -> None:
+def test_snapshot_is_kept_with_a_note(plugin: str, journal: tuple[JournalRecord, ...]) -> None:
     [verdict] = (one.verdict for one in _plan(plugin, journal).verdicts.values())
 
     assert isinstance(verdict, Converged)
@@ -54,7 +64,7 @@ def test_snapshot_is_kept_with_a_note(plugin, journal) -> None:
     ("plugin", "more"),
     [("nfs", {}), ("lvm", {"newer": (NEWER,)}), ("lvm", {"power": Power.STOPPED})],
 )
-def test_snapshot_is_deleted_if_pve_may_allow_it(plugin, more) -> None:
+def test_snapshot_is_deleted_if_pve_may_allow_it(plugin: str, more: dict[str, Any]) -> None:
     assert planning.answer(_plan(plugin, **more), "web-1") == ("delete-snapshot",)
 
 
