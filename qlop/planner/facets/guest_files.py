@@ -10,7 +10,7 @@ from dataclasses import replace
 from qlop.model.action.action import WriteFile
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest import vpn_routing
+from qlop.model.guest import agent_limits, vpn_routing
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_file import (
     DesiredFile,
@@ -128,7 +128,8 @@ def _compare(
             return Held(
                 reason=Hold.OBSERVATION_INCOMPLETE,
                 message=sentence(f"The file could not be read: {reason}"),
-                remedy=f"Check that the guest agent runs in {want.name}: `qlop doctor`.",
+                remedy=agent_limits.remedy(reason, want.name)
+                or f"Check that the guest agent runs in {want.name}: `qlop doctor`.",
             )
         case Known(value=have) if not is_ours(have, file):
             return Held(

@@ -67,6 +67,12 @@ def test_file_has_its_own_verdict(found: Reading[ObservedFile], expected: object
     assert audit(site(found), plan) == ()
 
 
+def test_hold_names_the_settings_of_an_agent_that_blocks_files() -> None:
+    plan = planner.plan(site(Unknown("Agent error: Command guest-file-open has been disabled")))
+
+    assert "/etc/sysconfig/qemu-ga" in str(plan.object_verdicts[SUBJECT].verdict)
+
+
 def test_write_waits_for_an_approval_if_the_manifest_says_so() -> None:
     plan = planner.plan(site(EDITED, hot=ChangeMode.ASK))
 
