@@ -99,7 +99,9 @@ class WholeDaemon:
             is_leading=self.is_leading,
             on_event=self.on_event,
             health_monitor=self._monitor,
-            order_watch=OrderWatch(self.book.orders),
+            order_watch=OrderWatch(
+                self.book.orders, lambda renames: ledger.follow(renames, self.clock.now())
+            ),
             caller=self.caller,
             machine=self.machine,
             has_node_ssh=self.node_shell is not None,

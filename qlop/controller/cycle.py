@@ -237,6 +237,7 @@ class CycleRunner:
             self._settle(executor, observed)
         if self.health_monitor is not None:
             observed = replace(observed, health=self.health_monitor.health(desired, observed))
+        orders = self.order_watch.read()  # First, because a rename changes the history.
         history = self.history()
         ahead = self.cluster_clock.ahead if self.cluster_clock is not None else timedelta()
         return PlanInput(
@@ -244,7 +245,7 @@ class CycleRunner:
             observed=observed,
             history=as_of_observation(history, observed.taken_at),
             now=now,
-            orders=with_true_ends(self.order_watch.read(), history.runs, ahead),
+            orders=with_true_ends(orders, history.runs, ahead),
             caller=self.caller,
             machine=self.machine,
             has_node_ssh=self.has_node_ssh,

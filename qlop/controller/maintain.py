@@ -17,9 +17,12 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.planner.node_balance.maintenance_step import step_of
 from qlop.ports import Clock, ErrorKind, Ids, PortError
 from qlop.render.drain import summary_text
+from qlop.render.formats.duration import duration_text
 
 POLL = timedelta(seconds=1)
 READ_POLL = timedelta(seconds=5)
+REPEAT = timedelta(minutes=1)
+"""How often the run says what it still waits for."""
 BLOCKED_MAX = timedelta(minutes=3)
 """Guests that are blocked for so long need a person."""
 TIMEOUT = timedelta(minutes=20)
@@ -70,6 +73,8 @@ class Maintenance:
     clock: Clock
     ids: Ids
     say: Callable[[str], None]
+    show_progress: Callable[[str], None]
+    """Says what the run does during a step that takes time."""
     by: str
     reason: str = "qlop maintain"
     needs_spare: bool = True
@@ -126,6 +131,7 @@ class Maintenance:
         self.say(f"Node {node} is done.")
 
     async def _step(self, node: NodeName) -> MaintenanceStep:
+        self.show_progress(f"Checking where the guests of node {node} can go.")
         return step_of(*await self.site.read([self._drain(node, "drain")]), node)
 
     def _check(self, step: MaintenanceStep) -> None:
@@ -247,10 +253,14 @@ class Maintenance:
         await self._await(problem)
 
     async def _await(self, problem: Callable[[], Awaitable[str]]) -> None:
-        deadline = self.clock.now() + TIMEOUT
+        deadline, shown, repeat_at = self.clock.now() + TIMEOUT, "", self.clock.now()
         while text := await problem():
-            if self.clock.now() > deadline:
+            now = self.clock.now()
+            if now > deadline:
                 raise DeviationError(text)
+            if text != shown or now >= repeat_at:
+                self.show_progress(f"{text} Waiting, at most {duration_text(deadline - now)}.")
+                shown, repeat_at = text, now + REPEAT
             await self.clock.sleep(READ_POLL)
 
     def _drain(self, node: NodeName, purpose: str) -> Drain:

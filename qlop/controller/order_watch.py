@@ -8,6 +8,7 @@ from collections.abc import Callable
 from datetime import timedelta
 
 from qlop.model.active_orders import Orders
+from qlop.model.renames import Renamings
 from qlop.ports import Clock, PortError
 
 POLL = timedelta(seconds=1)
@@ -17,9 +18,17 @@ POLL = timedelta(seconds=1)
 class OrderWatch:
     """The orders of people, as far as they could be read."""
 
-    def __init__(self, read_orders: Callable[[], Orders] = Orders) -> None:
-        """Read the orders with ``read_orders``, which raises ``PortError`` if that fails."""
-        self._read_orders = read_orders
+    def __init__(
+        self,
+        read_orders: Callable[[], Orders] = Orders,
+        follow: Callable[[Renamings], None] = lambda _: None,
+    ) -> None:
+        """Read the orders with ``read_orders``. ``follow`` lets the history follow their renames.
+
+        Both raise ``PortError`` if they fail.
+        """
+        self.read_orders = read_orders
+        self._follow = follow
         self._known = Orders()
         self.error = ""
         """Why the orders can't be read, empty if they can."""
@@ -27,7 +36,9 @@ class OrderWatch:
     def read(self) -> Orders:
         """Return the orders. While they can't be read, return the last known ones."""
         try:
-            self._known, self.error = self._read_orders(), ""
+            orders = self.read_orders()
+            self._follow(orders.renames)
+            self._known, self.error = orders, ""
         except PortError as error:
             self.error = str(error)
         return self._known

@@ -60,6 +60,18 @@ class DumpFolder:
         """Return the folder of one dump."""
         return f"{self.path}/{dump.began_at.astimezone(UTC):{_TIME}}"
 
+    async def moved_from(self, former: Sequence[str]) -> "DumpFolder":
+        """Return this folder. If it is empty, a folder with a former name becomes this one first.
+
+        Raises:
+            PortError: if the storage can't be read or changed.
+        """
+        for path in former:
+            if not await self._names() and await self._names(path):
+                await self.storage.make_folder(self.path.rpartition("/")[0])
+                await self.storage.rename(path, self.path)
+        return self
+
     async def read(self) -> Archive:
         """Return all dumps. Files and folders of other programs are ignored.
 
@@ -140,9 +152,9 @@ class DumpFolder:
             if name.startswith(PARTIAL):
                 await self.storage.remove(f"{self.path}/{name}")
 
-    async def _names(self) -> tuple[str, ...]:
+    async def _names(self, path: str = "") -> tuple[str, ...]:
         try:
-            return await self.storage.names(self.path)
+            return await self.storage.names(path or self.path)
         except PortError as error:
             if error.kind is ErrorKind.NOT_FOUND:
                 return ()

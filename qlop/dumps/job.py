@@ -74,6 +74,8 @@ class Job:
     dump: DesiredDump
     access: Access
     steps: tuple[Step, ...] = ()
+    former_folders: tuple[str, ...] = ()
+    """Where the dumps were before the cluster or the service was renamed, newest first."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -118,7 +118,9 @@ async def _folder(job: Job) -> AsyncIterator[DumpFolder]:
     path = f"{job.cluster}/{job.dump.name}"
     match job.dump.to:
         case LocalFolder(path=root):
-            yield DumpFolder(Directory(Path(root)), path, _now)
+            yield await DumpFolder(Directory(Path(root)), path, _now).moved_from(
+                job.former_folders
+            )
         case RemoteFolder() as remote:
             host = Login(
                 host=remote.host,
@@ -129,7 +131,7 @@ async def _folder(job: Job) -> AsyncIterator[DumpFolder]:
             )
             storage = SftpFolder(host, remote.path)
             try:
-                yield DumpFolder(storage, path, _now)
+                yield await DumpFolder(storage, path, _now).moved_from(job.former_folders)
             finally:
                 await storage.close()
         case _ as never:

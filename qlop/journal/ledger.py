@@ -5,11 +5,13 @@ from datetime import datetime
 
 from qlop.model.history.folds.fold import HistoryFold
 from qlop.model.history.records import History, JournalRecord
+from qlop.model.history.renamed_records import renamed_records
+from qlop.model.renames import Renamings
 from qlop.ports import Journal
 
 
 class Ledger:
-    """A journal with its history. The records are read only once, at the start."""
+    """A journal with its history. The records are read at the start, and after a rename."""
 
     def __init__(
         self,
@@ -26,10 +28,24 @@ class Ledger:
         self._journal = journal
         self.problem = problem
         """Returns why the journal can't be used any more, empty if it can."""
-        self._folding = HistoryFold(now)
-        for record in journal.records():
-            self._folding.add(record)
-        self._folding.trust_clock()
+        self._renames: Renamings = ()
+        self._folding = self._fold(self._renames, now)
+
+    def follow(self, renames: Renamings, now: datetime | None = None) -> None:
+        """Let the history have the new names of services. Nothing is read without a new rename.
+
+        Raises:
+            PortError: if the journal can't be read.
+        """
+        if renames != self._renames:
+            self._folding, self._renames = self._fold(renames, now), renames
+
+    def _fold(self, renames: Renamings, now: datetime | None) -> HistoryFold:
+        folding = HistoryFold(now)
+        for record in renamed_records(self._journal.records(), renames):
+            folding.add(record)
+        folding.trust_clock()
+        return folding
 
     def append(self, record: JournalRecord) -> None:
         """Write ``record`` to the journal, then add it to the history.

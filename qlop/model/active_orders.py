@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from itertools import chain
 
+from qlop.model.action.action import Action
 from qlop.model.guest.guest_copy import Purpose
 from qlop.model.ids import ActionId, OrderId, ServiceName, VmId
 from qlop.model.orders import (
@@ -38,6 +39,7 @@ from qlop.model.orders import (
     Undelete,
     UndoRestore,
 )
+from qlop.model.renames import former_approval_keys, with_new_names
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -103,15 +105,23 @@ class Orders:
         if self.confirmed is not None:
             yield self.confirmed
 
+    def approvals_before_rename(self, action: Action) -> Iterator[Approve]:
+        """Yield the approvals that an action got while its guest had another name."""
+        for key, rename in former_approval_keys(self.renames, action):
+            approval = self.approvals.get(key)
+            if approval is not None and approval.at <= rename.at:
+                yield approval
+
 
 def fold(records: Iterable[Order]) -> Orders:
     """Return the orders that result from the records, oldest first.
 
-    A restore ends the earlier one of its guest for good, also if it is revoked itself.
+    A restore ends the earlier one of its guest for good, also if it is revoked itself. Orders from
+    before a rename have the new name.
     """
     active: dict[OrderId, Order] = {}
     restores: dict[tuple[ServiceName, int], OrderId] = {}
-    for order in records:
+    for order in with_new_names(records):
         if isinstance(order, Restore | UndoRestore):
             active.pop(restores.get((order.service, order.index), order.id), None)
             restores[order.service, order.index] = order.id

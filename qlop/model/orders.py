@@ -310,6 +310,8 @@ class Rename(_Order):
     old: ServiceName
     new: ServiceName
     guests: Mapping[VmId, str]
+    namesakes: frozenset[GuestName] = field(default=frozenset(), repr=False)
+    """Guests of other services whose names look like those of ``old``, such as ``lab-2``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

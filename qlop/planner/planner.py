@@ -36,13 +36,20 @@ from qlop.planner.builder.proposal import replica_of
 from qlop.planner.copies import plan_copies, restore_warnings
 from qlop.planner.creation import create_guest
 from qlop.planner.drain import move_order, plan_moves, progress
-from qlop.planner.existence import journal_gap, last_seen, own_backups, unreadable_guest
+from qlop.planner.existence import (
+    journal_gap,
+    last_seen,
+    missing_under_old_name,
+    own_backups,
+    unreadable_guest,
+)
 from qlop.planner.facets import cluster_objects, guest_files, last_backup
 from qlop.planner.gates import (
     address_conflicts,
     budgets,
     dependency,
     fuse,
+    pending_rename,
     restore_proof,
     rollout,
 )
@@ -84,6 +91,7 @@ def plan(source: PlanInput) -> Plan:
     software = SoftwarePlan(builder)
     software.plan_provision()
     differing_files = guest_files.plan_files(builder)
+    pending_rename.hold_rules_and_routes(builder)
     tests = _test_and_heal(builder)
     predecessor.hold_unhealthy(builder)
     software.plan_routine()
@@ -139,7 +147,10 @@ def _plan_guests(builder: PlanBuilder) -> None:
     if missing:
         missing = restore_missing.plan_guests(builder, claim.plan_guests(builder, missing))
         missing = adopt_guest.plan_guests(builder, undo.plan_returns(builder, missing))
-        builder.renamed = rename_check.creation_holds(builder, missing)
+        builder.renamed = {
+            **missing_under_old_name.creation_holds(builder, missing),
+            **rename_check.creation_holds(builder, missing),
+        }
     for want in sorted(missing, key=lambda want: (-want.memory_bytes, want.service, want.index)):
         create_guest.plan_guest(builder, want)
     hint.suggest_adoption(builder, missing)

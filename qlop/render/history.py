@@ -33,6 +33,7 @@ from qlop.model.ids import ActionId, ServiceName, Upid
 from qlop.model.local_time import utc_seconds_text
 from qlop.model.observed.firewall import access_of
 from qlop.model.orders import Order
+from qlop.model.renames import with_new_names
 from qlop.render.commit import commit_text
 from qlop.render.formats.duration import age_text, duration_text
 from qlop.render.formats.json_value import Document, json_value
@@ -80,7 +81,7 @@ def with_orders(
     entries: Iterable[Entry], orders: Iterable[Order], name: str | None = None
 ) -> tuple[Entry, ...]:
     """Return ``entries`` and ``orders`` by time. With ``name``, leave out orders for others."""
-    chosen = [order for order in orders if name is None or name in names_of(order)]
+    chosen = [order for order in with_new_names(orders) if name is None or name in names_of(order)]
     return tuple(sorted([*entries, *chosen], key=time_of))
 
 

@@ -8,6 +8,7 @@ from aiohttp import web
 from qlop.model.active_orders import fold, in_force
 from qlop.model.guest_names import AmbiguousNameError
 from qlop.model.ids import ServiceName
+from qlop.model.renames import with_new_names
 from qlop.ports import PortError
 from qlop.render import (
     commit_report,
@@ -166,7 +167,7 @@ class Queries:
             orders = view.orders()
         except PortError as error:
             return text_answer(f"The orders of people can't be read: {error}", 503)
-        order = next((one for one in orders if one.id == wanted), None)
+        order = next((one for one in with_new_names(orders) if one.id == wanted), None)
         if not isinstance(order, order_progress.Followed):
             return text_answer("No restore, restore test or backup has this id.\n", 404)
         if view.status is None:

@@ -30,6 +30,7 @@ from qlop.journal.sqlite import SqliteJournal
 from qlop.model.event import Event
 from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.records import AnyIntended, Finished, JournalRecord
+from qlop.model.history.renamed_records import renamed_records
 from qlop.model.plan.questions import Questions
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.health.network import NetworkProber
@@ -87,7 +88,8 @@ def read_write_components(
             api_for_changes(api, settings, metrics, lease) as acting,
         ):
             parts = _assemble(settings, api, ledger, on_event, manifests=manifests, clock=clock)
-            parts.records, parts.tidy = journal.records, tidy
+            parts.records = _with_new_names(journal.records, parts.cycle_runner.order_watch)
+            parts.tidy = tidy
             trail = trail or Trail(settings.log.audit_socket)
             parts.cycle_runner.trail = DecisionTrail(trail, ledger.history)
             parts.gateways.trail = GatewayTrail(trail, settings.journal.with_name("gateways.json"))
@@ -144,7 +146,7 @@ def _assemble(
         ids=ids,
         is_leading=lambda: True,
         on_event=on_event,
-        order_watch=OrderWatch(book.orders),
+        order_watch=OrderWatch(book.orders, lambda renames: ledger.follow(renames, clock.now())),
         caller=settings.api.token_id,
         cluster_clock=cluster_clock,
         use_secrets=secrets.use,
@@ -160,7 +162,7 @@ def _assemble(
         clock=clock,
         ids=ids,
         interval=settings.interval,
-        records=lambda: _records(settings),
+        records=_with_new_names(lambda: _records(settings), cycle_runner.order_watch),
         endpoints=api.endpoints.answering,
         shell=shell,
         prober=prober,
@@ -265,6 +267,12 @@ def _dumps(settings: Settings, parts: Components, api: ProxmoxerApi) -> DumpRunn
         on_event=parts.cycle_runner.on_event,
         request_cycle=parts.triggers.request_cycle,
     )
+
+
+def _with_new_names(
+    read: Callable[[], Sequence[JournalRecord]], orders: OrderWatch
+) -> Callable[[], Sequence[JournalRecord]]:
+    return lambda: renamed_records(read(), orders.read().renames)
 
 
 def _records(settings: Settings) -> Sequence[JournalRecord]:

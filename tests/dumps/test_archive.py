@@ -7,21 +7,33 @@ import sys
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import Any
 
 import pytest
 
+from qlop.controller.dumps.former_folders import former_folders
+from qlop.dumps import worker
 from qlop.dumps.archive import DumpFolder, kept
 from qlop.dumps.directory import Directory
+from qlop.dumps.job import Access, Job
 from qlop.dumps.restore import difference
 from qlop.dumps.take import missing_bytes
-from qlop.model.desired.database_dump import DatabaseEngine
+from qlop.model.desired.database_dump import DatabaseEngine, DesiredDump, LocalFolder
 from qlop.model.desired.retention import Retention
+from qlop.model.desired.schedule import parse_schedule
+from qlop.model.history.records import History
+from qlop.model.history.retention import RetentionApproved
+from qlop.model.ids import ClusterName, ServiceName
+from qlop.model.orders import Rename, RenameCluster
 from qlop.model.stored_dump import RestoreTest, StoredDatabase, StoredDump, StoredFile
 from qlop.ports import ErrorKind, PortError
+from tests import builders as b
+from tests.planner.planning import ORDER
 from tests.sources.dead_mount import hanging_file
 
 NOW = datetime(2026, 12, 19, 3, 0, tzinfo=UTC)
 FILE = StoredFile(name="lis.pgdump.zst.age", size=3, sha256="aa")
+LIS = ServiceName("lis")
 GOOD = RestoreTest(at=NOW, guest="lis-test")
 
 
@@ -250,3 +262,45 @@ def test_dead_mount_ends_with_a_timeout(folder: DumpFolder, tmp_path: Path) -> N
         )
 
     assert done.stdout == f"{tmp_path} does not respond\n"
+
+
+@pytest.mark.parametrize(("cluster", "name"), [("hospital", "lims"), ("clinic", "lims")])
+def test_dumps_follow_a_rename_of_the_service_and_the_cluster(
+    folder: DumpFolder, tmp_path: Path, cluster: ClusterName, name: Any
+) -> None:
+    add(folder, dump(1))
+    wanted = DesiredDump(
+        name=name, guest=name, engine=DatabaseEngine.POSTGRESQL, databases=(),
+        schedule=parse_schedule("02:00", "UTC"), keep=Retention(last=3), test_recipient="",
+        offline_recipient="", to=LocalFolder(path=str(tmp_path)), test_on=name,
+        max_data_loss=timedelta(1), origin=b.desired_guest().origin,
+    )  # fmt: skip
+    approved = RetentionApproved(at=NOW, service=LIS, name=name, keys=(), policy=wanted.retention)
+    desired = b.desired(b.desired_guest(name))
+    source = b.plan_input(
+        replace(desired, cluster=replace(desired.cluster, name=cluster), dumps=(wanted,)),
+        b.observed(),
+        History(retentions={"dump/lis": approved}),
+        orders=[
+            Rename(**ORDER, old=LIS, new=name, guests={}),
+            RenameCluster(
+                **ORDER | {"id": "c"}, old=ClusterName("hospital"), new=cluster, guests={}
+            ),
+        ],
+    )
+
+    access = Access(
+        key_file=tmp_path, sftp_key_file=tmp_path, sftp_known_hosts=tmp_path, lock_file=tmp_path
+    )
+
+    def found(want: DesiredDump) -> tuple[StoredDump, ...]:
+        job = Job(
+            cluster=cluster, dump=want, access=access, former_folders=former_folders(source, want)
+        )
+        archive = asyncio.run(worker.run(job, print)).archive
+        assert archive is not None
+        return archive.dumps
+
+    assert found(replace(wanted, keep=Retention(last=1))) == ()
+    assert found(wanted) == found(wanted) == (dump(1),)
+    assert [*tmp_path.glob("*/*")] == [tmp_path / cluster / name]

@@ -31,7 +31,12 @@ class SimSite:
     async def maintain_all(self) -> None:
         """Take all steps, until the first deviation."""
         run = Maintenance(
-            site=self, clock=self.environment.clock, ids=SystemIds(9), say=self._say, by="siti"
+            site=self,
+            clock=self.environment.clock,
+            ids=SystemIds(9),
+            say=self._say,
+            show_progress=self._say,
+            by="siti",
         )
         steps = await run.steps((await self.read([]))[0].observed.nodes)
         for shown in step_lines(steps):

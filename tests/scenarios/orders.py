@@ -30,7 +30,6 @@ from qlop.model.orders import (
     Order,
     Recreate,
     Release,
-    Rename,
     RenameCluster,
     Restart,
     Revoke,
@@ -177,7 +176,7 @@ def _rename(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     old, new = map(ServiceName, what.split("="))
     guests = rename.guests_of(builder, old)
     assert not rename.why_not_renamed(builder, old, new, guests)
-    return [Rename(**_without_end(sign), old=old, new=new, guests=guests)]
+    return [rename.rename_order(_without_end(sign), builder, old, new)]
 
 
 def _rename_cluster(sign: Sign, what: str, seen: CycleResult) -> list[Order]:

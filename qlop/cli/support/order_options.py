@@ -19,7 +19,7 @@ from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.journal import order_json
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model import units
-from qlop.model.active_orders import Orders, fold, in_force
+from qlop.model.active_orders import Orders, in_force, orders_of
 from qlop.model.ids import OrderId
 from qlop.model.order_head import Head
 from qlop.model.orders import Order, with_proven_user
@@ -125,7 +125,7 @@ def active_orders(given: OrderOptions) -> Orders:
     daemon = options.socket_of(given.config, given.overrides)
     answer = daemon_client.ask(daemon, "orders")
     if answer is not None:
-        return fold(_orders_in(answer, daemon))
+        return orders_of(_orders_in(answer, daemon))
     file = options.orders_of(given.config, given.overrides)
     with contextlib.closing(SqliteOrderBook(file)) as book:
         return in_force(book.orders(), datetime.now(UTC))

@@ -18,6 +18,7 @@ import structlog
 from qlop.controller.dumps import due, reachable_guest
 from qlop.controller.dumps.due import Due
 from qlop.controller.dumps.dump_state import DumpState
+from qlop.controller.dumps.former_folders import former_folders
 from qlop.dumps import process
 from qlop.dumps.job import (
     Access,
@@ -318,6 +319,7 @@ class DumpRunner:
             dump=self._approved(state.dump),
             access=self.access.of(state.dump.name),
             steps=tuple(steps),
+            former_folders=former_folders(source, state.dump),
         )
         state.read_at = self.clock.now()
         result = await self.do(job, doing)

@@ -37,6 +37,7 @@ from qlop.model.orders import (
 from qlop.model.plan.drain import DrainState, NodeDrain
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Act, SubjectVerdict
+from qlop.model.renames import former_names
 from qlop.model.status import BEFORE_FIRST_CYCLE, NodeStatus, ObjectStatus, Status, SubjectStatus
 from qlop.planner.builder.approvals import is_used
 from qlop.planner.builder.maintenance_windows import next_opening
@@ -136,8 +137,9 @@ def _is_used(order: Order, source: PlanInput) -> bool:
             records = history.load_tests.get(order.service, ())
             return any(record.run == order.id and record.is_final for record in records)
         case DeleteCopy():
-            copied = service_of_copy(Purpose.TEST_COPY, order.service)
-            return not _marks(copied, order.index, source.observed)
+            names = (order.service, *former_names(source.orders.renames, order.service))
+            copied = (service_of_copy(Purpose.TEST_COPY, name) for name in names)
+            return not any(_marks(name, order.index, source.observed) for name in copied)
         case Recreate() | Restore():
             missing = history.vanished.get((order.service, order.index))
             return missing is None or missing.since != order.missing_since

@@ -4,7 +4,7 @@ An offline or deleted guest no longer shows its owner mark, its addresses, or wh
 ran. The journal keeps this data.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 
 from qlop.model.guest.guest import GuestKind
@@ -42,6 +42,8 @@ class KnownGuest:
     """How often the replica had been replaced when this guest was created."""
     line: Line = ()
     """The line in its owner mark."""
+    is_removed: bool = field(default=False, repr=False)
+    """Its service was removed from the manifests, and did not look renamed."""
     is_in_ha: bool = False
     """Whether PVE HA has the guest, or had it before a restore whose order is still in force."""
     ha_rules: tuple[str, ...] = ()

@@ -1,6 +1,7 @@
 """Start a new guest of a service with enforced access only when it has its firewall rule.
 
-Guests that have run before do not wait: an unreadable firewall must not prolong an outage.
+Guests that have run before do not wait: an unreadable firewall must not prolong an outage. Only a
+guest from a backup waits, if its rule names a group that was removed after a rename.
 """
 
 from qlop.model.action.action import ReassignDisk, ShutdownGuest, StartGuest, Verb
@@ -8,8 +9,10 @@ from qlop.model.desired.traffic.access import AccessMode
 from qlop.model.guest.guest import Power
 from qlop.model.observed.firewall import GuestFirewall, access_of, group_name
 from qlop.model.observed.reading import Known
+from qlop.model.plan.access import includes
 from qlop.model.plan.plan import PlanInput, PlannedAction
 from qlop.model.plan.verdict import Held, Hold
+from qlop.planner.access import former_groups
 from qlop.planner.access_rules import security_group
 from qlop.planner.builder.plan_builder import PlanBuilder
 
@@ -36,7 +39,8 @@ def _starts_unfiltered(source: PlanInput, planned: PlannedAction) -> bool:
     access = service.access if service and isinstance(planned.action, StartGuest) else None
     if access is None or access.mode is not AccessMode.ENFORCE:
         return False
-    if not source.history.never_ran(vmid):  # After a creation, a new plan decides about the start.
+    # After a creation, a new plan decides about the start.
+    if not (source.history.never_ran(vmid) or _has_only_former_rule(source, planned)):
         return False
     reading = source.observed.firewalls.get(planned.service)
     if reading is None or not isinstance(reading.found, Known):
@@ -46,6 +50,16 @@ def _starts_unfiltered(source: PlanInput, planned: PlannedAction) -> bool:
         guests.get(vmid, GuestFirewall()), group_name(planned.service)
     )
     return not is_attached and (version is None or version.is_enforced)
+
+
+def _has_only_former_rule(source: PlanInput, start: PlannedAction) -> bool:
+    reading = source.observed.firewalls.get(start.service)
+    if reading is None or not isinstance(reading.found, Known):
+        return False
+    rules = reading.found.value.guests.get(start.action.vmid, GuestFirewall()).rules
+    existing = {*map(group_name, source.history.security_groups)}
+    removed = {*former_groups.names_of(source, start.service)} - existing
+    return any(includes(rule, group) for rule in rules[:1] for group in removed)
 
 
 def _has_stopped_old_guest(source: PlanInput, start: PlannedAction) -> bool:

@@ -2,6 +2,9 @@
 
 A change that could cut somebody off needs an approval. Until then its harmless part is written,
 so that a new client does not wait for the removal of an old one.
+
+After a rename, the new group first gets the rules of the old one. Then it becomes the first rule of
+each guest, and only then the old group is removed. No step changes who can connect.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -29,7 +32,7 @@ from qlop.model.plan.access import RULES, AccessChange, GuestEdit, includes
 from qlop.model.plan.plan import Change, PlannedObject
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold, Verdict
-from qlop.planner.access import evidence, probe_paths
+from qlop.planner.access import evidence, former_groups, probe_paths
 from qlop.planner.access_rules import security_group
 from qlop.planner.builder import approvals
 from qlop.planner.builder.plan_builder import PlanBuilder
@@ -49,6 +52,13 @@ class _Known:
     version: Version
     guests: Sequence[ObservedGuest]
     no_change: AccessChange
+    groups: tuple[str, ...]
+    """``group``, and the groups that the service had before a rename."""
+
+    def has_rule(self, guest: ObservedGuest) -> bool:
+        """Return whether a guest has a rule for one of the groups."""
+        rules = self.found.guests[guest.vmid].rules
+        return any(includes(rule, group) for rule in rules for group in self.groups)
 
 
 def plan_access(builder: PlanBuilder) -> None:
@@ -56,10 +66,11 @@ def plan_access(builder: PlanBuilder) -> None:
     source = builder.source
     declared = {name for name, one in source.desired.services.items() if one.access is not None}
     questions = []
-    for name in sorted(declared | source.history.security_groups):
+    for name in sorted(declared | former_groups.existing(builder)):
+        owner = former_groups.owner_of(builder, name)
         guests = [
             one
-            for one in _guests_of(builder, name)
+            for one in _guests_of(builder, owner)
             if probe_paths.is_readable(builder, one) and not _is_being_created(builder, one)
         ]
         guests.sort(key=lambda guest: guest.vmid)
@@ -69,7 +80,7 @@ def plan_access(builder: PlanBuilder) -> None:
         known = _known(builder, name, guests)
         result = known if isinstance(known, Held) else _decide(builder, known)
         if isinstance(result, PlannedObject):
-            result = suspend.service_hold(builder, name, guests) or result
+            result = suspend.service_hold(builder, owner, guests) or result
         if isinstance(result, PlannedObject):
             builder.add_object_action(result)
         elif result is not None:
@@ -117,6 +128,7 @@ def _known(
         version=found.version,
         guests=[guest for guest in guests if guest.vmid in found.guests],
         no_change=AccessChange(question=reading.question, found=found, mark=mark),
+        groups=(group, *former_groups.names_of(source, name)),
     )
 
 
@@ -138,7 +150,27 @@ def _decide(builder: PlanBuilder, known: _Known) -> PlannedObject | Verdict | No
     service = builder.source.desired.services.get(known.name)
     if service is None or service.access is None:
         return _removal(builder, known) if known.found.group is not None else None
-    return _declared(builder, known, service, service.access)
+    carried = _carried_over(builder, known, service, service.access)
+    return carried or _declared(builder, known, service, service.access)
+
+
+def _carried_over(
+    builder: PlanBuilder, known: _Known, service: DesiredService, wanted: Access
+) -> PlannedObject | Held | None:
+    """Return the action that gives an unused group the enforced rules of the service's old name."""
+    rules = (rule for guest in known.found.guests.values() for rule in guest.rules)
+    if known.version.is_enforced or any(includes(rule, known.group) for rule in rules):
+        return None
+    for name in former_groups.of_service(builder, known.name):
+        old = _known(builder, name, ())
+        if isinstance(old, Held) and old.reason is not Hold.NOT_OURS:
+            return old
+        if isinstance(old, _Known) and old.version.is_enforced:
+            access = _without_cuts(old, wanted)[0]
+            planned = _edit(builder, replace(known, guests=()), service, access)
+            reason = f"the service was renamed from {name} to {known.name}"
+            return planned and _approved(builder, replace(planned, reason=reason), "")
+    return None
 
 
 def _declared(
@@ -155,7 +187,8 @@ def _declared(
     own = [
         str(one.vmid)
         for one in known.guests
-        if security_group.has_own_rules(known.found.guests[one.vmid], known.group)
+        if not known.has_rule(one)
+        and security_group.has_own_rules(known.found.guests[one.vmid], known.group)
     ]
     if own:
         risk = (
@@ -177,10 +210,7 @@ def _declared(
 def _without_adopted(known: _Known, access: Access) -> tuple[_Known, str]:
     """Leave out the guests that may have unknown clients, and say what the group would do to them."""
     adopted = [
-        one.vmid
-        for one in known.guests
-        if not mark_of(one).build
-        and not any(includes(rule, known.group) for rule in known.found.guests[one.vmid].rules)
+        one.vmid for one in known.guests if not mark_of(one).build and not known.has_rule(one)
     ]
     if not adopted or access.mode is AccessMode.REPORT:
         return known, ""
@@ -289,8 +319,9 @@ def _removal(builder: PlanBuilder, known: _Known) -> PlannedObject | Held:
     stays = f"Security group {known.group} stays, because it may still be in use there."
     if held := unread_hold(builder.ownership, stays):
         return held
-    unread = {one.vmid for one in _guests_of(builder, known.name)}.union(
-        *(vmids for (name, _), vmids in builder.ownership.duplicates.items() if name == known.name)
+    owner = former_groups.owner_of(builder, known.name)
+    unread = {one.vmid for one in _guests_of(builder, owner)}.union(
+        *(vmids for (name, _), vmids in builder.ownership.duplicates.items() if name == owner)
     ) - {one.vmid for one in known.guests}
     if unread:
         return Held(
@@ -306,7 +337,12 @@ def _removal(builder: PlanBuilder, known: _Known) -> PlannedObject | Held:
     planned = _planned(
         RemoveObject(about=access_of(known.name)), "", replace(known.no_change, guests=guests)
     )
-    risk = f"{known.name} no longer has allowFrom. Without security group {known.group}, only the guests' own rules protect them"
+    service = builder.source.desired.services.get(owner)
+    if service is not None and service.access is not None:
+        reason = f"security group {group_name(owner)} has replaced it"
+        held = former_groups.hold(builder, known.name, known.found, service)
+        return held or _approved(builder, replace(planned, reason=reason), "")
+    risk = f"{owner} no longer has allowFrom. Without security group {known.group}, only the guests' own rules protect them"
     return _approved(builder, planned, risk)
 
 

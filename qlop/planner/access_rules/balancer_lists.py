@@ -29,6 +29,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.plan.access import group_rule
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import Held, Hold
+from qlop.model.renames import former_names
 from qlop.planner.access_rules import security_group
 from qlop.planner.builder.plan_builder import PlanBuilder
 
@@ -51,6 +52,11 @@ def with_addresses(
         )
         if file.path == CONFIG_FILE and is_removed and _approved(source, route) != EVERY_ADDRESS:
             return _waiting(route, "stay until their removal is approved")
+        if file.path == CONFIG_FILE and not source.desired.services[route.service].access:
+            for name in _former_groups(source, route):
+                return _waiting(
+                    replace(route, service=name), "stay until their removal is approved"
+                )
     return file
 
 
@@ -118,7 +124,15 @@ def _has_former_group(source: PlanInput, route: Route) -> bool:
     if found is None or found.version is None or found.version.number:
         return False
     rules = (rule for guest in found.guests.values() for rule in guest.rules)
-    return bool(found.sets) or any(rule == group_rule(rule.get("action", "")) for rule in rules)
+    has_rule = any(rule == group_rule(rule.get("action", "")) for rule in rules)
+    return bool(found.sets or has_rule or _former_groups(source, route))
+
+
+def _former_groups(source: PlanInput, route: Route) -> list[ServiceName]:
+    """Return the old names of a renamed service that still have a security group."""
+    names = former_names(source.orders.renames, route.service)
+    left = source.history.security_groups - source.desired.services.keys()
+    return [name for name in names if name in left]
 
 
 def _firewall(source: PlanInput, route: Route) -> ServiceFirewall | None:

@@ -14,7 +14,7 @@ from qlop.model.observed.firewall import group_name
 from qlop.model.orders import Rename
 from qlop.model.plan.access import AccessChange, GroupContent, group_rule, includes
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
-from qlop.planner.audit import lost_access
+from qlop.planner.audit import lost_access, renames
 from qlop.planner.audit.finding import refused
 from qlop.planner.audit.managed_guests import known_config
 from qlop.planner.audit.orders import is_approved
@@ -31,7 +31,8 @@ def check_access(
         return
     if change.found.group is not None and not is_ours(change.found.group, names):
         yield refused(planned, "not-ours", "changes a security group that qlop does not manage")
-    guests = {*_guests_of(source, name, names)}
+    owner = renames.service_now(source, name)
+    guests = {*_guests_of(source, name, names), *_guests_of(source, owner, names)}
     for vmid in sorted(edited - guests):
         yield refused(
             planned, "not-ours", f"changes guest {vmid}, which does not belong to {name}"
@@ -43,8 +44,15 @@ def check_access(
     if content is not None and drops and not _admits_qlop(source, content):
         yield refused(planned, "lockout", "would lock qlop out")
     is_allowed = planned.impact is Impact.DISCONNECT and is_approved(source, orders, planned)
-    if (is_removal or lost_access.rules_cut_off(change)) and not is_allowed:
+    if is_removal and owner != name and source.desired.services[owner].access is not None:
+        if not renames.is_replaced(source, change, owner):
+            yield refused(planned, "unfiltered", "removes rules before the new name has them")
+    elif not is_allowed and (
+        is_removal or lost_access.rules_cut_off(renames.under_new_name(source, change))
+    ):
         yield refused(planned, "consent", "lacks a required approval")
+    if renames.opens_guests(source, change):
+        yield refused(planned, "unfiltered", "overrides enforced rules of the old name")
     yield from _check_service(source, planned, change)
 
 
@@ -90,6 +98,8 @@ def _check_service(
             yield refused(planned, "wanted", "removes rules that a manifest declares")
     elif (change.content or change.guests) and not is_declared:
         yield refused(planned, "unwanted", "writes rules that no manifest declares")
+    name = renames.service_now(source, name)
+    service = source.desired.services.get(name)
     guests = service.guests if service is not None else (GuestName(name),)
     nodes = {edit.place.node for edit in change.guests}
     for order in in_force(source.orders, source.now).suspensions:

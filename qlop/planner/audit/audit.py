@@ -24,6 +24,7 @@ from qlop.model.observed.state import GuestConfig
 from qlop.model.observed.verification import Verification
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, Precondition
 from qlop.model.plan.verdict import Act, Held, Hold, SubjectVerdict
+from qlop.planner.audit import renames
 from qlop.planner.audit.access import check_first_starts
 from qlop.planner.audit.addresses import check_addresses
 from qlop.planner.audit.balancers import check_balancers
@@ -76,6 +77,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *_check_evidence(source, plan),
         *_check_new_vmids(source, plan),
         *check_duplicates(source, plan),
+        *renames.check_creations(source, plan),
         *_check_ownership(source, plan),
         *_check_destruction(source, plan),
         *_check_removals(source, plan),

@@ -8,10 +8,11 @@ from collections.abc import Iterator, Mapping
 from qlop.model.action.action import DeleteCopy, RebootGuest, RestoreGuest, StartGuest, StopCopy
 from qlop.model.desired.restore_test import TestNetwork
 from qlop.model.finding import Finding, Severity
-from qlop.model.guest.guest_copy import purpose_of
+from qlop.model.guest.guest_copy import original_service, purpose_of
 from qlop.model.observed.state import GuestConfig
 from qlop.model.plan.load_tests import Measurement
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
+from qlop.model.renames import former_names
 from qlop.planner.audit.finding import broken, refused
 from qlop.planner.audit.managed_guests import known_config, managed_guests
 from qlop.planner.builder import maintenance_windows
@@ -82,10 +83,13 @@ def _is_copy(source: PlanInput, planned: PlannedAction) -> bool:
     if removes_remains(source, planned):
         return True
     found = managed_guests(source).get(planned.action.vmid)
+    purpose, _, original = planned.service.partition("/")
+    names = (original, *former_names(source.orders.renames, original_service(planned.service)))
     return (
         found is not None
         and purpose_of(found.mark.service) is not None
-        and (found.mark.service, found.mark.index) == (planned.service, planned.index)
+        and found.mark.service in {f"{purpose}/{name}" for name in names}
+        and found.mark.index == planned.index
         and found.mark.until is not None
         and found.mark.hardware_id == found.config.hardware_id
     )

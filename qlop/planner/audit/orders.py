@@ -199,12 +199,14 @@ def _is_already_approved(source: PlanInput, planned: PlannedAction) -> bool:
 
 def is_approved(source: PlanInput, orders: Orders, planned: Planned) -> bool:
     """Return whether an action has an approval that is valid now and was not used yet."""
-    for name in {planned.id, approval_key(planned.action)}:
-        approval = orders.approvals.get(name)
+    key = approval_key(planned.action)
+    given = [orders.approvals.get(name) for name in {planned.id, key}]
+    for approval in (*given, *orders.approvals_before_rename(planned.action)):
         if approval is None or (approval.since is not None and source.now < approval.since):
             continue
-        tried = source.history.tried.get(name)
-        if tried is None or tried < approval.at:
+        names = {approval.action} if approval in given else {approval.action, key}
+        tries = (source.history.tried.get(name) for name in names)
+        if all(tried is None or tried < approval.at for tried in tries):
             return True
     return False
 

@@ -4,6 +4,7 @@ An approval is valid for one attempt, even if the attempt fails. Somebody who ap
 does not expect four.
 """
 
+from dataclasses import replace
 from datetime import datetime
 
 from qlop.model.action.action import Action
@@ -26,6 +27,10 @@ def approval_of(orders: Orders, history: History, action: Action) -> Approve | N
         approval = orders.approvals.get(key)
         if approval is not None and not is_used(approval, history):
             return approval
+    for approval in orders.approvals_before_rename(action):
+        carried = replace(approval, action=approval_key(action))
+        if not (is_used(approval, history) or is_used(carried, history)):
+            return carried
     return None
 
 

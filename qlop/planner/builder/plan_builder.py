@@ -34,7 +34,7 @@ from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
-from qlop.model.orders import NO_END, RenameCluster, ScopeKind
+from qlop.model.orders import NO_END, ScopeKind
 from qlop.model.plan.access import AccessStatus
 from qlop.model.plan.plan import (
     Plan,
@@ -47,6 +47,7 @@ from qlop.model.plan.plan import (
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Act, Converged, Held, SubjectVerdict, Verdict
+from qlop.model.renames import cluster_names
 from qlop.planner.builder import backoff, backup_index, job_index, prune_right
 from qlop.planner.builder.capacity import Capacity
 from qlop.planner.builder.maintenance_windows import is_open, next_change
@@ -190,9 +191,7 @@ class PlanBuilder:
     @cached_property
     def cluster_names(self) -> frozenset[ClusterName]:
         """Return the name of this cluster, and its names before it was renamed."""
-        name = self.source.desired.cluster.name
-        renames = [order for order in self.orders.renames if isinstance(order, RenameCluster)]
-        return frozenset({name, *(order.old for order in renames if order.new == name)})
+        return frozenset(cluster_names(self.orders.renames, self.source.desired.cluster.name))
 
     @cached_property
     def guests_by_service(self) -> Mapping[ServiceName, tuple[ObservedGuest, ...]]:

@@ -179,12 +179,19 @@ def _known(
         claims=tuple(sorted(set(addresses.observed_addresses(guest)))),
         has_run=guest.power is not Power.STOPPED or not never_ran,
         storage=(root.storage if root is not None else None) or "",
+        is_removed=replica is not None and _is_removed(builder, replica, before),
         generation=generation,
         line=mark_of(guest).line if replica is not None else (),
         is_in_ha=replica is not None and (bool(guest.ha_state) or _was_in_ha(builder, replica)),
         ha_rules=last_duties.ha_rules(builder, guest, replica) if replica else (),
         replications=last_duties.replications(builder, guest, replica) if replica else (),
     )
+
+
+def _is_removed(builder: PlanBuilder, replica: ReplicaId, before: KnownGuest | None) -> bool:
+    if replica[0] in builder.source.desired.services:
+        return False
+    return not builder.renamed or (before is not None and before.is_removed)
 
 
 def _was_in_ha(builder: PlanBuilder, replica: ReplicaId) -> bool:

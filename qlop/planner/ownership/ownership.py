@@ -53,7 +53,7 @@ def identify(
 ) -> Ownership:
     """Return the ownership of every observed guest."""
     managed: dict[ReplicaId, list[ObservedGuest]] = defaultdict(list)
-    copies = _copies(cluster, observed)
+    copies = _copies(cluster, observed, history, renames or Renames(()))
     temporary = {guest.vmid for guest in copies.values()}
     mismatched: dict[ReplicaId, ObservedGuest] = {}
     unread: list[ObservedGuest] = []
@@ -103,7 +103,9 @@ def _by_vmid(observed: Observed, without: Collection[VmId] = ()) -> list[Observe
     return [guest for vmid, guest in sorted(observed.guests.items()) if vmid not in without]
 
 
-def _copies(cluster: ClusterName, observed: Observed) -> dict[ReplicaId, ObservedGuest]:
+def _copies(
+    cluster: ClusterName, observed: Observed, history: History, renames: Renames
+) -> dict[ReplicaId, ObservedGuest]:
     """Return the temporary copies of guests. Each has an owner mark and a hardware id of its own."""
     found: dict[ReplicaId, ObservedGuest] = {}
     for guest in _by_vmid(observed):
@@ -112,7 +114,7 @@ def _copies(cluster: ClusterName, observed: Observed) -> dict[ReplicaId, Observe
             continue
         is_copy = purpose_of(config.mark.service) is not None
         if is_copy and config.mark.hardware_id == config.hardware_id:
-            found.setdefault((config.mark.service, config.mark.index), guest)
+            found.setdefault(renames.copy(config.mark, history), guest)
     return found
 
 

@@ -7,10 +7,13 @@ afterwards. So a service is never renamed in part, even if qlop is killed or a n
 from collections.abc import Container, Iterable
 from dataclasses import replace
 
+from qlop.model.guest.guest_copy import Purpose, original_service, purpose_of
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.ids import ServiceName, VmId
+from qlop.model.history.records import History
+from qlop.model.ids import ReplicaId, ServiceName, VmId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.orders import Rename, RenameCluster
+from qlop.model.renames import former_names
 
 
 class Renames:
@@ -31,7 +34,8 @@ class Renames:
     def known(self, guest: KnownGuest, services: Container[ServiceName]) -> KnownGuest:
         """Return a guest of the journal with the name that its service has in the manifests.
 
-        The guest may have lost its owner mark, or may be missing.
+        The history has this name already, unless a wrong clock has dated the record after the
+        rename. Even then a missing guest must not count as new.
         """
         if guest.replica is None or guest.replica[0] in services:
             return guest
@@ -39,6 +43,18 @@ class Renames:
         for order in self._names:
             service = order.new if order.old == service else service
         return replace(guest, replica=(service, index))
+
+    def copy(self, mark: OwnerMark, history: History) -> ReplicaId:
+        """Return the replica of a copy. A test copy follows a rename, and keeps its owner mark."""
+        for (service, index), run in history.copies.items():
+            if (
+                purpose_of(service) is purpose_of(mark.service) is Purpose.TEST_COPY
+                and (run.vmid, index, run.deleted_at) == (mark.vmid, mark.index, None)
+                and original_service(mark.service)
+                in former_names(self._names, original_service(service))
+            ):
+                return service, index
+        return mark.service, mark.index
 
     def current(self, mark: OwnerMark) -> OwnerMark:
         """Return an owner mark with the new names of its service and cluster."""

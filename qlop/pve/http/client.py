@@ -89,6 +89,7 @@ class ProxmoxerApi(PveApi):
         self._exchanges = _Exchanges(settings)
         self.endpoints = Endpoints(endpoint.authority for endpoint in settings.endpoints)
         self._pool = ThreadPoolExecutor(WORKERS, thread_name_prefix="pve-api")
+        self._is_closed = False
         self._on_call = on_call
         self.on_date: Callable[[str, datetime], None] | None = None
         """Receives the endpoint of each answer, and the time of the answer by its clock."""
@@ -99,6 +100,7 @@ class ProxmoxerApi(PveApi):
 
     def close(self) -> None:
         """End all calls and threads."""
+        self._is_closed = True
         self._pool.shutdown(wait=False, cancel_futures=True)
         self._exchanges.close()
 
@@ -189,6 +191,8 @@ class ProxmoxerApi(PveApi):
         The time limit does not include the wait for a free thread. Each step of a request has a
         time limit, and the whole answer too, so every thread becomes free again.
         """
+        if self._is_closed:  # A request of a command may still be running when the daemon stops.
+            raise PortError(ErrorKind.TRANSIENT, "qlop is stopping")
         started = time.monotonic()
         self._masker.add(self._secret.get_secret_value())
         answer = await asyncio.wrap_future(

@@ -2,18 +2,29 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
+from datetime import timedelta
+from typing import Any
 
 import pytest
 
-from qlop.model.action.action import ConfigureGuest
+from qlop.cli.commands.recovery import recreate
+from qlop.model.action.action import ConfigureGuest, RebootGuest, Verb
+from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import Desired
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark, parse_mark
+from qlop.model.history.records import GuestsSeen, History, JournalRecord
+from qlop.model.history.renamed_records import renamed_records
 from qlop.model.ids import ClusterName, GuestName, OrderId, ServiceName, VmId
+from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import NO_END, Order, Rename, RenameCluster
-from qlop.model.plan.plan import Plan
+from qlop.model.orders import NO_END, Approve, DeleteCopy, Order, Recreate, Rename, RenameCluster
+from qlop.model.plan.plan import Plan, ProposedAction
 from qlop.model.plan.verdict import Hold
+from qlop.planner.audit.orders import is_approved
+from qlop.planner.builder import approvals
+from qlop.planner.builder.proposal import in_sequence
 from tests import builders as b
 from tests.planner import planning
 
@@ -151,3 +162,86 @@ def test_successor_gets_its_new_owner_mark_before_the_active_guest() -> None:
     )
 
     assert marks_written(plan) == {10001: replace(newer, service=NEW)}
+
+
+def missing(**changes: Any) -> list[JournalRecord]:
+    """Return the journal of service web, whose guest was created and then deleted."""
+    guest = KnownGuest(
+        vmid=b.WEB_VMID, kind=GuestKind.VM, name="web", node=b.PVE1, replica=(OLD, 1)
+    )
+    created = replace(b.intended(Verb.CLONE), fingerprint="same")
+    gone = GuestsSeen(at=b.NOW, gone=(b.WEB_VMID,), vanished=(replace(guest, **changes),))
+    return [created, b.finished(Verb.CLONE), gone]
+
+
+def shop(fingerprint: str = "other", **changes: Any) -> Desired:
+    desired = b.desired(replace(b.desired_guest("shop"), **changes))
+    service = replace(desired.services[NEW], fingerprint=fingerprint)
+    return replace(desired, services={NEW: service})
+
+
+KEPT_NAME = {**b.desired_guest("shop").options, "name": "web"}
+
+
+@pytest.mark.parametrize("want", [shop("same"), shop(vmid=b.WEB_VMID), shop(options=KEPT_NAME)])
+def test_renamed_service_gets_no_empty_guest_for_a_missing_one(want: Desired) -> None:
+    plan = planning.plan_of(want, b.observed(), missing())
+
+    assert plan.on_guests == ()
+    assert "`qlop rename web shop`, then `qlop restore shop`" in planning.held(plan, "shop").remedy
+
+
+def test_new_service_is_created_unless_it_may_be_the_missing_guest() -> None:
+    want = shop(vmid=b.WEB_VMID)
+    answer = Recreate(**planning.ORDER, service=NEW, index=1, missing_since=b.NOW)
+    asked = planning.source_of(want, b.observed(), missing())
+    answered = planning.audited(planning.ordered(asked, answer))
+
+    gone = recreate.disappearance(asked, want.guests[GuestName("shop")])
+    assert gone == asked.history.vanished[OLD, 1]
+    assert planning.verbs(answered)[0] == "clone"
+    assert planning.refusals(asked, answered) == ["missing"]
+    assert planning.plan_of(shop(), b.observed(), missing()).on_guests
+    assert planning.plan_of(want, b.observed(), missing(is_removed=True)).on_guests
+    assert planning.plan_of(want, b.observed(), missing(has_run=False)).on_guests
+
+
+def test_approval_from_before_a_rename_is_valid_for_one_attempt() -> None:
+    old = RebootGuest(
+        subject=GuestName("web"), vmid=b.WEB_VMID, kind=GuestKind.VM, node=b.PVE1, grace_s=60
+    )
+    new = replace(old, subject=GuestName("shop"))
+    approval = Approve(**planning.ORDER, action=approval_key(old))
+    later = replace(approval, at=b.NOW + timedelta(seconds=1))
+    (step,) = in_sequence([ProposedAction(action=new, reason="", impact=Impact.REBOOT)], NEW, 1)
+
+    def answers(orders: list[Order], *tried: RebootGuest) -> set[bool]:
+        history = History(tried={approval_key(action): b.NOW for action in tried})
+        source = b.plan_input(WANTS, b.observed(), history, orders=orders)
+        return {
+            approvals.is_approved(source.orders, history, new, b.NOW),
+            is_approved(source, source.orders, step),
+        }
+
+    assert answers([approval, rename()]) == {True}
+    assert answers([approval]) == answers([rename(), later]) == {False}
+    assert answers([approval, rename()], old) == answers([approval, rename()], new) == {False}
+
+
+def test_copy_for_people_belongs_to_the_renamed_service() -> None:
+    mark = replace(b.mark("test-copy/web", vmid=9500), until=b.NOW + timedelta(hours=1))
+    made: list[JournalRecord] = [
+        b.intended(Verb.RESTORE, service="test-copy/web", vmid=9500),
+        b.finished(Verb.RESTORE, service="test-copy/web"),
+    ]
+    deletion = DeleteCopy(**planning.ORDER, service=NEW, index=1)
+    copy = replace(owned(mark), power=Power.STOPPED)
+
+    plan = planning.plan_of(
+        b.desired(b.desired_guest("shop")),
+        b.observed(copy, owned(replace(FIRST, service=NEW))),
+        renamed_records(made, [rename()]),
+        orders=[rename(), deletion],
+    )
+
+    assert planning.verbs(plan, "shop@test-copy") == ("delete-copy",)

@@ -555,3 +555,12 @@ def test_warnings_of_urllib3_stay_on_after_the_import() -> None:
 def test_missing_ca_file_is_an_error_at_once(tmp_path: Path) -> None:
     with pytest.raises(FileNotFoundError):
         ProxmoxerApi(settings(REFUSED, ca_file=tmp_path / os.urandom(4).hex()))
+
+
+@pytest.mark.parametrize("call", [READ, MUTATION])
+def test_call_while_the_daemon_stops_is_an_error_without_a_traceback(call: PveCall) -> None:
+    with client(settings(REFUSED)) as api:
+        pass
+
+    with pytest.raises(PortError, match="qlop is stopping"):
+        asyncio.run(api.call(call))

@@ -155,14 +155,13 @@ async def read_with(orders: Sequence[Order], given: OrderOptions) -> tuple[PlanI
         CommandError: if the cluster can't be read completely, or the manifests have errors.
     """
     from qlop.cli.support import read_cluster
-    from qlop.controller.order_watch import OrderWatch
     from qlop.controller.prediction.preview import problem_of
     from qlop.wiring import for_commands
 
     assumed = orders_of([*order_options.active_orders(given), *orders])
 
     async with for_commands.read_only(options.settings_of(given.config, given.overrides)) as parts:
-        parts.cycle_runner.order_watch = OrderWatch(lambda: assumed)
+        parts.cycle_runner.order_watch.read_orders = lambda: assumed
         result = await read_cluster.observe(parts)
     if (problem := problem_of(result)) or result.source is None or result.plan is None:
         raise CommandError(problem)

@@ -22,7 +22,7 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.ports import ErrorKind, PortError
 from qlop.remote.node_shell import NodeShell
 from qlop.render.drain import step_lines
-from qlop.render.formats.line import line
+from qlop.render.formats.line import Span, Tone, line
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.wiring import cluster_access
 
@@ -60,6 +60,7 @@ def maintain(
     """
     if everything == bool(nodes):
         raise typer.BadParameter("give either nodes or --all")
+    _show_progress("Reading the cluster.")
     source, plan = asyncio.run(drain.read_with([], given))
     names = sorted(
         {drain.checked_node(node, given) for node in nodes or ()} or source.observed.nodes
@@ -69,6 +70,7 @@ def maintain(
         clock=SystemClock(),
         ids=SystemIds(),
         say=_say,
+        show_progress=_show_progress,
         by=order_options.claimed_author(),
         reason=given.reason or "qlop maintain",
         needs_spare=not no_spare,
@@ -116,6 +118,10 @@ def _carry_out(run: Maintenance, steps: Sequence[MaintenanceStep]) -> None:
 
 def _say(text: str) -> None:
     terminal.show([line(text)])
+
+
+def _show_progress(text: str) -> None:
+    terminal.show_on_stderr([line(Span(text, Tone.DIM))])
 
 
 def _hand_over(node: NodeName) -> None:

@@ -1,6 +1,7 @@
 """``qlop rename`` and ``qlop rename-cluster``: keep guests after a change of names."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Annotated
 
@@ -13,17 +14,22 @@ from qlop.cli.support.ownership import run_adoption
 from qlop.cli.support.ownership.run_adoption import MarkOrder
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
+from qlop.model.active_orders import fold
 from qlop.model.history.records import OURS
 from qlop.model.ids import ClusterName, ServiceName, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.order_head import Head
 from qlop.model.orders import NO_END, Rename, RenameCluster
+from qlop.model.plan.plan import PlanInput
+from qlop.model.renames import is_named_after
 from qlop.model.units import counted
 from qlop.observer.observer import ObserverCache
 from qlop.planner.adoption import mark_write
 from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.existence import last_seen
 from qlop.planner.ownership import ownership
 from qlop.planner.ownership.marks import mark_of
+from qlop.planner.preconditions import suspend
 from qlop.render.formats.line import Span, Tone, line
 from qlop.settings.settings import Settings
 
@@ -35,8 +41,9 @@ HardwareIds = Mapping[VmId, str]
 def rename(old: Old, new: New, *, given: OrderOptions) -> int:
     """Keep the guests of a service that was renamed in the manifests.
 
-    Rename the service in its manifest first. The guests keep running. Only their owner marks are
-    changed. Marks that can't be written now are written later.
+    Rename the service in its manifest first. The guests keep running, and keep their orders,
+    history, backups, firewall rules and routes. Owner marks that can't be written now are written
+    later.
     """
     settings = options.settings_of(given.config, given.overrides)
     source, cache = read_cluster.read_complete(settings)
@@ -49,9 +56,38 @@ def rename(old: Old, new: New, *, given: OrderOptions) -> int:
     problem = why_not_renamed(builder, before, after, guests)
     if problem:
         raise CommandError(*problem)
-    order = Rename(**_endless_head(given), old=before, new=after, guests=guests)
+    order = rename_order(_endless_head(given), builder, before, after)
     order_options.give([order], given, as_json=False)
-    return _write_marks(settings, guests, order.at, cache)
+    missing = missing_guests_of(builder, before)
+    for vmid in sorted(missing):
+        text = f"guest {vmid} is missing, and now belongs to {new}: see `qlop explain {new}`"
+        terminal.show_on_stderr([line(Span("note: ", Tone.WARN), text)])
+    orders = fold([*builder.orders.freezes, *builder.orders.suspensions, order])
+    suspended = suspensions(replace(source, orders=orders), guests)
+    for vmid, text in sorted(suspended.items()):
+        later = f"the owner mark of guest {vmid} is written later. {text}"
+        terminal.show_on_stderr([line(Span("note: ", Tone.WARN), later)])
+    now = {vmid: guests[vmid] for vmid in guests.keys() - suspended.keys()}
+    code = _write_marks(settings, now, order.at, cache) if now else options.CONVERGED
+    return options.HELD if suspended else code
+
+
+def suspensions(source: PlanInput, guests: HardwareIds) -> Mapping[VmId, str]:
+    """Return the guests that an order protects from all changes, each with this order."""
+    builder = PlanBuilder(source)
+    holds = {
+        guest.vmid: suspend.hold_of_guest(builder.orders, builder.wanted[replica], (guest.node,))
+        for replica, guest in builder.ownership.owned.items()
+        if guest.vmid in guests and replica in builder.wanted
+    }
+    return {vmid: held.message for vmid, held in holds.items() if held is not None}
+
+
+def rename_order(head: Head, builder: PlanBuilder, old: ServiceName, new: ServiceName) -> Rename:
+    """Return the order for all guests of a service. A missing one may return from a backup."""
+    guests = {**missing_guests_of(builder, old), **guests_of(builder, old)}
+    namesakes = (name for name in builder.source.desired.guests if is_named_after(old, name))
+    return Rename(**head, old=old, new=new, guests=guests, namesakes=frozenset(namesakes))
 
 
 def why_not_renamed(
@@ -66,8 +102,9 @@ def why_not_renamed(
         )
     if old in services:
         return f"the manifests still have a service {old}", "rename it in the manifests first"
-    if not guests:
-        known = {service for service, _ in builder.ownership.owned} - services.keys()
+    if not guests and not missing_guests_of(builder, old):
+        replicas = (*builder.ownership.owned, *last_seen.vanished(builder))
+        known = {service for service, _ in replicas} - services.keys()
         listed = ", ".join(sorted(known)) or "none"
         return f"no guest belongs to a service {old}", f"removed from the manifests: {listed}"
     if existing := guests_of(builder, new):
@@ -75,6 +112,14 @@ def why_not_renamed(
             f"{new} already has a guest: {_listed(existing)}",
             f"If it is new and empty, delete it in PVE and run `qlop rename {old} {new}` again.",
         )
+    if any(service == new for service, _ in builder.in_flight):
+        return f"qlop is creating a guest for {new}", "wait for it, then see `qlop status`"
+    for order in builder.orders.suspensions:
+        if order.is_for_server_copy and is_named_after(old, order.scope.name):
+            return (
+                f"`qlop copy-server` has not finished with {order.scope.name}",
+                f"restore the name {old} in the manifests, and finish or undo the copy first",
+            )
     if unfinished := unwritten(builder, guests):
         return f"the last rename of {_listed(unfinished)} is not finished", "see `qlop status`"
     return None
@@ -127,6 +172,15 @@ def guests_of(builder: PlanBuilder, service: ServiceName) -> HardwareIds:
         and known.replica[0] == service
     }
     return found | unread
+
+
+def missing_guests_of(builder: PlanBuilder, service: ServiceName) -> HardwareIds:
+    """Return the guests of a service that were deleted, or have lost their owner mark."""
+    return {
+        gone.guest.vmid: gone.guest.hardware_id
+        for (name, _), gone in last_seen.vanished(builder).items()
+        if name == service
+    }
 
 
 def guests_of_cluster(builder: PlanBuilder, cluster: ClusterName) -> HardwareIds:
@@ -187,8 +241,11 @@ def waiting(result: CycleResult, guests: HardwareIds) -> Mapping[VmId, str]:
         return dict.fromkeys(guests, "")
     builder = PlanBuilder(result.source)
     left = unwritten(builder, guests).keys() | {guest.vmid for guest in builder.ownership.unread}
+    suspended = suspensions(result.source, guests)
     return {
-        vmid: held.message if (held := mark_write.hold(builder, guest)) is not None else ""
+        vmid: held.message
+        if (held := mark_write.hold(builder, guest))
+        else suspended.get(vmid, "")
         for vmid in sorted(left & guests.keys())
         if (guest := result.source.observed.guests.get(vmid)) is not None
     }

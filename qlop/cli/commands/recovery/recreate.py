@@ -10,9 +10,14 @@ from qlop.cli.support.order_options import EndOptions, OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
+from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.orders import Recreate
+from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import Held, Hold, held_in
+from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.existence import missing_under_old_name
 from qlop.render.formats.line import Span, Tone, line
 
 ORDERED_FOR = timedelta(hours=1)
@@ -55,7 +60,7 @@ def recreate(
         raise CommandError(f"{name} is not a missing guest", f"missing guests: {listed}")
     assert result.source is not None, "problem_of has checked that the cluster was read"
     want = result.source.desired.guests[GuestName(name)]
-    vanished = result.source.history.vanished.get((want.service, want.index))
+    vanished = disappearance(result.source, want)
     if vanished is None:
         raise CommandError(
             f"the journal has not recorded the disappearance of {name} yet",
@@ -74,6 +79,13 @@ def recreate(
         missing_since=vanished.since,
     )
     return order_options.give([order], given, as_json=as_json)
+
+
+def disappearance(source: PlanInput, want: DesiredGuest) -> VanishedGuest | None:
+    """Return the missing guest that the journal has for ``want``, also under another name."""
+    other = missing_under_old_name.lookalike(PlanBuilder(source), want)
+    replica = other.guest.replica if other is not None else None
+    return source.history.vanished.get(replica or (want.service, want.index))
 
 
 def missing_guests(result: CycleResult) -> dict[GuestName, Held]:

@@ -85,11 +85,9 @@ def _test_dump(name: str, given: OrderOptions, *, as_json: bool) -> int:
 def _report(given: OrderOptions, svg: Path | None, *, as_json: bool) -> int:
     reply = daemon_client.ask(options.socket_of(given.config, given.overrides), "restore-tests")
     if reply is None:
-        from qlop.journal import sqlite
+        from qlop.cli.support import stored_history
 
-        found = restore_report.report(
-            sqlite.read(options.journal_of(given.config, given.overrides))
-        )
+        found = restore_report.report(stored_history.records(given.config, given.overrides))
         reply = DaemonReply(
             document=restore_report.report_document(found),
             lines=tuple(restore_report.report_lines(found)),

@@ -27,10 +27,10 @@ def report(
     reply = daemon_client.ask(options.socket_of(config, overrides), "healing")
     if reply is not None:
         return show_reply(reply, as_json=as_json)
-    from qlop.journal import sqlite
+    from qlop.cli.support import stored_history
     from qlop.render.recovery import healing
 
-    found = healing.reports(sqlite.read(options.journal_of(config, overrides)))
+    found = healing.reports(stored_history.records(config, overrides))
     if as_json:
         terminal.show_json([*healing.report_document(found)])
     else:

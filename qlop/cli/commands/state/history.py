@@ -25,13 +25,13 @@ def history(
     reply = daemon_client.ask(socket, "history", *([name] if name else []))
     if reply is not None:
         return show_reply(reply, as_json=as_json)
-    from qlop.journal import sqlite
+    from qlop.cli.support import stored_history
     from qlop.journal.orderbook import SqliteOrderBook
     from qlop.render import history as rendering
 
     name = name and typed_name.if_possible(name, config, overrides)
     book = SqliteOrderBook(options.orders_of(config, overrides))
-    actions = rendering.entries(sqlite.read(options.journal_of(config, overrides)), name)
+    actions = rendering.entries(stored_history.records(config, overrides), name)
     entries = rendering.with_orders(actions, book.records(), name)
     book.close()
     if as_json:

@@ -5,10 +5,12 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, terminal, typed_name
+from qlop.cli.support import options, stored_history, terminal, typed_name
 from qlop.cli.support.terminal import CommandError
 from qlop.journal import run_output
+from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_seconds_text
+from qlop.model.renames import former_guest_names
 from qlop.render.formats.line import line, plain
 
 Guest = Annotated[str, typer.Argument(help="A guest.", show_default=False)]
@@ -27,6 +29,13 @@ def output(
     folder = run_output.folder_of(options.journal_of(config, overrides)) / Path(guest).name
     try:
         files = run_output.listed(folder)
+        renames = stored_history.renames(config, overrides)
+        for name, rename in former_guest_names(renames, GuestName(folder.name)):
+            earlier = run_output.listed(folder.with_name(name))
+            files += (
+                one for one in earlier if (run_output.time_of(one) or rename.at) <= rename.at
+            )
+        files = sorted({*files}, key=lambda file: file.name, reverse=True)
         if number > len(files):
             raise CommandError(
                 f"Guest {guest} has no run {number}. The oldest one is {len(files)}."

@@ -1,0 +1,86 @@
+"""Give the records of the journal the new name of a renamed service.
+
+Ids of actions and texts stay as they were. So do the names of backup jobs, security groups and
+the copies of tests: these objects have the old name in PVE until qlop has removed them.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from qlop.model.guest.guest_copy import Purpose, service_of_copy
+from qlop.model.history.access_proof import AccessProbed
+from qlop.model.history.commits import CommitActive
+from qlop.model.history.drains import Home
+from qlop.model.history.healing import Recovered, StepDue
+from qlop.model.history.load_tests import LoadTested
+from qlop.model.history.records import (
+    GuestsSeen,
+    Intended,
+    JournalRecord,
+    Tombstone,
+    TombstoneCleared,
+)
+from qlop.model.history.restore_tests import CopyChecked, RestoreTested
+from qlop.model.history.retention import RetentionApproved
+from qlop.model.history.trial import TrialJudged
+from qlop.model.ids import ObjectId
+from qlop.model.observed.last_known import KnownGuest
+from qlop.model.orders import Rename
+from qlop.model.renames import Renamings, new_guest, new_replica, new_service
+
+
+def renamed_records(
+    records: Sequence[JournalRecord], renames: Renamings
+) -> Sequence[JournalRecord]:
+    """Return the records with today's names. A later service may have an old name again."""
+    for order in renames:
+        if isinstance(order, Rename):
+            records = [_renamed(one, order) if one.at <= order.at else one for one in records]
+    return records
+
+
+def _renamed(record: JournalRecord, rename: Rename) -> JournalRecord:
+    match record:
+        case Intended() | TrialJudged() | StepDue() | Recovered() if record.service == rename.old:
+            return replace(record, service=rename.new, subject=new_guest(rename, record.subject))
+        case Tombstone() | TombstoneCleared() | Home() | RestoreTested() | LoadTested() if (
+            record.service == rename.old
+        ):
+            return replace(record, service=rename.new, name=new_guest(rename, record.name))
+        case Intended() | CopyChecked():
+            return _of_copy(record, rename)
+        case AccessProbed(service=rename.old):
+            return replace(record, service=rename.new)
+        case RetentionApproved(service=rename.old):
+            kind, _, name = record.name.partition("/")
+            about = ObjectId(f"{kind}/{new_guest(rename, name)}")
+            return replace(record, service=rename.new, name=about)
+        case CommitActive(services=services):
+            names = dict.fromkeys(new_service(rename, one) for one in services)
+            return replace(record, services=tuple(names))
+        case GuestsSeen():
+            return replace(
+                record,
+                guests=tuple(_guest(one, rename) for one in record.guests),
+                vanished=tuple(_guest(one, rename) for one in record.vanished),
+                returned=tuple(new_replica(rename, one) for one in record.returned),
+            )
+        case _:
+            return record
+
+
+def _of_copy(record: Intended | CopyChecked, rename: Rename) -> JournalRecord:
+    """Return a record after a rename, if it is about a copy that people use."""
+    old, new = (service_of_copy(Purpose.TEST_COPY, name) for name in (rename.old, rename.new))
+    if record.service != old:
+        return record
+    if isinstance(record, Intended):
+        return replace(record, service=new, subject=new_guest(rename, record.subject))
+    return replace(record, service=new, name=new_guest(rename, record.name))
+
+
+def _guest(guest: KnownGuest, rename: Rename) -> KnownGuest:
+    if guest.replica is None or guest.replica[0] != rename.old:
+        return guest
+    replica = new_replica(rename, guest.replica)
+    return replace(guest, replica=replica, name=new_guest(rename, guest.name))
