@@ -7,7 +7,9 @@ from dataclasses import replace
 import pytest
 
 from pvesim.real.network import Network, closed_network
+from qlop.model.desired.traffic.balancer import CONFIG_FILE
 from qlop.model.ids import ServiceName
+from qlop.model.observed.balancer import saving_command
 from tests.balancer.machines import WEB, Application, RealBalancer, application, ask
 from tests.balancer.manifests import HOST, SINGLE, desired, second_service
 from tests.e2e.served import wait_until
@@ -64,6 +66,28 @@ def test_drained_server_finishes_its_requests_and_is_only_a_reserve(
     wait_until(lambda: "1" in ask(LB, *READS))
     balancer.set(first, second)
     assert {*ask(LB, *READS)} == {"1"}
+
+
+def test_renamed_backend_has_its_servers_from_the_first_request(
+    balancer: RealBalancer, app: Application
+) -> None:
+    site, name = desired(*SINGLE, ("name: web}", "name: shop}")), ServiceName("lb")
+    renamed = tuple(replace(one, service=ServiceName("shop")) for one in app.servers)
+    files = tuple(
+        replace(one, prepare=saving_command((*app.servers, *renamed), one.prepare))
+        if one.path == CONFIG_FILE
+        else one
+        for one in site.services[name].files
+    )
+    site = replace(site, services={name: replace(site.services[name], files=files)})
+
+    with ThreadPoolExecutor() as pool:
+        write, answers = pool.submit(balancer.equip, site), set[str]()
+        while not write.done():
+            answers |= {*ask(LB, "GET /")}
+
+    assert (write.result(), answers | {*ask(LB, *READS)}) == ("", {"1", "2"})
+    assert balancer.read().servers == renamed
 
 
 def test_only_reads_and_unsent_requests_are_repeated(

@@ -51,6 +51,7 @@ IN_THE_CLUSTER = {
     "ObservedBalancer.slots": "planner.traffic.renamed_routes",
     "ObservedBalancer.slots.server.service": "planner.traffic.renamed_routes",
     "ObservedFile.endpoints.service": "planner.traffic.renamed_routes",
+    "ObservedFile.settings.service": "planner.traffic.renamed_routes",
     "ObservedFile.peers.peers.name": "the name of a device",
     "StoredDump.guest": "only shown; controller.dumps.former_folders has the folder",
     "StoredDump.test.guest": "only shown",

@@ -1,10 +1,12 @@
 """Describe the servers in the HAProxy of one guest."""
 
+import shlex
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from hashlib import sha256
 
+from qlop.model.desired.traffic.balancer import STATE_FILE
 from qlop.model.guest.balancer_server import REPLICA, RESERVE, SLOT_HOST, Server
 from qlop.model.ids import NodeName, ReplicaId, VmId
 
@@ -66,6 +68,19 @@ def state_file(servers: Iterable[Server]) -> str:
         for one in servers
         for slot, checks in ((REPLICA, "6 3 2 6"), (RESERVE, "1 0 2 0"))
         if slot == RESERVE or not one.is_drained
+    )
+
+
+def saving_command(servers: Iterable[Server], then: tuple[str, ...]) -> tuple[str, ...]:
+    """Return a command that saves the servers for the next reload, and runs ``then``."""
+    new = f"{STATE_FILE}.new"
+    script = f'printf %s "$1" > {new} && sync {new} && mv -f {new} {STATE_FILE}'
+    return (
+        "sh",
+        "-c",
+        f"{script} && {shlex.join(then) or 'true'}",
+        "qlop",
+        state_file(sorted(servers)),
     )
 
 

@@ -11,7 +11,7 @@ from qlop.model.guest.guest_copy import Purpose, original_service, purpose_of
 from qlop.model.guest.guest_file import FileLocation, is_ours
 from qlop.model.observed.reading import Absent, Known
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.planner.audit import lost_access
+from qlop.planner.audit import lost_access, renames
 from qlop.planner.audit.finding import refused
 
 
@@ -32,7 +32,8 @@ def check_files(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             for route in routes
         )
         declared = replace(action.file, content="") if is_list else action.file
-        if service is None or declared not in service.files:
+        is_carrying = bool(renames.carried_routes(source, planned.service, action))
+        if service is None or (declared not in service.files and not is_carrying):
             yield refused(planned, "unwanted", "writes a file that no manifest declares")
         location = FileLocation(vmid=action.vmid, node=action.node, path=action.file.path)
         found = source.observed.guest_files.get(location)

@@ -14,7 +14,7 @@ from qlop.model.observed.firewall import GuestFirewall, ServiceFirewall, Version
 from qlop.model.observed.reading import Known
 from qlop.model.plan.access import AccessChange, GroupContent, includes
 from qlop.model.plan.plan import PlanInput
-from qlop.planner.audit import lost_settings
+from qlop.planner.audit import lost_settings, renames
 
 
 def rules_cut_off(change: AccessChange) -> bool:
@@ -50,6 +50,7 @@ def _filters_by_itself(own: GuestFirewall) -> bool:
 
 def write_cuts_off(source: PlanInput, service: ServiceName, action: WriteFile) -> bool:
     """Return whether a write cuts off users of a VPN or of a load balancer."""
+    source = renames.with_carried_routes(source, service, action)
     path, content = action.file.path, action.file.content
     balancer = source.desired.services[service].balancer
     routes = balancer.routes if balancer else ()

@@ -1,15 +1,19 @@
-"""Check that a renamed service is never unfiltered, and gets no empty guest for a missing one."""
+"""Check that a renamed service keeps its filter and its route, and gets no empty guest."""
 
 from collections.abc import Iterator
 from dataclasses import replace
 
-from qlop.model.action.action import Creation
+from qlop.model.action.action import Creation, WriteFile
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import WhenMissing
 from qlop.model.desired.traffic.access import AccessMode
+from qlop.model.desired.traffic.balancer import CONFIG_FILE
 from qlop.model.finding import Finding
+from qlop.model.guest.guest_file import FileLocation
 from qlop.model.ids import ServiceName
+from qlop.model.observed.balancer import saving_command
 from qlop.model.observed.firewall import GuestFirewall, ServiceFirewall, Version, group_name
+from qlop.model.observed.reading import Known
 from qlop.model.orders import Rename
 from qlop.model.plan.access import AccessChange, group_rule, includes
 from qlop.model.plan.plan import Plan, PlanInput
@@ -41,8 +45,7 @@ def _old_names(source: PlanInput, service: ServiceName) -> list[ServiceName]:
 
 def _firewall(source: PlanInput, service: ServiceName) -> ServiceFirewall | None:
     reading = source.observed.firewalls.get(service)
-    found = getattr(reading.found, "value", None) if reading is not None else None
-    return found if isinstance(found, ServiceFirewall) else None
+    return reading.found.value if reading and isinstance(reading.found, Known) else None
 
 
 def _is_enforced(found: ServiceFirewall | None) -> bool:
@@ -93,6 +96,62 @@ def is_replaced(source: PlanInput, removal: AccessChange, service: ServiceName) 
         return False
     guests = (new.guests.get(edit.place.vmid, GuestFirewall()) for edit in removal.guests)
     return all(one.is_on and one.rules[:1] == (group_rule(group_name(service)),) for one in guests)
+
+
+def carried_routes(
+    source: PlanInput, balancer: ServiceName, action: WriteFile
+) -> dict[str, ServiceName]:
+    """Return the new names of backends, if a declared configuration gets all their servers."""
+    found, service = (
+        source.observed.load_balancers.get(action.vmid),
+        source.desired.services.get(balancer),
+    )
+    if action.file.path != CONFIG_FILE or not isinstance(found, Known) or service is None:
+        return {}
+    backends = {name for name, _ in found.value.slots}
+    routes = {route.service for route in service.balancer.routes} if service.balancer else set()
+    names: dict[str, ServiceName] = {
+        old: new
+        for new in routes - backends
+        for old in _old_names(source, new)
+        if old in backends and old not in source.desired.services
+    }
+    old = found.value.servers
+    servers = {*old, *(replace(one, service=names.get(one.service, one.service)) for one in old)}
+    expected = (
+        replace(one, prepare=saving_command(servers, one.prepare)) for one in service.files
+    )
+    return names if names and action.file in expected else {}
+
+
+def with_carried_routes(source: PlanInput, balancer: ServiceName, action: WriteFile) -> PlanInput:
+    """Return the input as if the backends that a write carries over had their new names."""
+    names, observed = carried_routes(source, balancer, action), source.observed
+    location = FileLocation(vmid=action.vmid, node=action.node, path=action.file.path)
+    running, file = observed.load_balancers.get(action.vmid), observed.guest_files.get(location)
+    if not names or not isinstance(running, Known) or not isinstance(file, Known):
+        return source
+    slots = {
+        (new := names.get(old, old), index): replace(
+            slot, server=slot.server and replace(slot.server, service=new)
+        )
+        for (old, index), slot in running.value.slots.items()
+    }
+    config = replace(
+        file.value,
+        endpoints=tuple(
+            replace(e, service=names.get(e.service, e.service)) for e in file.value.endpoints
+        ),
+        settings=tuple(
+            replace(s, service=names.get(s.service, s.service)) for s in file.value.settings
+        ),
+    )
+    observed = replace(
+        observed,
+        load_balancers={action.vmid: Known(replace(running.value, slots=slots))},
+        guest_files={location: Known(config)},
+    )
+    return replace(source, observed=observed)
 
 
 def check_creations(source: PlanInput, plan: Plan) -> Iterator[Finding]:

@@ -17,7 +17,7 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import in_sequence, precondition_of, replica_of
 from qlop.planner.ownership.marks import config_of
 from qlop.planner.preconditions import availability, suspend
-from qlop.planner.traffic import balancer_verdicts, cut_off, drain_wait, servers
+from qlop.planner.traffic import balancer_verdicts, cut_off, drain_wait, renamed_routes, servers
 from qlop.planner.traffic.balancer_guest import BalancerGuest, balancer_guests, name_of
 from qlop.planner.traffic.servers import Leaving
 
@@ -43,6 +43,7 @@ def plan_servers(builder: PlanBuilder) -> None:
             or any(map(balancer.is_unproved, balancer.routes)),
         )
         builder.ask(Questions(load_balancers=frozenset({question})))
+        renamed_routes.save_servers_first(builder, balancer)
         cut_off.hold_writes(builder, balancer)
         change = _plan_change(builder, balancer, leaving)
         balancer_verdicts.set_verdicts(builder, balancer, change)

@@ -14,6 +14,7 @@ from qlop.model.ids import ServiceName
 from qlop.model.observed.reading import Known
 from qlop.planner.builder.approvals import approval_hold
 from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.traffic import renamed_routes
 from qlop.planner.traffic.balancer_guest import BalancerGuest, passes_check_on
 
 _CHANGE = "change {key} from {old} to {new}"
@@ -38,6 +39,8 @@ RISKS: Mapping[Key, tuple[Callable[[str, str], bool], str]] = {
 def hold_writes(builder: PlanBuilder, balancer: BalancerGuest) -> None:
     """Hold the first write that can cut users off, until a person has approved it."""
     name, guest = balancer.want.name, balancer.guest
+    names = renamed_routes.new_names(builder, balancer)
+    balancer = renamed_routes.renamed_guest(names, balancer)
     writes = {
         one.action.file.path: (one, one.action.file)
         for one in builder.actions.get(name, ())
@@ -46,6 +49,9 @@ def hold_writes(builder: PlanBuilder, balancer: BalancerGuest) -> None:
     for path, (planned, file) in writes.items():
         location = FileLocation(vmid=guest.vmid, node=guest.node, path=path)
         old = builder.source.observed.guest_files[location]
+        old = (
+            Known(renamed_routes.renamed_file(names, old.value)) if isinstance(old, Known) else old
+        )
         endpoints = old.value.endpoints if isinstance(old, Known) else ()
         settings = old.value.settings if isinstance(old, Known) else ()
         ended = balancer_endpoints.ended(endpoints, file.content)

@@ -11,6 +11,7 @@ from qlop.model.plan.verdict import Act, Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.preconditions.readiness import condition_of
+from qlop.planner.traffic import renamed_routes
 from qlop.planner.traffic.balancer_guest import BalancerGuest, has_check_on, name_of
 
 REPLAN_AFTER = timedelta(seconds=1)
@@ -32,6 +33,8 @@ def hold(
         return _waiting(f"The guest leaves the load balancer {name} first.")
     if _has(builder, replica, Condition.UNHEALTHY) or _is_emergency(builder, first):
         return None  # A broken balancer, or a request that hangs, must not delay healing.
+    if first.service in renamed_routes.new_names(builder, balancer).values():
+        return _waiting(f"The load balancer {name} gets the new name of the service first.")
     if isinstance(change, Held) and (is_serving or isinstance(balancer.found, Unknown)):
         return _blocked(builder, balancer, change)
     if is_serving:
