@@ -89,6 +89,38 @@ def test_renamed_service_keeps_its_guest(server: SimServer, desired: Path, capsy
     assert (code, out.splitlines()[-1]) == (0, "Plan: nothing to do, 2 converged.")
 
 
+def test_suspension_and_history_follow_a_rename(
+    server: SimServer, desired: Path, capsys: Capsys
+) -> None:
+    assert qlop(capsys, "suspend", "--service", "web-example", "--for", "2h")[0] == 0
+    file = desired / "web-example.yaml"
+    file.write_text(file.read_text().replace("name: web-example", "name: shop"))
+
+    code, _, err = qlop(capsys, "rename", "web-example", "shop")
+
+    assert (code, "suspended service shop until" in err) == (3, True), err
+    assert "configure web-example" in qlop(capsys, "history", "shop")[1]
+    assert "[suspended]" in qlop(capsys, "plan")[1]
+    assert qlop(capsys, "resume", "shop")[0] == 0
+    assert qlop(capsys, "rename", "web-example", "shop")[0] == 0
+    assert "service=shop index=1" in server.cluster.world.guests[100].config["description"]
+
+
+def test_service_with_a_missing_guest_is_renamed_and_gets_no_empty_one(
+    server: SimServer, desired: Path, capsys: Capsys
+) -> None:
+    file = desired / "web-example.yaml"
+    assert qlop(capsys, "apply")[0] == 0
+    del server.cluster.world.guests[100]
+    file.write_text(file.read_text().replace("name: web-example", "name: shop"))
+    assert "`qlop rename web-example shop`, then `qlop restore shop`" in qlop(capsys, "plan")[1]
+
+    code, _, err = qlop(capsys, "rename", "web-example", "shop")
+
+    assert (code, "guest 100 is missing, and now belongs to shop" in err) == (0, True), err
+    assert "100 (shop), last seen on" in qlop(capsys, "plan")[1]
+
+
 def test_renamed_cluster_keeps_its_guests(
     server: SimServer, desired: Path, capsys: Capsys
 ) -> None:

@@ -127,5 +127,5 @@ def test_order_without_end_stays_active_and_is_not_in_the_status() -> None:
     later = in_force(orders, AT + timedelta(days=3650))
 
     assert later == Orders(renames=(RENAME,))
-    assert with_end(orders) == (ADOPT,)
+    assert with_end(orders) == (replace(ADOPT, service=ServiceName("portal")),)
     assert order_document(RENAME)["guests"] == 2

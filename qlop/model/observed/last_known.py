@@ -42,6 +42,8 @@ class KnownGuest:
     """How often the replica had been replaced when this guest was created."""
     line: Line = ()
     """The line in its owner mark."""
+    fingerprint: str = field(default="", repr=False)
+    """The last revision of its service. A renamed service has the same one."""
     is_removed: bool = field(default=False, repr=False)
     """Its service was removed from the manifests, and did not look renamed."""
     is_in_ha: bool = False

@@ -179,6 +179,7 @@ def _known(
         claims=tuple(sorted(set(addresses.observed_addresses(guest)))),
         has_run=guest.power is not Power.STOPPED or not never_ran,
         storage=(root.storage if root is not None else None) or "",
+        fingerprint=_fingerprint(builder, replica, before) if replica is not None else "",
         is_removed=replica is not None and _is_removed(builder, replica, before),
         generation=generation,
         line=mark_of(guest).line if replica is not None else (),
@@ -186,6 +187,13 @@ def _known(
         ha_rules=last_duties.ha_rules(builder, guest, replica) if replica else (),
         replications=last_duties.replications(builder, guest, replica) if replica else (),
     )
+
+
+def _fingerprint(builder: PlanBuilder, replica: ReplicaId, before: KnownGuest | None) -> str:
+    service = builder.source.desired.services.get(replica[0])
+    if service is not None:
+        return service.fingerprint
+    return before.fingerprint if before is not None else ""
 
 
 def _is_removed(builder: PlanBuilder, replica: ReplicaId, before: KnownGuest | None) -> bool:

@@ -59,9 +59,11 @@ def _likeness(builder: PlanBuilder, want: DesiredGuest, guest: KnownGuest) -> st
         return "address"
     if guest.name in {want.options.get("name"), want.options.get("hostname")}:
         return "name in PVE"
-    known = (history.reservations.get(guest.replica), history.changes.get(guest.replica))
+    known = (guest, history.reservations.get(guest.replica), history.changes.get(guest.replica))
     revision = builder.source.desired.services[want.service].fingerprint
-    is_same = any(one is not None and one.fingerprint == revision for one in known)
+    is_same = bool(revision) and any(
+        one is not None and one.fingerprint == revision for one in known
+    )
     return "configuration" if is_same and guest.replica[1] == want.index else ""
 
 
