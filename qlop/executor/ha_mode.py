@@ -1,12 +1,13 @@
 """Switch the maintenance mode of PVE HA on a node. The API has no call for this."""
 
+from contextlib import suppress
 from datetime import timedelta
 
 from qlop.model.action.action import EditObject
 from qlop.model.history.drains import ENABLE, HA_MODE
+from qlop.model.observed.reading import Known
 from qlop.ports import Clock, ErrorKind, PortError, PveApi, RemoteShell
-from qlop.pve.calls import read_calls
-from qlop.pve.parsers.payload import FormatError, rows_of
+from qlop.pve import migration
 
 SEND_TIMEOUT_S = 60.0
 POLL = timedelta(seconds=3)
@@ -33,13 +34,11 @@ async def wait_for_effect(api: PveApi, clock: Clock, action: EditObject) -> None
         PortError: if it does not show it in time.
     """
     for _ in range(TIMEOUT // POLL):
-        try:
-            rows = rows_of(await api.call(read_calls.resources()))
-        except (PortError, FormatError):
-            rows = []
-        modes = [row.get("hastate") == HA_MODE for row in rows if row.get("id") == action.subject]
-        if modes == [action.options[HA_MODE] == ENABLE]:
-            return
+        with suppress(PortError):
+            found = migration.parse_maintenance(await api.call(migration.ha_manager()))
+            is_enabled = action.options[HA_MODE] == ENABLE
+            if isinstance(found, Known) and (action.about.name in found.value) == is_enabled:
+                return
         await clock.sleep(POLL)
     message = (
         "PVE HA did not carry out the request. Check with `ha-manager status` that HA is armed"

@@ -16,6 +16,7 @@ from qlop.model.action.traits import TRAITS
 from qlop.model.history.access_proof import AccessProbed
 from qlop.model.history.drains import HA_MODE, Home
 from qlop.model.history.folds.fold import fold
+from qlop.model.history.folds.outcomes import FAILS_BY_TARGET
 from qlop.model.history.folds.run_fold import CHANGING_RUNS, fingerprint_of
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.records import (
@@ -204,7 +205,8 @@ def _needed(attempts: Sequence[_Attempt]) -> Iterator[_Attempt]:
         last |= dict.fromkeys(_entries(attempt), attempt)
         in_a_row = failures.setdefault((attempt.intended.subject, attempt.intended.verb), [])
         if attempt.outcome is Outcome.FAILED:
-            if in_a_row and in_a_row[-1].intended.action != attempt.intended.action:
+            is_other = in_a_row and in_a_row[-1].intended.action != attempt.intended.action
+            if is_other and attempt.intended.verb not in FAILS_BY_TARGET:
                 in_a_row.clear()
             in_a_row.append(attempt)
         elif attempt.outcome is Outcome.SUCCEEDED:

@@ -27,6 +27,7 @@ from qlop.observer.cluster.api_reads import Listings
 from qlop.observer.cluster.change_log import ChangeLog
 from qlop.observer.cluster.guest_cache import GuestCache
 from qlop.observer.cluster.guest_reader import GuestReader
+from qlop.observer.cluster.ha_modes import HaModeReader
 from qlop.observer.cluster.silence import SilenceWatch
 from qlop.observer.limits import ObserverLimits, WantedReads
 from qlop.observer.plan_questions.answer import AnswerReader
@@ -75,6 +76,7 @@ class Observer:
         self._events = ChangeLog()
         self._backups = BackupReader(api, self._options)
         self._answers = AnswerReader(api, logins)
+        self._ha_modes = HaModeReader(api)
         self._silence = SilenceWatch()
         self.usage = UsageReader(api, clock)
         self._missing_privilege = ""
@@ -97,6 +99,7 @@ class Observer:
             if service := service_of(intended.subject):
                 self._answers.firewalls.forget(service)
             self._answers.forget_objects()
+            self._ha_modes.forget()
             return
         if intended.verb is Verb.CONFIGURE and intended.impact is Impact.NONE:
             self._reader.memory.mark_due(intended.vmid)
@@ -123,6 +126,7 @@ class Observer:
         if rows is not None:
             self._reader.take_offline(frozenset(overview.nodes) - overview.online)
             self._take_events(listings, gaps)
+            overview = await self._ha_modes.added_to(overview, now, wanted, rows, others or ())
             gaps += await self._reader.read_due(now, wanted)
             backups_of = wanted.backups_of | wanted.questions.missing
             await self._backups.read_due(now, backups_of, overview)

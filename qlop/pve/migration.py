@@ -1,5 +1,7 @@
 """Ask PVE whether a guest can be migrated, and read its answers. Pure."""
 
+from collections.abc import Mapping
+
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.migration import (
     HaRule,
@@ -30,6 +32,21 @@ def preconditions(guest: MigrationQuestion) -> PveCall:
 def ha_rules() -> PveCall:
     """Read the rules of PVE HA. This needs PVE 9."""
     return PveCall(method=Method.GET, route="/cluster/ha/rules")
+
+
+def ha_resources() -> PveCall:
+    """Read the resources of PVE HA. They name their groups until PVE 9 has converted these."""
+    return PveCall(method=Method.GET, route="/cluster/ha/resources")
+
+
+def ha_groups() -> PveCall:
+    """Read the groups of PVE HA. PVE 9 refuses this after it has converted them to rules."""
+    return PveCall(method=Method.GET, route="/cluster/ha/groups")
+
+
+def ha_manager() -> PveCall:
+    """Read the state of the manager of PVE HA."""
+    return PveCall(method=Method.GET, route="/cluster/ha/status/manager_status")
 
 
 def cluster_options() -> PveCall:
@@ -78,13 +95,11 @@ def parse_limits(payload: Json) -> NodeLimits:
     for row in rows_of(payload):
         if flag(row, "disable") or row.get("errors"):
             continue
-        numbers = (sid.partition(":")[2] for sid in text(row, "resources").split(","))
-        vmids = frozenset(VmId(int(number)) for number in numbers if number.isdecimal())
+        vmids = _vmids(text(row, "resources"))
         if flag(row, "strict"):
-            nodes = (NodeName(node.partition(":")[0]) for node in text(row, "nodes").split(","))
-            strict |= dict.fromkeys(
-                vmids, StrictRule(name=text(row, "rule"), nodes=frozenset(nodes))
-            )
+            is_negative = text(row, "affinity") == "negative"
+            rule = StrictRule(name=text(row, "rule"), nodes=_nodes(row), is_negative=is_negative)
+            strict |= dict.fromkeys(vmids, rule)
         elif row.get("type") == "resource-affinity" and text(row, "affinity") in groups:
             groups[text(row, "affinity")][text(row, "rule")] = vmids
     rules = tuple(
@@ -98,6 +113,44 @@ def parse_limits(payload: Json) -> NodeLimits:
     return NodeLimits(
         strict=strict, apart=groups["negative"], together=groups["positive"], rules=rules
     )
+
+
+@reading_of("resources of PVE HA")
+def parse_group_members(payload: Json) -> dict[VmId, str]:
+    """Return the group of each guest that has one."""
+    return {
+        vmid: text(row, "group")
+        for row in rows_of(payload)
+        if row.get("group")
+        for vmid in _vmids(text(row, "sid"))
+    }
+
+
+@reading_of("groups of PVE HA")
+def parse_groups(payload: Json, members: Mapping[VmId, str]) -> dict[VmId, StrictRule]:
+    """Return the restricted group of each guest that has one."""
+    restricted = {
+        text(row, "group"): StrictRule(name=text(row, "group"), nodes=_nodes(row), kind="group")
+        for row in rows_of(payload)
+        if flag(row, "restricted")
+    }
+    return {vmid: restricted[name] for vmid, name in members.items() if name in restricted}
+
+
+@reading_of("manager of PVE HA")
+def parse_maintenance(payload: Json) -> frozenset[NodeName]:
+    """Return the nodes in maintenance mode."""
+    states = row_of(row_of(row_of(payload).get("manager_status") or {}).get("node_status") or {})
+    return frozenset(NodeName(node) for node, state in states.items() if state == "maintenance")
+
+
+def _vmids(resources: str) -> frozenset[VmId]:
+    numbers = (sid.partition(":")[2] for sid in resources.split(","))
+    return frozenset(VmId(int(number)) for number in numbers if number.isdecimal())
+
+
+def _nodes(row: Row) -> frozenset[NodeName]:
+    return frozenset(NodeName(node.partition(":")[0]) for node in text(row, "nodes").split(","))
 
 
 def _refusal(row: Row) -> str:

@@ -80,7 +80,10 @@ class TwoClusters:
         )
 
     async def planned(self) -> list[VmRecord]:
-        run, asked = self.run(), Questions(site=True, vmid_uses=True)
+        run, asked = (
+            self.run(),
+            Questions(site=True, vmid_uses=True, vmids=frozenset(self.vmids)),
+        )
         wanted = WantedReads(cluster=served.CLUSTER, snapshots_of=frozenset(), questions=asked)
         source = builders.plan_input(
             builders.desired(), await Observer(run.here, self.clock).observe(wanted)

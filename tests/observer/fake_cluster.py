@@ -63,6 +63,8 @@ class Cluster(PveApi):
         self.log: list[Json] = []
         self.permissions: dict[str, Json] = {"/vms": {"VM.Audit": 1}}
         self.version = "9.1.5"
+        self.ha_nodes: dict[str, Json] = {}
+        """The states of the nodes in PVE HA, if the list of resources lacks them."""
         self.broken: dict[str, PortError] = {}
         self.before: Callable[[PveCall], None] = lambda _: None
         self.read_s = 0.0
@@ -138,8 +140,12 @@ class Cluster(PveApi):
                 return self.permissions
             case "/version":
                 return {"version": self.version, "release": "9.1", "repoid": "x"}
+            case "/cluster/ha/status/manager_status":
+                return {"manager_status": {"node_status": {**self.ha_nodes}}}
             case _:
-                pass
+                return await self._from_node(call)
+
+    async def _from_node(self, call: PveCall) -> Json:
         if call.at["node"] == self.hung:
             await asyncio.sleep(3600)
         answer = self._of_guest(call)
@@ -155,6 +161,7 @@ class Cluster(PveApi):
                 "status": "online" if online else "offline",
                 "maxmem": 2**36,
                 "maxcpu": 8,
+                **({} if self.ha_nodes else {"hastate": "online"}),
             }
             for name, online in self.online.items()
         ]

@@ -152,6 +152,20 @@ async def test_new_ha_state_needs_no_read() -> None:
     assert seen.guests[VmId(101)].ha_state == "started"
 
 
+async def test_maintenance_mode_of_an_old_version_is_read_when_a_plan_needs_it() -> None:
+    cluster = Cluster()
+    cluster.guests[VmId(101)].row["hastate"], cluster.ha_nodes = "started", {"pve2": "online"}
+    reader, _ = await observed_once(cluster)
+    cluster.ha_nodes = {"pve2": "maintenance"}
+
+    await reader.observe(NO_EXTRAS)
+    assert cluster.counted() == dict.fromkeys(IDLE, 1)
+
+    cluster.guests[VmId(101)].row["hastate"] = "migrate"
+    seen = await reader.observe(NO_EXTRAS)
+    assert [name for name, node in seen.nodes.items() if node.maintenance] == [PVE2]
+
+
 async def test_observer_continues_with_the_data_of_another_one() -> None:
     cluster = Cluster(guests=3)
     reader, before = await observed_once(cluster)

@@ -1,6 +1,6 @@
 """Read everything in the cluster that manifests name."""
 
-from qlop.model.desired.state import Desired
+from qlop.model.desired.state import BackupSource, Desired
 from qlop.model.ids import ClusterName
 from qlop.model.observed.state import Observed
 from qlop.model.plan.questions import Questions
@@ -16,7 +16,8 @@ async def read_site(settings: Settings, desired: Desired | None) -> Observed:
         PortError: if the journal exists and can't be read.
     """
     guests = desired.guests.values() if desired is not None else ()
-    files = {getattr(guest.source, "volume", None) for guest in guests}
+    sources = (guest.source for guest in guests if not isinstance(guest.source, BackupSource))
+    files = {getattr(source, "volume", None) for source in sources}
     wanted = WantedReads(
         cluster=desired.cluster.name if desired is not None else ClusterName(""),
         snapshots_of=frozenset(),

@@ -10,6 +10,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import BackupContent, Observed, ObservedGuest
+from qlop.model.observed.vmid_uses import NOT_READ
 from qlop.model.orders import ScopeKind
 from qlop.model.plan.plan import PlanInput
 from qlop.model.units import rounded_size
@@ -120,13 +121,13 @@ def _conflicts(guest: ObservedGuest, here: Observed) -> Iterator[str]:
 
 
 def _use_of_vmid(request: VmRequest, old: VmId, source: PlanInput) -> str:
-    vmid, uses = request.vmids[old], source.observed.vmid_uses
+    vmid, uses = request.vmids[old], source.observed.vmid_uses or NOT_READ
     if vmid in source.observed.guests or any(
         one.vmid == vmid for one in source.desired.guests.values()
     ):
         return "is in use in this cluster"
-    if uses is None or uses.unread:
-        return f"may be in use ({'; '.join(uses.unread) if uses else 'not read'})"
+    if gaps := uses.gaps(vmid):
+        return f"may be in use ({'; '.join(gaps)})"
     left = uses.volumes.get(vmid)
     if left is not None and not (
         vmid == old and left.is_backup and left.volume.startswith(f"{request.backup_storage}:")

@@ -91,6 +91,8 @@ def after(observed: Observed, planned: Planned, at: datetime) -> Observed:
         return _with_object(observed, planned)
     if isinstance(planned.action, Creation):
         observed = with_new_guest(observed, planned.service, planned.action.vmid)
+        if observed.vmid_uses is not None:  # The VMIDs of later steps count as checked.
+            observed = replace(observed, vmid_uses=replace(observed.vmid_uses, checked=None))
     try:
         return _after(_with_run(observed, planned, at), planned, planned.action, at)
     except FormatError:

@@ -113,7 +113,7 @@ def _with_vmid_uses(source: PlanInput) -> PlanInput:
     The daemon reads this list only before it creates a guest. Then it may choose another VMID
     than this plan.
     """
-    uses = source.observed.vmid_uses or VmidUses()
+    uses = replace(source.observed.vmid_uses or VmidUses(), checked=None)
     return replace(source, observed=replace(source.observed, vmid_uses=uses))
 
 

@@ -51,6 +51,7 @@ def _state_of(source: PlanInput) -> tuple[object, ...]:
         source.orders.suspensions,
         observed.guests,
         observed.node_limits,
+        observed.replication,
         {
             name: (one.online, one.maintenance, one.memory_bytes)
             for name, one in observed.nodes.items()

@@ -21,7 +21,10 @@ class ReplicationJob:
     schedule: str
     is_enabled: bool = True
     synced_at: datetime | None = None
+    source: NodeName | None = None
+    is_being_removed: bool = False
+    """PVE keeps a deleted job until it has removed the copy. Such a job is not enabled."""
 
 
 ReplicationJobs = Mapping[VmId, tuple[ReplicationJob, ...]]
-"""The jobs of each guest that has some. Jobs that PVE is removing are left out."""
+"""The jobs of each guest that has some."""

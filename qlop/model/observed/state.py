@@ -214,6 +214,8 @@ class Observed:
     """Guests with an owner mark of any cluster that exist only in backups. None if not read."""
     site: Site | None = None
     """Bridges, files and pools. None if not read."""
+    sought_files: frozenset[str] | None = None
+    """The files that were looked for. ``site`` may lack others. None: it has all files."""
     backup_contents: Mapping[str, Reading[BackupContent]] = field(default_factory=dict)
     """The guests in backups, by volume id, for the backups that were read."""
     firewalls: Mapping[ServiceName, FirewallReading] = field(default_factory=dict)

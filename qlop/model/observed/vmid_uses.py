@@ -1,10 +1,12 @@
 """Describe which VMIDs still have volumes, backups or backup jobs."""
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from qlop.model.ids import NodeName, VmId
+from qlop.model.ids import NodeName, StorageId, VmId
+
+NOT_LISTED = "the storages have not been listed yet"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,3 +33,23 @@ class VmidUses:
     """VMIDs in backup jobs."""
     unread: tuple[str, ...] = ()
     """What could not be read, with the reason. Any VMID may be in use there."""
+    unread_disks: Mapping[StorageId, str] = field(default_factory=dict)
+    """The same for storages without backups. They matter only to guests with a disk there."""
+    checked: frozenset[VmId] | None = None
+    """Some storages were asked only for these VMIDs. None: all storages were listed."""
+    unlisted: tuple[StorageId, ...] = ()
+    """The storages that were asked for all their backups, and did not answer."""
+
+    def gaps(self, vmid: VmId, storages: Container[StorageId] | None = None) -> tuple[str, ...]:
+        """Return why leftovers of a VMID may be unknown: backups, or disks on ``storages``.
+
+        Without ``storages``, the disks on all storages count.
+        """
+        disks = (
+            why for name, why in self.unread_disks.items() if storages is None or name in storages
+        )
+        is_checked = self.checked is None or vmid in self.checked
+        return (*self.unread, *disks) or (() if is_checked else (NOT_LISTED,))
+
+
+NOT_READ = VmidUses(unread=(NOT_LISTED,))

@@ -81,7 +81,12 @@ class AnswerReader:
         online = sorted(overview.online)
         await self._guest_tasks.read_due(asked.deleted, online)
         await self._vmid_uses.read_due(
-            now, wanted=asked.vmid_uses, guests=guests, overview=overview
+            now,
+            wanted=asked.vmid_uses,
+            guests=guests,
+            overview=overview,
+            vmids=asked.vmids,
+            all_backups=asked.archived,
         )
         await self._site.read_due(
             now, wanted=asked.site or bool(asked.files), files=asked.files, overview=overview
@@ -101,7 +106,12 @@ class AnswerReader:
         await self._migrations.read_due(now, asked.migrations)
         await self.balancers.read_due(now, asked.load_balancers)
         await self._migrations.read_balancer(wanted=asked.balancer)
-        await self._replication.read_due(now, online, wanted=asked.replication)
+        await self._replication.read_due(
+            now,
+            online,
+            wanted=asked.replication,
+            for_report=asked.node_limits and len(overview.nodes) > 1,
+        )
         await self._token_rights.read_due(now, wanted=asked.token_rights)
         if asked.node_limits:
             await self._node_limits.read_due(now, overview)
@@ -125,6 +135,7 @@ class AnswerReader:
             has_balancer=self._migrations.has_balancer,
             node_limits=self._node_limits.found,
             site=self._site.found,
+            sought_files=self._site.sought,
             firewalls=self.firewalls.found,
             objects=self._objects.found,
             archives=self._archives.found,

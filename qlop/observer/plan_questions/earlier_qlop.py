@@ -32,6 +32,8 @@ class PastReader:
         """Tasks of qlop's user, None if they were not read."""
         self.archived: tuple[ArchivedGuest, ...] | None = None
         """Guests with an owner mark that exist only in backups, None if they were not read."""
+        self._partial: VmidUses | None = None
+        """The data of ``archived``, if a storage did not list all its backups."""
 
     async def read_tasks(self, user: str, nodes: Iterable[NodeName]) -> None:
         """Read the tasks of a user from the task lists of all nodes."""
@@ -41,9 +43,15 @@ class PastReader:
         self.tasks = found.value if isinstance(found, Known) else ()
 
     async def read_archived(self, uses: VmidUses | None, guests: frozenset[VmId]) -> None:
-        """Read the owner marks in the backups of deleted guests."""
-        if self.archived is not None or uses is None or uses.unread:
+        """Read the owner marks in the backups of deleted guests.
+
+        If a storage answers only for single VMIDs, the backups of these are read.
+        """
+        if uses is None or uses.unread or (uses.unlisted and not uses.checked):
             return
+        if self.archived is not None and (self._partial is None or self._partial is uses):
+            return
+        self._partial = uses if uses.unlisted else None
         backups = [volume for volume in uses.volumes.values() if volume.is_backup]
         left = sorted(
             (backup for backup in backups if backup.vmid not in guests),

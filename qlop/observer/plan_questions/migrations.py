@@ -10,6 +10,7 @@ from qlop.model.ids import VmId
 from qlop.model.observed.migration import MigrationCheck, MigrationQuestion, NodeLimits
 from qlop.model.observed.reading import Known, Unknown
 from qlop.observer.cluster import api_reads
+from qlop.observer.plan_questions import ha_rules
 from qlop.ports import Json, PortError, PveApi, PveCall
 from qlop.pve import migration
 
@@ -51,15 +52,12 @@ class MigrationReader:
             guest.vmid: answer for guest, (_, answer) in self._known.items()
         }
         due = sorted(asked - self._known.keys(), key=lambda guest: guest.vmid)
-        deadline, slots = (
-            asyncio.get_running_loop().time() + TIMEOUT_S,
-            asyncio.Semaphore(READS_MAX),
-        )
         rules: Known[NodeLimits] | Unknown = Known(NodeLimits())
         if any(guest.is_ha for guest in due):
-            listed = await self._read(migration.ha_rules(), [], deadline, slots)
-            rules = migration.parse_limits(listed.value) if isinstance(listed, Known) else listed
-        reads = [self._read(migration.preconditions(guest), {}, deadline, slots) for guest in due]
+            rules = await ha_rules.read(self._api, TIMEOUT_S)
+        deadline = asyncio.get_running_loop().time() + TIMEOUT_S
+        slots = asyncio.Semaphore(READS_MAX)
+        reads = [self._read(migration.preconditions(guest), deadline, slots) for guest in due]
         for guest, answer in zip(due, await asyncio.gather(*reads), strict=True):
             check = found[guest.vmid] = _check(guest, answer, rules)
             if isinstance(check, Known):
@@ -67,9 +65,9 @@ class MigrationReader:
         self.found = found
 
     async def _read(
-        self, call: PveCall, before_9: Json, deadline: float, slots: asyncio.Semaphore
+        self, call: PveCall, deadline: float, slots: asyncio.Semaphore
     ) -> Known[Json] | Unknown:
-        """Return the answer, or ``before_9`` if this version of PVE does not have the call."""
+        """Return the answer, or an empty one if this version of PVE does not have the call."""
         try:
             async with asyncio.timeout_at(deadline), slots:
                 return Known(await self._api.call(call))
@@ -77,7 +75,7 @@ class MigrationReader:
             return Unknown(f"no answer within {TIMEOUT_S:.0f} s")
         except PortError as error:
             is_missing = error.status == HTTPStatus.NOT_IMPLEMENTED
-            return Known(before_9) if is_missing else Unknown(str(error))
+            return Known[Json]({}) if is_missing else Unknown(str(error))
 
 
 def _check(

@@ -7,10 +7,9 @@ from qlop.model.ids import NodeName
 from qlop.model.observed.migration import NodeLimits
 from qlop.model.observed.reading import Known
 from qlop.observer.assemble import Overview
-from qlop.observer.cluster import api_reads
+from qlop.observer.plan_questions import ha_rules
 from qlop.observer.plan_questions.node_offers import TIMEOUT_S, SiteReader
 from qlop.ports import PveApi
-from qlop.pve import migration
 
 PERIOD = timedelta(minutes=15)
 """Both change rarely, and the check is only a report."""
@@ -46,8 +45,6 @@ class NodeLimitReader:
 
     async def _read_rules(self, now: datetime) -> None:
         self._rules_at = now
-        rules = await api_reads.ask(
-            self._api, migration.ha_rules(), migration.parse_limits, TIMEOUT_S
-        )
+        rules = await ha_rules.read(self._api, TIMEOUT_S)
         if isinstance(rules, Known):
             self.found = replace(rules.value, bridges=self.found.bridges)

@@ -1,4 +1,4 @@
-"""Read the replication jobs of the cluster, if a plan needs them."""
+"""Read the replication jobs of the cluster, for a plan or for the check of node failures."""
 
 import asyncio
 from collections.abc import Sequence
@@ -17,6 +17,9 @@ TIMEOUT_S = 10.0
 PERIOD = timedelta(minutes=1)
 """How old the jobs may be. PVE starts due jobs once a minute."""
 
+SLOW_PERIOD = timedelta(minutes=15)
+"""The same for the check of node failures, which is only a report."""
+
 
 class ReplicationReader:
     """Reads and keeps the jobs as long as a plan needs them."""
@@ -26,12 +29,17 @@ class ReplicationReader:
         self._read_at: datetime | None = None
         self.found: Known[ReplicationJobs] | Unknown | None = None
 
-    async def read_due(self, now: datetime, online: Sequence[NodeName], *, wanted: bool) -> None:
+    async def read_due(
+        self, now: datetime, online: Sequence[NodeName], *, wanted: bool, for_report: bool = False
+    ) -> None:
         """Read the jobs if they are needed and missing or old; forget them if they are not."""
-        if not wanted:
+        period = PERIOD if wanted else SLOW_PERIOD
+        if not (wanted or for_report):
             self.found = self._read_at = None
-        elif self._read_at is None or abs(now - self._read_at) >= PERIOD:
-            self.found, self._read_at = await self._read(online), now
+        elif self._read_at is None or abs(now - self._read_at) >= period:
+            found, self._read_at = await self._read(online), now
+            if wanted or self.found is None or isinstance(found, Known):
+                self.found = found
 
     async def _read(self, online: Sequence[NodeName]) -> Known[ReplicationJobs] | Unknown:
         """Return the jobs. Only the node of a guest knows when they have last succeeded."""

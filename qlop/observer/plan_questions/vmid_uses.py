@@ -1,12 +1,16 @@
 """Read which volumes, backups and backup jobs exist for each VMID, before a VMID is used.
 
-This takes one call for each storage, with shared storages read through one node only, and one
-for the backup jobs.
+PVE runs ``qemu-img`` for each disk image on a file storage, and a backup server reads each backup.
+So these storages are asked for single VMIDs. The others are listed by content type. A shared
+storage is read through one node only.
 """
 
 import asyncio
-from collections.abc import Iterable, Iterator
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
+from itertools import count
 
 from qlop.model.ids import VmId
 from qlop.model.observed.node import ObservedStorage
@@ -27,7 +31,12 @@ PERIOD = timedelta(minutes=10)
 RETRY = timedelta(minutes=1)
 """The same if something could not be read. A dead network mount costs ``TIMEOUT_S`` each time."""
 
-_RELEVANT = frozenset({"images", "rootdir", "backup"})
+_DISKS = frozenset({"images", "rootdir"})
+_RELEVANT = _DISKS | {"backup"}
+_BLOCK_PLUGINS = frozenset({"lvm", "lvmthin", "zfspool", "zfs", "rbd", "iscsi", "iscsidirect"})
+"""Storage types that list all their volumes with one command, also for a single VMID."""
+
+_Volumes = Known[tuple[StoredVolume, ...]] | Unknown
 
 
 class VmidUseReader:
@@ -39,51 +48,106 @@ class VmidUseReader:
         """The data, None if no plan needs it. This is the same object until the next read."""
         self._read_at: datetime | None = None
         self._guests: frozenset[VmId] = frozenset()
+        self._has_all_backups = False
 
     async def read_due(
-        self, now: datetime, *, wanted: bool, guests: Iterable[VmId], overview: Overview
+        self,
+        now: datetime,
+        *,
+        wanted: bool,
+        guests: Iterable[VmId],
+        overview: Overview,
+        vmids: frozenset[VmId] = frozenset(),
+        all_backups: bool = False,
     ) -> None:
         """Read the data if it is needed and missing or old; forget it if it is not needed."""
         if not wanted:
             self.found = None
             return
-        existing = frozenset(guests)
-        if self.found is not None and self._read_at is not None and self._guests <= existing:
-            period = RETRY if self.found.unread else PERIOD
-            if now - self._read_at < period:
-                return
-        self.found = await self._read(overview)
-        self._read_at, self._guests = now, existing
+        uses, before, self._guests = self.found, self._guests, frozenset(guests)
+        stores = [*overview.stores(_RELEVANT)]
+        slow = [store for store in stores if _is_slow(store)]
+        if uses is None or not before <= self._guests or self._is_old(uses, now):
+            uses = await self._list([store for store in stores if store not in slow], overview)
+            uses = replace(uses, checked=frozenset() if slow else None)
+            self._read_at, self._has_all_backups = now, False
+        if uses.checked is not None and not (uses.unread or vmids <= uses.checked):
+            uses = await self._look_for(uses, vmids, slow)
+        if all_backups and not (self._has_all_backups or uses.unread):
+            uses, self._has_all_backups = await self._list_backups(uses, slow), True
+        self.found = uses
 
-    async def _read(self, overview: Overview) -> VmidUses:
-        stores, unread = [*overview.stores(_RELEVANT)], [*_unavailable(overview)]
+    def _is_old(self, uses: VmidUses, now: datetime) -> bool:
+        period = RETRY if uses.unread or uses.unread_disks else PERIOD
+        return self._read_at is None or abs(now - self._read_at) >= period
+
+    async def _list(self, stores: Sequence[ObservedStorage], overview: Overview) -> VmidUses:
         in_jobs = await api_reads.ask(
             self._api, read_calls.backup_jobs(), parse_site.parse_job_vmids, TIMEOUT_S
         )
-        answers = await asyncio.gather(*(self._volumes(store) for store in stores))
-        volumes: dict[VmId, StoredVolume] = {}
-        for answer in answers:
-            if isinstance(answer, Unknown):
-                unread.append(answer.reason)
-                continue
-            for volume in answer.value:
-                known = volumes.get(volume.vmid)
-                if known is None or _rank(known) < _rank(volume):
-                    volumes[volume.vmid] = volume
-        if isinstance(in_jobs, Unknown):
-            unread.append(in_jobs.reason)
-        return VmidUses(
-            volumes=volumes,
-            in_jobs=in_jobs.value if isinstance(in_jobs, Known) else frozenset(),
-            unread=tuple(unread),
+        uses = (
+            VmidUses(in_jobs=in_jobs.value)
+            if isinstance(in_jobs, Known)
+            else VmidUses(unread=(in_jobs.reason,))
         )
+        lists = [(store, kind) for store in stores for kind in sorted(store.content & _RELEVANT)]
+        answers = await asyncio.gather(*(self._volumes(*one) for one in lists))
+        read = zip((store for store, _ in lists), answers, strict=True)
+        return _with(uses, [*_unavailable(overview), *read])
 
-    async def _volumes(self, store: ObservedStorage) -> Known[tuple[StoredVolume, ...]] | Unknown:
-        call = read_calls.storage_volumes(store.node, store.storage)
+    async def _look_for(
+        self, uses: VmidUses, vmids: frozenset[VmId], stores: Sequence[ObservedStorage]
+    ) -> VmidUses:
+        """Ask storages for some VMIDs. For each that is in use, the plan will need a later one."""
+        loop, checked = asyncio.get_running_loop(), {*(uses.checked or ())}
+        due, deadline = deque(sorted(vmids - checked)), loop.time() + TIMEOUT_S
+        passed = {*checked, *due, *self._guests, *uses.volumes, *uses.in_jobs}
+        while due and not uses.unread and loop.time() < deadline:
+            vmid = due.popleft()
+            asked = [store for store in stores if store.storage not in uses.unread_disks]
+            answers = await asyncio.gather(*(self._volumes(store, vmid) for store in asked))
+            uses = _with(uses, zip(asked, answers, strict=True))
+            checked.add(vmid)
+            if vmid in uses.volumes or vmid in uses.in_jobs:
+                due.append(VmId(next(one for one in count(vmid) if one not in passed)))
+                passed.add(due[-1])
+        return replace(uses, checked=frozenset(checked))
+
+    async def _list_backups(self, uses: VmidUses, slow: Sequence[ObservedStorage]) -> VmidUses:
+        stores = [store for store in slow if "backup" in store.content]
+        answers = await asyncio.gather(*(self._volumes(store, "backup") for store in stores))
+        read = [*zip(stores, answers, strict=True)]
+        unlisted = {store.storage for store, answer in read if isinstance(answer, Unknown)}
+        uses = _with(uses, [one for one in read if isinstance(one[1], Known)])
+        return replace(uses, unlisted=tuple(sorted(unlisted)))
+
+    async def _volumes(self, store: ObservedStorage, only: str | VmId) -> _Volumes:
+        call = read_calls.storage_volumes(store.node, store.storage, only)
         answer = await api_reads.read(self._api, call, TIMEOUT_S)
         if isinstance(answer, Unknown):
             return Unknown(f"storage {store.storage} on {store.node} does not answer")
         return parse_site.parse_stored(answer.value, store.node)
+
+
+def _is_slow(store: ObservedStorage) -> bool:
+    """Return whether a list takes time for each volume (``list_volumes`` of the storage plugins)."""
+    has_files = store.plugin not in _BLOCK_PLUGINS and bool(store.content & _DISKS)
+    return has_files or store.plugin == "pbs"
+
+
+def _with(uses: VmidUses, answers: Iterable[tuple[ObservedStorage, _Volumes]]) -> VmidUses:
+    """Return the data with the answers of some storages."""
+    for store, answer in answers:
+        if isinstance(answer, Unknown) and "backup" in store.content:
+            uses = replace(uses, unread=tuple(dict.fromkeys((*uses.unread, answer.reason))))
+        elif isinstance(answer, Unknown):
+            uses = replace(uses, unread_disks={**uses.unread_disks, store.storage: answer.reason})
+        elif answer.value:
+            volumes = dict(uses.volumes)
+            for volume in answer.value:
+                volumes[volume.vmid] = max(volumes.get(volume.vmid, volume), volume, key=_rank)
+            uses = replace(uses, volumes=volumes)
+    return uses
 
 
 def _rank(volume: StoredVolume) -> tuple[bool, float, str]:
@@ -92,8 +156,8 @@ def _rank(volume: StoredVolume) -> tuple[bool, float, str]:
     return volume.is_backup, at, volume.volume
 
 
-def _unavailable(overview: Overview) -> Iterator[str]:
-    """Yield a message for each shared storage that no node can reach.
+def _unavailable(overview: Overview) -> Iterator[tuple[ObservedStorage, Unknown]]:
+    """Yield each shared storage that no node can reach, with a message.
 
     Local storages are left out. Many clusters define a local storage for all nodes, although only
     some nodes have it.
@@ -105,5 +169,6 @@ def _unavailable(overview: Overview) -> Iterator[str]:
         if store.node in online and store.content & _RELEVANT
     ]
     reachable = {store.storage for store in relevant if store.active}
-    for storage in sorted({store.storage for store in relevant if store.shared} - reachable):
-        yield f"storage {storage} is not available on any node"
+    shared = {store.storage: store for store in relevant if store.shared}
+    for name in sorted(shared.keys() - reachable):
+        yield shared[name], Unknown(f"storage {name} is not available on any node")

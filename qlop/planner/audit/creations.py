@@ -7,7 +7,7 @@ from qlop.model.active_orders import in_force
 from qlop.model.desired.state import WhenMissing
 from qlop.model.finding import Finding
 from qlop.model.ids import ReplicaId
-from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.planner.audit.finding import broken, refused
 from qlop.planner.audit.managed_guests import known_config
 from qlop.planner.audit.restores import is_ordered
@@ -24,12 +24,12 @@ def check_creations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         return
     has_run, existing = _replicas_that_ran(source), _existing_replicas(source)
     orders = in_force(source.orders, source.now)
-    uses, confirmed = source.observed.vmid_uses, orders.confirmed
+    confirmed = orders.confirmed
     is_confirmed = confirmed is not None and confirmed.id != source.history.former_confirmation
     if source.history.gap and not is_confirmed:
         yield broken("unconfirmed", "guests would be created although the journal is incomplete")
     for planned in created:
-        if uses is None or uses.unread:
+        if _is_unchecked(source, planned):
             yield refused(
                 planned,
                 "vmid-unchecked",
@@ -46,6 +46,22 @@ def check_creations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             yield refused(
                 planned, "recreated", "would create an empty guest in place of one that has run"
             )
+
+
+def _is_unchecked(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether a new guest could inherit backups. Those of its own replica do not count."""
+    vmid, replica, history = planned.action.vmid, (planned.service, planned.index), source.history
+    gone, reserved = history.vanished.get(replica), history.reservations.get(replica)
+    known, uses = history.last_known.get(vmid), source.observed.vmid_uses
+    if (
+        (gone is not None and gone.guest.vmid == vmid)
+        or (reserved is not None and reserved.vmid == vmid)
+        or (known is not None and known.replica == replica)
+    ):
+        return False
+    if uses is None or uses.unread:
+        return True
+    return not (uses.checked is None or vmid in uses.checked or vmid in source.observed.guests)
 
 
 def _replicas_that_ran(source: PlanInput) -> frozenset[ReplicaId]:

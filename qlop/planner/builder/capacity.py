@@ -2,6 +2,7 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Mapping
+from dataclasses import replace
 
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.guest import Power
@@ -69,9 +70,12 @@ class Capacity:
         They are then read before the plan is carried out, together with ``file``.
         """
         self._needs_site = True
+        site, sought = self._observed.site, self._observed.sought_files
         if file:
             self._files.add(file)
-        return self._observed.site
+            if site is not None and sought is not None and file not in sought:
+                return replace(site, files={})
+        return site
 
     def token_rights(self) -> TokenRights | None:
         """Return the privileges of the token, None if they were not read. They are then read."""

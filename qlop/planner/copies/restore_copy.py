@@ -22,7 +22,7 @@ from qlop.planner.builder.capacity import queue_of, storage_on
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.copies import closed
 from qlop.planner.copies.wanted import WantedCopy
-from qlop.planner.creation import backup_content, restored_disks, root_restore
+from qlop.planner.creation import backup_content, choose_vmid, restored_disks, root_restore
 from qlop.planner.existence import interrupted_creation
 
 TAG = "qlop-copy"
@@ -42,7 +42,10 @@ def restore(
     builder: PlanBuilder, wanted: WantedCopy, network: TestNetwork
 ) -> ProposedAction | Held:
     """Return the restore of a copy, or why it has to wait."""
-    builder.ask(Questions(vmid_uses=True, backup_contents=frozenset({wanted.backup})))
+    likely = frozenset(filter(None, [builder.free_vmid(*network.vmids)]))
+    builder.ask(
+        Questions(vmid_uses=True, vmids=likely, backup_contents=frozenset({wanted.backup}))
+    )
     runner = runner_of(builder, network)
     if isinstance(runner, Held):
         return runner
@@ -203,9 +206,8 @@ def _place(
         and remains.node == runner.node
     ):
         return _Place(vmid=remains.vmid, runner=runner, over_remains=True)
-    uses = builder.source.observed.vmid_uses
-    vmid = builder.free_vmid(*network.vmids) if uses is not None and not uses.unread else None
-    if vmid is None:
+    vmid = builder.free_vmid(*network.vmids)
+    if vmid is None or choose_vmid.unread_hold(builder, vmid):
         low, high = network.vmids
         return Held(
             reason=Hold.NO_FREE_VMID,

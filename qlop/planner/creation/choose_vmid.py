@@ -4,8 +4,8 @@ A guest with such a VMID would inherit the old backups, and the retention would 
 """
 
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.ids import VmId
-from qlop.model.observed.vmid_uses import VmidUses
+from qlop.model.ids import StorageId, VmId
+from qlop.model.observed.vmid_uses import NOT_READ, VmidUses
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
@@ -16,12 +16,10 @@ from qlop.planner.existence import last_seen
 
 def choose(builder: PlanBuilder, want: DesiredGuest) -> VmId | Held:
     """Return the VMID for a new guest, or why no VMID is available."""
-    builder.ask(Questions(vmid_uses=True))
-    uses = builder.source.observed.vmid_uses
-    if uses is None or uses.unread:
-        return _unread(uses)
+    uses = builder.source.observed.vmid_uses or NOT_READ
     if want.vmid is not None:
         return _declared(builder, want, want.vmid, uses)
+    builder.ask(Questions(vmid_uses=True))
     reserved = builder.source.history.reservations.get(replica_of(want))
     low, high = want.vmid_range
     if (
@@ -31,8 +29,10 @@ def choose(builder: PlanBuilder, want: DesiredGuest) -> VmId | Held:
         and reserved.vmid not in uses.volumes
         and reserved.vmid not in uses.in_jobs
     ):
-        return reserved.vmid
-    return builder.free_vmid(low, high) or Held(
+        return unread_hold(builder, reserved.vmid, _storages(want)) or reserved.vmid
+    if vmid := builder.free_vmid(low, high):
+        return unread_hold(builder, vmid, _storages(want)) or vmid
+    return Held(
         reason=Hold.NO_FREE_VMID,
         message=f"Every VMID from {low} to {high} is in use, by a guest or by the backups,"
         " disks or backup jobs of a deleted one.",
@@ -40,8 +40,24 @@ def choose(builder: PlanBuilder, want: DesiredGuest) -> VmId | Held:
     )
 
 
-def _unread(uses: VmidUses | None) -> Held:
-    why = "; ".join(uses.unread) if uses is not None else "the storages have not been listed yet"
+def _storages(want: DesiredGuest) -> set[StorageId]:
+    """Return the storages that the manifest names for the disks of a guest."""
+    named = (getattr(want.source, "storage", None), *(disk.storage for disk in want.disks))
+    return {storage for storage in named if storage is not None}
+
+
+def unread_hold(
+    builder: PlanBuilder, vmid: VmId, storages: set[StorageId] | None = None
+) -> Held | None:
+    """Ask for the leftovers of a VMID, and return a hold while they are unknown.
+
+    Disks count on ``storages``, by default on all.
+    """
+    builder.ask(Questions(vmid_uses=True, vmids=frozenset({vmid})))
+    why = "; ".join((builder.source.observed.vmid_uses or NOT_READ).gaps(vmid, storages))
+    if not why:
+        return None
+    builder.vmids.add(vmid)  # The next guest asks for another one.
     return Held(
         reason=Hold.NO_FREE_VMID,
         message=f"qlop can't check which VMIDs are free: {why}. Backups of a deleted guest may be"
@@ -65,9 +81,11 @@ def _declared(builder: PlanBuilder, want: DesiredGuest, vmid: VmId, uses: VmidUs
             message=f"VMID {vmid} is used by {user}.",
             remedy="Choose another vmid in the manifest.",
         )
-    remains = uses.volumes.get(vmid)
-    if remains is None or _belonged_to(builder, want, vmid):
+    if _belonged_to(builder, want, vmid):
         return vmid
+    unread, remains = unread_hold(builder, vmid, _storages(want)), uses.volumes.get(vmid)
+    if remains is None:
+        return unread or vmid
     return Held(
         reason=Hold.NO_FREE_VMID,
         message=f"VMID {vmid} still has {'a backup' if remains.is_backup else 'a disk'} of a"

@@ -18,7 +18,9 @@ from qlop.model.plan.verdict import Held, Hold
 from qlop.model.subject import Subject, SubjectKind
 from qlop.planner.builder.approvals import approval_hold
 from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.drain import targets
 from qlop.planner.drain.move import Move, blocked, is_starting, waiting
+from qlop.planner.facets.power import ha_id
 from qlop.planner.gates import budgets, dependency
 
 TIMEOUT = timedelta(minutes=5)
@@ -33,8 +35,27 @@ def plan_mode(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> He
     held = _plan(builder, node, moves)
     for move in moves:
         if move.held is None:
-            move.held, move.target = held, None
+            refused = _replication_hold(builder, move)
+            move.held, move.target, move.is_refused_again = refused or held, None, bool(refused)
     return held
+
+
+def _replication_hold(builder: PlanBuilder, move: Move) -> Held | None:
+    """Return that PVE HA fails to move a replicated VM. It ignores the jobs when it chooses a node."""
+    guest, observed = move.guest, builder.source.observed
+    if move.target is None or not builder.capacity.node(guest.node).maintenance:
+        return None
+    tasks = (task for task in observed.tasks if (task.vmid, task.verb) == (guest.vmid, "qmigrate"))
+    last = max(tasks, key=lambda task: task.started_at, default=None)
+    others = sorted(observed.nodes.keys() - {guest.node})
+    refused = [node for node in others if targets.job_refusal(builder, move, node)]
+    if last is None or last.exit_status in {"", "OK"} or not refused:
+        return None
+    return blocked(
+        "PVE HA has failed to move the guest. It may have chosen a node that is not a replication"
+        f" target ({', '.join(refused)}).",
+        f"Run on any node: `ha-manager migrate {ha_id(guest)} {move.target}`.",
+    )
 
 
 def _plan(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> Held:
@@ -129,7 +150,8 @@ def _guests_hold(
     node, mode = NodeName(planned.action.about.name), planned.action.options[HA_MODE]
     by_hand = f"Or switch the mode yourself: {command(node, mode)}."
     for move in moves:
-        is_tied = move.check.rule is not None and move.check.rule.nodes <= {move.guest.node}
+        others = builder.source.observed.nodes.keys() - {move.guest.node}
+        is_tied = move.check.rule is not None and not any(map(move.check.rule.allows, others))
         if not move.may_move or (move.held is not None and not is_tied):
             message = f"PVE HA moves all its guests together, and {move.title} may not move now."
             if move.held is not None and move.held.reason is Hold.TASK_RUNNING:

@@ -14,7 +14,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.facets import migration, power
+from qlop.planner.facets import migration, power, replication_targets
 from qlop.planner.ownership import ownership
 from qlop.planner.preconditions.readiness import readiness_of
 
@@ -36,8 +36,12 @@ class Move:
     check: MigrationCheck = field(default_factory=MigrationCheck)
     not_live: str = ""
     """Why a running VM must be shut down before it can move."""
+    is_recovery: bool = False
+    """The node of the guest is assumed to have failed."""
     target: NodeName | None = None
     held: Held | None = None
+    is_refused_again: bool = False
+    """PVE HA keeps trying a migration that fails."""
     is_last: bool = False
     """The guest only waits for all the others."""
     is_planned: bool = False
@@ -66,12 +70,17 @@ class Move:
         """Return what users notice of the move."""
         return MigrationMode.RESTART if self.not_live else migration.mode_of(self.guest)
 
-    def copy_bytes(self, observed: Observed) -> int:
-        """Return the size of the local disks and, for a live migration, of the memory."""
+    def copy_bytes(self, observed: Observed, target: NodeName | None = None) -> int:
+        """Return the size of the disks that a target lacks and, if it moves live, of the memory."""
         guest = self.guest
         if not isinstance(guest.config, Known):
             return 0
-        disks = sum(migration.bytes_copied(guest, guest.config.value, observed).values())
+        likely = (
+            target
+            or self.target
+            or min(replication_targets.nodes_with_copy(guest, observed), default=None)
+        )
+        disks = sum(migration.bytes_copied(guest, guest.config.value, observed, likely).values())
         return disks + (guest.memory_bytes if self.mode is MigrationMode.ONLINE else 0)
 
 

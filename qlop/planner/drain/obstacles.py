@@ -16,7 +16,7 @@ from qlop.model.text import sentence
 from qlop.planner.builder.capacity import storage_on
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.drain.move import Move, blocked, waiting
-from qlop.planner.facets import migration, power
+from qlop.planner.facets import migration, power, replication_targets
 from qlop.planner.ownership import ownership
 from qlop.planner.ownership.marks import config_of
 from qlop.planner.preconditions import availability
@@ -58,6 +58,9 @@ def examine(builder: PlanBuilder, moves: Sequence[Move]) -> None:
             continue
         if isinstance(check, Known):
             move.check = check.value
+        if held := replication_targets.unread_hold(builder, guest):
+            move.held = held
+            continue
         move.not_live = _not_live(builder, move)
         move.held = _hardware_hold(builder, move) or _interruption_hold(move)
     builder.ask(Questions(migrations=frozenset(asked)))
@@ -186,14 +189,23 @@ def _not_live(builder: PlanBuilder, move: Move) -> str:
         return ""
     if move.check.mapped_devices:
         return f"it uses the mapped device {move.check.mapped_devices[0]}"
+    guest, observed = move.guest, builder.source.observed
+    disks = config_of(guest).disks.values()
+    left_out = {disk.volume for disk in disks if disk.properties.get("replicate") == "0"}
     for volume in move.check.in_snapshots:
-        if _plugin(builder, move, volume) != "zfspool" or has_failed(builder, move):
+        if not (
+            replication_targets.jobs_of(guest, observed)
+            and replication_targets.is_replicable(
+                StorageId(volume.partition(":")[0]), guest, observed
+            )
+            and volume not in left_out
+        ):
             return f"its local disk {volume} has snapshots"
     return ""
 
 
 def has_failed(builder: PlanBuilder, move: Move) -> bool:
-    """Return whether the last migration of a guest has failed."""
+    """Return whether a migration of a guest has failed since the last one that succeeded."""
     which = move.name, Verb.MIGRATE.value
     return any(subject_and_verb(action) == which for action in builder.source.history.failures)
 

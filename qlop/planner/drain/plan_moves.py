@@ -1,11 +1,10 @@
 """Plan the migrations of guests that leave a drained node, or return to it."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import timedelta
 
 from qlop.model.action.action import MigrateGuest, MigrationMode, Verb
-from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import PLACEMENT, POWER, ChangeMode
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
@@ -67,7 +66,8 @@ def _choose_targets(builder: PlanBuilder, moves: Sequence[Move]) -> None:
         demand = targets.demand_of(builder, move, nodes)
         ordered = (one.targets.get(move.guest.vmid) for one in builder.orders.drains)
         kept = {node: -1 for node in ordered if node and node in demand.nodes}
-        kept |= {node: -2 for node in demand.nodes if _is_decided(builder, move, node)}
+        kept |= failed_ranks(builder, move, demand.nodes)
+        kept |= {node: -2 for node in demand.nodes if _is_approved(builder, move, node)}
         demands.append(replace(demand, nodes={**demand.nodes, **kept}))
     placed = search.place(demands, room)
     for move in moves:
@@ -80,16 +80,23 @@ def _choose_targets(builder: PlanBuilder, moves: Sequence[Move]) -> None:
             move.held = targets.no_place(builder, move, tried, placed.left)
 
 
-def _is_decided(builder: PlanBuilder, move: Move, node: NodeName) -> bool:
-    """Return whether the move to ``node`` has an approval or a backoff. Both are for one target."""
-    history = builder.source.history
-    if not (builder.orders.approvals or history.failures):
+def failed_ranks(
+    builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]
+) -> dict[NodeName, int]:
+    """Return the ranks of the nodes to which a migration has failed. They come after all others."""
+    if not obstacles.has_failed(builder, move):
+        return {}
+    action = migration_to(builder, move, move.guest.node, "").action
+    failed = migration.failed_targets(builder, action, nodes)
+    return {node: rank for rank, node in enumerate(failed, targets.FAILED)}
+
+
+def _is_approved(builder: PlanBuilder, move: Move, node: NodeName) -> bool:
+    """Return whether the move to ``node`` has an approval. It is for one target."""
+    if not builder.orders.approvals:
         return False
     action = migration_to(builder, move, node, "").action
-    return (
-        action_id(action) in history.failures
-        or approvals.approval_of(builder.orders, history, action) is not None
-    )
+    return approvals.approval_of(builder.orders, builder.source.history, action) is not None
 
 
 def _plan(builder: PlanBuilder, move: Move, target: NodeName) -> None:
@@ -147,7 +154,7 @@ def migration_to(
     return replace(
         step,
         action=replace(step.action, with_conntrack=conntrack),
-        expects={EXPECTS_BYTES: str(move.copy_bytes(observed))},
+        expects={EXPECTS_BYTES: str(move.copy_bytes(observed, target))},
     )
 
 

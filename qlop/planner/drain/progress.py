@@ -127,7 +127,8 @@ def _cause(builder: PlanBuilder, node: NodeName) -> str:
 
 def _guest(builder: PlanBuilder, move: Move) -> GuestMove:
     held, state = move.held, MoveState.BLOCKED
-    if homes.is_migrating(builder, move) and builder.source.observed.is_online(move.guest.node):
+    is_moving = homes.is_migrating(builder, move) and not move.is_refused_again
+    if is_moving and builder.source.observed.is_online(move.guest.node):
         state, held = (
             MoveState.MOVING,
             None if move.in_flight else waiting("PVE is migrating the guest."),

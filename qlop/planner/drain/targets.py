@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from qlop.model.action.action import MigrationMode
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.hotplug import cores_of
 from qlop.model.ids import NodeName, StorageId
@@ -14,10 +15,15 @@ from qlop.planner.builder.capacity import promised_bytes, storage_on
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.config import node_check
 from qlop.planner.drain.move import Move, blocked
-from qlop.planner.facets import migration
+from qlop.planner.facets import migration, replication_targets
 from qlop.planner.ownership.marks import config_of
 from qlop.planner.placement import choose_node
 from qlop.planner.placement.search import Demand, Room
+
+WITHOUT_JOB = 1_000_000
+"""Added to the rank of a node that is not a replication target of a replicated guest."""
+FAILED = 2 * WITHOUT_JOB
+"""The best rank of a node to which the migration has failed."""
 
 
 def room_of(builder: PlanBuilder) -> Room:
@@ -35,17 +41,22 @@ def room_of(builder: PlanBuilder) -> Room:
 def demand_of(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]) -> Demand:
     """Return what a guest needs, and which of ``nodes`` could run it if they had room."""
     guest, service = move.guest, move.want.service if move.want is not None else None
-    needs = needs_of(move.guest)
+    needs, observed = needs_of(guest), builder.source.observed
+    jobs = replication_targets.jobs_of(guest, observed)
     return Demand(
         vmid=guest.vmid,
         memory_bytes=promised_bytes(guest, move.want),
         nodes={
-            node: _rank(builder, move, node)
+            node: _rank(builder, move, node) + (WITHOUT_JOB if jobs and node not in jobs else 0)
             for node in nodes
             if node != guest.node
             and not (_rule_refusal(builder, move, node) or node_refusal(builder, needs, node))
+            and not (jobs and job_refusal(builder, move, node))
         },
-        space=migration.bytes_copied(guest, config_of(guest), builder.source.observed),
+        space=migration.bytes_copied(guest, config_of(guest), observed),
+        space_on={
+            node: migration.bytes_copied(guest, config_of(guest), observed, node) for node in jobs
+        },
         service=service,
         apart_from=builder.capacity.apart_from(service) if service is not None else frozenset(),
     )
@@ -57,7 +68,8 @@ def reserve(builder: PlanBuilder, move: Move, node: NodeName) -> None:
     if move.want is None or move.in_flight is None:  # ``in_flight.hold`` has counted the others.
         builder.capacity.add_guest(node, move.replica[0], promised_bytes(guest, move.want))
     if isinstance(guest.config, Known):
-        for name, size in migration.bytes_copied(guest, guest.config.value, observed).items():
+        copied = migration.bytes_copied(guest, guest.config.value, observed, node)
+        for name, size in copied.items():
             if (storage := storage_on(observed, name, node)) is not None:
                 builder.capacity.reserve_space(storage, size)
 
@@ -72,6 +84,7 @@ def no_place(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName], left: 
             or ("" if node in left.memory else "is not in spec.nodes")
             or _rule_refusal(builder, move, node)
             or node_refusal(builder, needs_of(move.guest), node)
+            or job_refusal(builder, move, node)
         )
         if not why:
             size, what = _lack(builder, move, node, left)
@@ -80,8 +93,12 @@ def no_place(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName], left: 
                 lacking.append((size, node, what))
         refusals[node] = why or "is needed for other guests"
     remedy = "Remove one of these reasons."
-    if move.check.rule is not None:
-        remedy = f"Add a node to the HA rule {move.check.rule.name}, or remove another reason."
+    without_job = [node for node, why in refusals.items() if why == replication_targets.NO_TARGET]
+    if without_job:
+        remedy = replication_targets.remedy(move.guest, observed, without_job[0])
+    elif (rule := move.check.rule) is not None:
+        change = "Remove a node from" if rule.is_negative else "Add a node to"
+        remedy = f"{change} the HA {rule.kind} {rule.name}, or remove another reason."
     elif move.want is not None and move.want.placement.allowed is not None:
         remedy = "Add a node to spec.placement.nodes, or remove another reason."
     if lacking:
@@ -98,7 +115,8 @@ def no_place(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName], left: 
 
 def _lack(builder: PlanBuilder, move: Move, node: NodeName, left: Room) -> tuple[int, str]:
     guest, observed = move.guest, builder.source.observed
-    for name, size in sorted(migration.bytes_copied(guest, config_of(guest), observed).items()):
+    copied = migration.bytes_copied(guest, config_of(guest), observed, node)
+    for name, size in sorted(copied.items()):
         if size > max(0, left.space[name, node]):
             return size - left.space[name, node], f"space in {name}"
     return promised_bytes(guest, move.want) - left.memory[node], "memory"
@@ -107,8 +125,8 @@ def _lack(builder: PlanBuilder, move: Move, node: NodeName, left: Room) -> tuple
 def _rule_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
     """Return which rule of a manifest or of PVE excludes a node, as a text after its name."""
     want, rule = move.want, move.check.rule
-    if rule is not None and node not in rule.nodes:
-        return f"is excluded by the strict HA rule {rule.name}"
+    if rule is not None and not rule.allows(node):
+        return f"is excluded by the {rule.title}"
     if want is not None and not choose_node.is_allowed(want, node):
         return "is excluded by spec.placement"
     if (
@@ -118,6 +136,14 @@ def _rule_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
     ):
         return f"runs {', '.join(clashing)} (apartFrom)"
     return move.check.refused.get(node, "")
+
+
+def job_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
+    """Return why the replication of a guest excludes a node, as a text after its name."""
+    is_bound = move.is_recovery or move.mode is MigrationMode.ONLINE
+    return replication_targets.refusal(
+        move.guest, builder.source.observed, node, is_bound=is_bound
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -110,6 +110,10 @@ def _evidence(builder: PlanBuilder, *, is_needed: bool) -> tuple[str, ...]:
         for guest in deleted_guests.archived(source)
         if guest.replica not in builder.ownership.owned
     ]
+    uses = source.observed.vmid_uses
+    found += [
+        f"storage {name} can't list all its backups" for name in (uses.unlisted if uses else ())
+    ]
     builder.gap = tuple(found)
     return builder.gap
 

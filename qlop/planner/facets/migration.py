@@ -1,10 +1,12 @@
 """Migrate guests away from nodes on which they are not allowed."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from datetime import timedelta
 
-from qlop.model.action.action import MigrateGuest, MigrationMode
+from qlop.model.action.action import Action, MigrateGuest, MigrationMode
+from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import PLACEMENT
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import is_cloud_init_drive, is_local_path
@@ -14,10 +16,12 @@ from qlop.model.ids import GuestName, NodeName, StorageId
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.plan import Precondition, ProposedAction
 from qlop.model.plan.verdict import Held, Hold
+from qlop.planner.builder import backoff
 from qlop.planner.builder.capacity import Capacity, promised_bytes, storage_on
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal
 from qlop.planner.config import allowed_changes, node_check
+from qlop.planner.facets import replication_targets
 from qlop.planner.facets.power import is_ha_managed
 from qlop.planner.ownership import ownership
 from qlop.planner.ownership.marks import config_of
@@ -52,7 +56,7 @@ def plan_migration(
         return proposal
     capacity.move_guest_away(guest.node, want.service)
     capacity.add_guest(target, want.service, promised_bytes(guest, want))
-    for storage, size in bytes_copied(guest, have, observed).items():
+    for storage, size in bytes_copied(guest, have, observed, target).items():
         on_target = storage_on(observed, storage, target)
         if on_target is not None:
             capacity.reserve_space(on_target, size)
@@ -91,46 +95,113 @@ def _hold(
         f"The guest is not moved ({reason}), because these guests may need the"
         " memory of the other nodes.",
     )
-    return unread or local_device_hold(guest, have, builder.source.observed)
+    return (
+        unread
+        or local_device_hold(guest, have, builder.source.observed)
+        or replication_targets.unread_hold(builder, guest)
+    )
 
 
 def _choose(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> NodeName | Held:
-    observed, capacity = builder.source.observed, builder.capacity
+    observed, later = builder.source.observed, _last_resorts(builder, want, guest)
+    without_job: set[NodeName] = set()
 
     def refuses(node: NodeName) -> choose_node.Refusal:
-        if node == guest.node:
-            return Hold.NO_NODE, "is its present node"
-        refusal = node_check.refusal(want, node, capacity)
-        if refusal is not None:
-            return refusal
-        for disk in volumes(have):
-            assert disk.storage is not None
-            if storage_on(observed, disk.storage, node) is None:
-                return Hold.NO_STORAGE, f"has no active storage {disk.storage}"
-        for storage, size in sorted(bytes_copied(guest, have, observed).items()):
-            on_target = storage_on(observed, storage, node)
-            if on_target is not None and size > max(0, capacity.storage_free(on_target)):
-                return Hold.NO_CAPACITY, f"does not have enough space on {storage}"
-        return None
+        refusal = _refusal(builder, want, guest, have, node)
+        if refusal is not None and refusal[1] == replication_targets.NO_TARGET:
+            without_job.add(node)
+        is_later = any(node in nodes for nodes in later)
+        return refusal or ((Hold.NO_NODE, "is tried later") if is_later else None)
 
-    return choose_node.choose(
-        want,
-        builder.source.desired.cluster,
-        observed,
-        capacity,
-        refuses=refuses,
-        memory_bytes=promised_bytes(guest, want),
+    while True:
+        chosen = choose_node.choose(
+            want,
+            builder.source.desired.cluster,
+            observed,
+            builder.capacity,
+            refuses=refuses,
+            memory_bytes=promised_bytes(guest, want),
+        )
+        if not (isinstance(chosen, Held) and later):
+            break
+        del later[0]
+    if isinstance(chosen, Held) and without_job:
+        return replace(
+            chosen, remedy=replication_targets.remedy(guest, observed, min(without_job))
+        )
+    return chosen
+
+
+def _refusal(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    node: NodeName,
+) -> choose_node.Refusal:
+    observed, capacity = builder.source.observed, builder.capacity
+    if node == guest.node:
+        return Hold.NO_NODE, "is its present node"
+    refusal = node_check.refusal(want, node, capacity)
+    if refusal is not None:
+        return refusal
+    for disk in volumes(have):
+        assert disk.storage is not None
+        if storage_on(observed, disk.storage, node) is None:
+            return Hold.NO_STORAGE, f"has no active storage {disk.storage}"
+    is_live = mode_of(guest) is MigrationMode.ONLINE
+    if why := replication_targets.refusal(guest, observed, node, is_bound=is_live):
+        return Hold.NO_NODE, why
+    for storage, size in sorted(bytes_copied(guest, have, observed, node).items()):
+        on_target = storage_on(observed, storage, node)
+        if on_target is not None and size > max(0, capacity.storage_free(on_target)):
+            return Hold.NO_CAPACITY, f"does not have enough space on {storage}"
+    return None
+
+
+def _last_resorts(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> list[set[NodeName]]:
+    """Return the nodes to try only after all others: those without a job, then the failed ones."""
+    observed, nodes = builder.source.observed, builder.source.desired.cluster.nodes
+    step = migration_step(
+        want.name, guest, want.shutdown_timeout, observed=observed, target=guest.node, reason=""
     )
+    jobs = replication_targets.jobs_of(guest, observed)
+    failed = [{node} for node in failed_targets(builder, step.action, nodes)]
+    return [{*nodes} - jobs.keys(), *failed] if jobs else failed
+
+
+def failed_targets(
+    builder: PlanBuilder, action: Action, nodes: Iterable[NodeName]
+) -> list[NodeName]:
+    """Return the nodes to which a migration has failed, by the time of its next attempt."""
+    assert isinstance(action, MigrateGuest)
+    failures, policy = builder.source.history.failures, builder.source.desired.cluster.policy
+    retries = {
+        node: backoff.retry_at(failure, policy)
+        for node in (nodes if failures else ())
+        if (failure := failures.get(action_id(replace(action, target=node))))
+    }
+    return sorted(retries, key=lambda node: (retries[node], node))
 
 
 def bytes_copied(
-    guest: ObservedGuest, have: GuestConfig, observed: Observed
+    guest: ObservedGuest, have: GuestConfig, observed: Observed, target: NodeName | None = None
 ) -> Mapping[StorageId, int]:
-    """Return how many bytes a migration copies to each storage: the sizes of the local disks."""
+    """Return how many bytes a migration copies to each storage: the sizes of the local disks.
+
+    Disks that are replicated to ``target`` do not count. Nor does the tiny cloud-init drive then.
+    """
+    has_copy = target is not None and target in replication_targets.nodes_with_copy(
+        guest, observed
+    )
     sizes: Counter[StorageId] = Counter()
     for disk in volumes(have):
+        if has_copy and (disk.is_cdrom or replication_targets.is_in_jobs(disk, guest, observed)):
+            continue
         if disk.storage is not None and is_local(disk, guest.node, observed):
             sizes[disk.storage] += disk.size_bytes or 0
     return sizes

@@ -21,7 +21,7 @@ from qlop.planner.builder.capacity import promised_bytes
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.drain import runner, targets
 from qlop.planner.drain.move import Move, moves_of
-from qlop.planner.facets import migration
+from qlop.planner.facets import migration, power
 from qlop.planner.ownership.marks import config_of
 from qlop.planner.placement import search
 from qlop.planner.placement.search import Demand, Placed, Room
@@ -52,7 +52,8 @@ def node_failures(source: PlanInput) -> tuple[NodeFailure, ...]:
     running: dict[NodeName, list[Move]] = {name: [] for name in online}
     for move in moves_of(builder, (one for one in guests if not runner.is_runner(builder, one))):
         if promised_bytes(move.guest, move.want) and move.guest.vmid not in copies:
-            if move.guest.ha_state:
+            move.is_recovery = True
+            if power.is_ha_managed(move.guest):
                 move.check = _ha_rules_of(move.guest.vmid, observed)
             running[move.guest.node].append(move)
     room, effort = (
@@ -68,7 +69,8 @@ def after_moves(source: PlanInput, nodes: Mapping[VmId, NodeName]) -> PlanInput:
     for vmid, node in nodes.items():
         guest = guests[vmid]
         guests[vmid] = replace(guest, node=node)
-        for name, size in migration.bytes_copied(guest, config_of(guest), source.observed).items():
+        copied = migration.bytes_copied(guest, config_of(guest), source.observed, node)
+        for name, size in copied.items():
             storage = storages[name, node]
             storages[name, node] = replace(storage, used_bytes=storage.used_bytes + size)
     return replace(source, observed=replace(source.observed, guests=guests, storages=storages))
@@ -108,7 +110,11 @@ def _failure(
     return NodeFailure(
         node=node,
         unplaced=tuple(unplaced),
-        with_local_disks=tuple(move.title for move, demand in demands.items() if demand.space),
+        with_local_disks=tuple(
+            move.title
+            for move, demand in demands.items()
+            if demand.space and all(demand.space_on.values())
+        ),
         is_proven=placed.is_proven,
     )
 
@@ -138,6 +144,10 @@ def _placed(
                 memory_bytes=one.memory_bytes + other.memory_bytes,
                 nodes={node: rank for node, rank in one.nodes.items() if node in other.nodes},
                 space=Counter(one.space) + Counter(other.space),
+                space_on={
+                    node: Counter(one.space_at(node)) + Counter(other.space_at(node))
+                    for node in (*one.space_on, *other.space_on)
+                },
             )
         first_of |= {vmid: firsts[0] for vmid, first in first_of.items() if first in firsts}
     placed = search.place(merged.values(), room, effort=effort)

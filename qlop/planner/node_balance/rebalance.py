@@ -4,7 +4,7 @@ The load of a node is its share of assigned memory, which does not change by its
 lowers the higher load of its two nodes. So the moves end, and no VM goes back and forth.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable
 from dataclasses import replace
 
 from qlop.model.desired.change_policy import PLACEMENT, ChangeMode
@@ -21,9 +21,10 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import Proposal
 from qlop.planner.drain import obstacles, plan_moves, targets
 from qlop.planner.drain.move import Move, moves_of
-from qlop.planner.facets import power
+from qlop.planner.facets import power, replication_targets
 from qlop.planner.node_balance.node_failures import after_moves, unplaced_count
 from qlop.planner.placement import search
+from qlop.planner.placement.search import Room
 from qlop.planner.preconditions.readiness import condition_of
 
 COST_UNIT = 100 * GIB
@@ -42,14 +43,15 @@ def plan_move(builder: PlanBuilder) -> str:
     builder.ask(Questions(balancer=True))
     if why := _reason_to_wait(builder):
         return why
-    candidates = sorted(_candidates(builder), key=lambda one: (-one[0], one[1].name))
-    moves = [move for _, move in candidates[:CANDIDATES_MAX]]
+    moves = _best_first(builder, moves_of(builder, builder.ownership.owned.values()))
+    moves = moves[:CANDIDATES_MAX]
     obstacles.examine(builder, moves)
+    # The answers of PVE may exclude the first target.
+    moves = _best_first(builder, (one for one in moves if not (one.held or one.not_live)))
     before = unplaced_count(source) if moves else 0
     for move in moves:
         node, target = move.guest.node, move.target
-        if target is None or move.held or move.not_live or target in move.check.refused:
-            continue
+        assert target is not None
         if unplaced_count(after_moves(source, {move.guest.vmid: target})) > before:
             continue
         reason = f"{node} has {_load(builder, node):.0%} of its memory assigned, {target} has {_load(builder, target):.0%}"
@@ -83,27 +85,43 @@ def _reason_to_wait(builder: PlanBuilder) -> str:
     return ""
 
 
-def _candidates(builder: PlanBuilder) -> Iterator[tuple[float, Move]]:
-    """Yield each VM whose move gains enough, with its best target and the gain minus the cost."""
-    policy, room = builder.source.desired.cluster.policy.rebalance, targets.room_of(builder)
-    for move in moves_of(builder, builder.ownership.owned.values()):
-        node, size = move.guest.node, promised_bytes(move.guest, move.want)
-        cost = policy.move_cost * move.copy_bytes(builder.source.observed) / COST_UNIT
-        high, rest = _load(builder, node), _load(builder, node, -size)
-        if high - rest - cost < policy.min_gain or not _may_move(builder, move):
-            continue
-        gains = {name: high - max(rest, _load(builder, name, size)) - cost for name in room.memory}
-        enough = [name for name, gain in gains.items() if gain > 0 and gain >= policy.min_gain]
-        demand = targets.demand_of(
-            builder, move, [name for name in enough if _is_as_good(builder, move, name)]
-        )
-        for name in sorted(
-            demand.nodes, key=lambda name: (-gains[name], _load(builder, name), name)
-        ):
-            if search.place([replace(demand, nodes={name: 0})], room).nodes:
-                move.target = name
-                yield gains[name], move
-                break
+def _best_first(builder: PlanBuilder, moves: Iterable[Move]) -> list[Move]:
+    """Return the moves that gain enough, each with its best target. Failed moves come last."""
+    room, found = targets.room_of(builder), []
+    for move in moves:
+        if best := _best_target(builder, move, room):
+            rank, move.target = best
+            found.append((rank, move.name, move))
+    return [move for *_, move in sorted(found, key=lambda one: one[:2])]
+
+
+def _best_target(
+    builder: PlanBuilder, move: Move, room: Room
+) -> tuple[tuple[int, float], NodeName] | None:
+    """Return a rank and the node with the highest gain minus the cost. None if none is enough."""
+    policy, observed = builder.source.desired.cluster.policy.rebalance, builder.source.observed
+    node, size = move.guest.node, promised_bytes(move.guest, move.want)
+    high, rest = _load(builder, node), _load(builder, node, -size)
+    if high - rest < policy.min_gain or not _may_move(builder, move):
+        return None
+    if replication_targets.unread_hold(builder, move.guest):
+        return None
+    gains = {
+        name: high
+        - max(rest, _load(builder, name, size))
+        - policy.move_cost * move.copy_bytes(observed, name) / COST_UNIT
+        for name in room.memory
+    }
+    enough = [name for name, gain in gains.items() if gain > 0 and gain >= policy.min_gain]
+    demand = targets.demand_of(
+        builder, move, [name for name in enough if _is_as_good(builder, move, name)]
+    )
+    failed = plan_moves.failed_ranks(builder, move, demand.nodes)
+    ranks = {name: (failed.get(name, 0), -gains[name]) for name in demand.nodes}
+    for name in sorted(ranks, key=lambda name: (ranks[name], _load(builder, name), name)):
+        if search.place([replace(demand, nodes={name: 0})], room).nodes:
+            return ranks[name], name
+    return None
 
 
 def _may_move(builder: PlanBuilder, move: Move) -> bool:

@@ -29,9 +29,15 @@ class Demand:
     memory_bytes: int
     nodes: Mapping[NodeName, int]
     space: Mapping[StorageId, int] = field(default_factory=dict)
+    space_on: Mapping[NodeName, Mapping[StorageId, int]] = field(default_factory=dict)
+    """The space on the nodes that have some of the disks already."""
     service: ServiceName | None = None
     apart_from: frozenset[ServiceName] = frozenset()
     """Services that must be on other nodes. Their demands must name this service too."""
+
+    def space_at(self, node: NodeName) -> Mapping[StorageId, int]:
+        """Return the space that the guest needs on a node."""
+        return self.space_on.get(node, self.space)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,7 +104,7 @@ class _Packing:
         if guest.apart_from and any(map(self._services[node].get, guest.apart_from)):
             return False
         return not guest.space or all(
-            size <= self._space[name, node] for name, size in guest.space.items()
+            size <= self._space[name, node] for name, size in guest.space_at(node).items()
         )
 
     def ranked(self, guest: Demand) -> list[NodeName]:
@@ -140,7 +146,7 @@ class _Packing:
     def _count(self, guest: Demand, node: NodeName, sign: int) -> None:
         self.memory[node] -= sign * guest.memory_bytes
         self._services[node][guest.service] = self._services[node].get(guest.service, 0) + sign
-        for name, size in guest.space.items():
+        for name, size in guest.space_at(node).items():
             self._space[name, node] -= sign * size
 
 

@@ -53,5 +53,5 @@ def _awaited(builder: PlanBuilder, guest: ObservedGuest, since: datetime) -> str
         f"replication job {job.id} to {job.target} has succeeded again"
         + ("" if job.is_enabled else f" (it is disabled: `pvesr enable {job.id}`)")
         for job in found.value.get(guest.vmid, ())
-        if job.synced_at is None or job.synced_at < since
+        if not job.is_being_removed and (job.synced_at is None or job.synced_at < since)
     )

@@ -180,9 +180,11 @@ def node_certificates(node: NodeName) -> PveCall:
     return _read("/nodes/{node}/certificates/info", {"node": node})
 
 
-def storage_volumes(node: NodeName, storage: StorageId) -> PveCall:
-    """Read all volumes on a storage."""
-    return _read("/nodes/{node}/storage/{storage}/content", {"node": node, "storage": storage})
+def storage_volumes(node: NodeName, storage: StorageId, only: str | VmId = "images") -> PveCall:
+    """Read the volumes of one content type, or of one VMID. A whole list may take minutes."""
+    given: dict[str, Scalar] = {"content" if isinstance(only, str) else "vmid": only}
+    place = {"node": node, "storage": storage}
+    return _read("/nodes/{node}/storage/{storage}/content", place, **given)
 
 
 def backup_jobs() -> PveCall:

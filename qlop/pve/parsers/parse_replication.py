@@ -11,16 +11,17 @@ _SCHEDULE = "*/15"
 
 @reading_of("replication jobs")
 def parse_replication(payload: Json) -> tuple[ReplicationJob, ...]:
-    """Return the jobs in a list, without those that are marked for removal."""
+    """Return the jobs in a list."""
     return tuple(
         ReplicationJob(
             id=name_in(row, "id"),
             vmid=VmId(integer(row, "guest")),
             target=NodeName(name_in(row, "target")),
             schedule=text(row, "schedule", _SCHEDULE),
-            is_enabled=not flag(row, "disable"),
+            is_enabled=not (flag(row, "disable") or row.get("remove_job")),
             synced_at=instant(row, "last_sync") if integer(row, "last_sync") else None,
+            source=NodeName(text(row, "source")) or None,
+            is_being_removed=bool(row.get("remove_job")),
         )
         for row in rows_of(payload)
-        if not row.get("remove_job")
     )

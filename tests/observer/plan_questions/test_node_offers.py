@@ -3,6 +3,8 @@
 from dataclasses import dataclass, field
 from datetime import timedelta
 
+import pytest
+
 from qlop.model.observed.node_offers import Bridge, Site
 from qlop.observer.plan_questions.node_offers import PERIOD, SiteReader
 from qlop.ports import ErrorKind, Json, PortError, PveCall
@@ -28,9 +30,12 @@ class Cluster:
     given: Json = field(default_factory=lambda: ALL)
     silent: str = ""
     asked: list[str] = field(default_factory=list)
+    lists: list[tuple[object, ...]] = field(default_factory=list)
 
     async def call(self, call: PveCall) -> Json:
         self.asked.append(call.path)
+        if call.path.endswith("/content"):
+            self.lists.append((call.at["node"], *call.params.items()))
         if self.silent and self.silent in call.path:
             raise PortError(ErrorKind.TRANSIENT, "no answer")
         if call.path == "/access/permissions":
@@ -68,6 +73,28 @@ async def test_files_are_read_only_from_storages_of_needed_files() -> None:
 
     assert set(site.files.values()) == {frozenset({"nas:iso/x.iso"})}
     assert len(site.files) == 2
+
+
+@pytest.mark.parametrize(
+    ("name", "only"),
+    [
+        ("iso/x.iso", ("content", "iso")),
+        ("vztmpl/vm-100-x.tar.zst", ("content", "vztmpl")),
+        ("import/x.ova/disk.vmdk", ("content", "import")),
+        ("900/debian.qcow2", ("vmid", 900)),
+        ("base-900-disk-0/vm-901-disk-0", ("vmid", 901)),
+        ("900/base-900-disk-0.qcow2/901/vm-901-disk-0.qcow2", ("vmid", 901)),
+        ("0.0.1.scsi-36001", ("content", "images")),
+    ],
+)
+async def test_shared_storage_is_asked_once_for_the_shortest_list(
+    name: str, only: tuple[str, object]
+) -> None:
+    cluster = Cluster()
+
+    await read(cluster, f"nas:{name}")
+
+    assert cluster.lists == [("pve1", only)]
 
 
 async def test_bridges_are_known_if_another_node_does_not_answer() -> None:

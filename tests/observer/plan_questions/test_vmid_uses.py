@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from datetime import timedelta
 
-from qlop.model.ids import VmId
+from qlop.model.ids import StorageId, VmId
 from qlop.observer.plan_questions.vmid_uses import PERIOD, RETRY, VmidUseReader
 from qlop.ports import ErrorKind, Json, PortError, PveCall
 from tests.observer.plan_questions.test_backups import NOW, overview, store
@@ -11,7 +11,7 @@ from tests.observer.plan_questions.test_backups import NOW, overview, store
 BOTH = overview(
     store("nas", "pve1"),
     store("nas", "pve2"),
-    store("local", "pve1", shared=False, content=frozenset({"images"})),
+    store("local", "pve1", shared=False, content=frozenset({"images"}), plugin="lvmthin"),
     store("local", "pve2", shared=False, content=frozenset({"images"}), active=False),
     store("isos", "pve1", content=frozenset({"iso"})),
 )
@@ -35,12 +35,19 @@ class Cluster:
     silent: str = ""
 
     async def call(self, call: PveCall) -> Json:
-        self.asked.append(call.path)
+        self.asked.append(" ".join(map(str, (call.path, *call.params.values()))))
         if call.path == "/cluster/backup":
             return [{"id": "nightly", "vmid": "112,113"}, {"id": "all", "all": 1}]
         if call.at["storage"] == self.silent:
             raise PortError(ErrorKind.TRANSIENT, "no answer")
-        return VOLUMES[str(call.at["storage"])]
+        if call.at["storage"] != "pbs":
+            return VOLUMES[str(call.at["storage"])]
+        if "vmid" not in call.params:
+            raise PortError(ErrorKind.TRANSIENT, "too slow")
+        vmid = call.params["vmid"]
+        return (
+            [{"volid": "pbs:b", "content": "backup", "vmid": vmid}] if vmid in {114, 116} else []
+        )
 
 
 async def test_each_storage_is_read_once() -> None:
@@ -52,8 +59,8 @@ async def test_each_storage_is_read_once() -> None:
 
     assert sorted(cluster.asked) == [
         "/cluster/backup",
-        "/nodes/pve1/storage/local/content",
-        "/nodes/pve1/storage/nas/content",
+        "/nodes/pve1/storage/local/content images",
+        "/nodes/pve1/storage/nas/content backup",
     ]
     assert reader.found is not None
     assert not [*reader.found.unread]
@@ -109,3 +116,49 @@ async def test_unavailable_shared_storage_is_reported() -> None:
 
     assert reader.found is not None
     assert reader.found.unread == ("storage nas is not available on any node",)
+
+
+SLOW = overview(
+    store("pbs", "pve1", plugin="pbs"),
+    store("pbs", "pve2", plugin="pbs"),
+    store("local", "pve1", shared=False, content=frozenset({"images"}), plugin="dir"),
+)
+
+
+async def test_slow_storages_are_asked_for_single_vmids_until_one_is_free() -> None:
+    cluster = Cluster()
+    reader = VmidUseReader(cluster)
+
+    for vmid in (114, 117):
+        asked = frozenset({VmId(vmid)})
+        await reader.read_due(NOW, wanted=True, guests=[VmId(115)], overview=SLOW, vmids=asked)
+
+    assert [path.rpartition("storage/")[2] for path in cluster.asked[1:]] == [
+        f"{name}/content {vmid}" for vmid in (114, 116, 117) for name in ("local", "pbs")
+    ]
+    assert reader.found is not None
+    assert {114, 116} <= reader.found.volumes.keys()
+    assert [bool(reader.found.gaps(VmId(vmid))) for vmid in (117, 118)] == [False, True]
+
+
+async def test_silent_storage_without_backups_concerns_only_its_own_disks() -> None:
+    cluster = Cluster(silent="local")
+    reader, vmids = VmidUseReader(cluster), frozenset({VmId(120), VmId(121)})
+
+    await reader.read_due(NOW, wanted=True, guests=[], overview=SLOW, vmids=vmids)
+
+    assert sum("/local/" in path for path in cluster.asked) == 1
+    assert reader.found is not None
+    assert reader.found.gaps(VmId(121), {StorageId("nas")}) == ()
+    assert reader.found.gaps(VmId(121)) == ("storage local on pve1 does not answer",)
+
+
+async def test_storage_that_cannot_list_all_backups_is_named() -> None:
+    reader, vmids = VmidUseReader(Cluster()), frozenset({VmId(120)})
+
+    await reader.read_due(
+        NOW, wanted=True, guests=[], overview=SLOW, vmids=vmids, all_backups=True
+    )
+
+    assert reader.found is not None
+    assert (reader.found.unlisted, reader.found.gaps(VmId(120))) == (("pbs",), ())

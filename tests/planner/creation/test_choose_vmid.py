@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.desired.state import DesiredGuest
+from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.ids import VmId
 from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.model.plan.plan import Plan
@@ -74,3 +74,24 @@ def test_storages_are_not_listed_without_a_creation() -> None:
     plan = planning.plan_of(b.desired(WEB), b.observed(b.guest(config=b.config(b.mark()))))
 
     assert not plan.questions.vmid_uses
+
+
+def test_each_new_guest_asks_for_its_own_vmid_and_waits_only_for_that() -> None:
+    wants = b.desired(WEB, b.desired_guest("db"))
+    uses = VmidUses(checked=frozenset({VmId(10000)}))
+
+    plan = planning.plan_of(wants, b.observed(vmid_uses=uses))
+
+    assert plan.questions.vmids == {10000, 10001}
+    assert {one.action.vmid for one in plan.on_guests} == {10000}
+
+
+def test_silent_storage_without_backups_holds_only_guests_with_a_disk_there() -> None:
+    assert isinstance(WEB.source, CloneSource)
+    want = replace(WEB, source=replace(WEB.source, storage=b.LOCAL))
+
+    assert planned(want, VmidUses(unread_disks={b.NAS: "no answer"})).actions
+    assert (
+        "no answer"
+        in planning.held(planned(want, VmidUses(unread_disks={b.LOCAL: "no answer"}))).message
+    )

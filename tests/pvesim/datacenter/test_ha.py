@@ -1,7 +1,11 @@
 """The HA manager starts, stops, migrates and recovers guests as PVE's manager does."""
 
+from dataclasses import replace
+from typing import Any
+
 import pytest
 
+from pvesim import cluster_spec
 from pvesim.ha.lrm import WATCHDOG_S
 from pvesim.lab import Lab
 
@@ -212,3 +216,39 @@ def test_manager_shows_old_timestamp_of_offline_node(lab: Lab) -> None:
     assert rows["lrm:pve3"].startswith("pve3 (old timestamp - dead?, ")
     assert rows["lrm:pve1"].startswith("pve1 (active, ")
     assert rows["lrm:pve2"].startswith("pve2 (idle, ")
+
+
+def of_version(version: str) -> Lab:
+    """Return a cluster with guest 101 on pve1, not under HA yet."""
+    spec = cluster_spec.hospital()
+    lab = Lab(replace(spec, nodes=[replace(node, version=version) for node in spec.nodes]))
+    assert lab.do("POST", "/nodes/pve1/qemu/9000/clone", newid=101, full=1, storage="nas") == "OK"
+    return lab
+
+
+@pytest.mark.parametrize(("version", "node"), [("9.2.5", "pve1"), ("9.2.6", "pve3")])
+def test_negative_node_rule_keeps_a_guest_away_from_its_nodes(version: str, node: str) -> None:
+    lab = of_version(version)
+    lab.must("POST", "/cluster/ha/resources", sid="vm:101")
+    rule: dict[str, Any] = {
+        "type": "node-affinity",
+        "affinity": "negative",
+        "nodes": "pve1,pve2",
+        "strict": "1",
+    }
+
+    lab.call("POST", "/cluster/ha/rules", rule="away", resources="vm:101", **rule)
+    lab.later(2 * ROUNDS_S)
+
+    assert where(lab)[0] == node
+
+
+def test_pve_8_has_groups_instead_of_rules() -> None:
+    lab = of_version("8.4.5")
+
+    lab.must("POST", "/cluster/ha/groups", group="third", nodes="pve3", restricted=1)
+    lab.must("POST", "/cluster/ha/resources", sid="vm:101", group="third")
+    lab.later(2 * ROUNDS_S)
+
+    assert where(lab)[0] == "pve3"
+    assert lab.call("GET", "/cluster/ha/rules").status == 501

@@ -35,6 +35,7 @@ node NODE proxy down | up                        stop or start the node's pvepro
 node NODE maintenance on | off                   HA maintenance: its guests migrate, or come back
 quorum lose | force | restore                    set the quorum, or count the votes again
 storage NAME[@NODE] fill PERCENT                 fill a storage with other data
+storage NAME list SECONDS                        its time for each disk image in a list
 storage NAME growth PERCENT                      its history shows this growth each day
 lock VMID NAME | unlock VMID                     add the lock mark of a failed task, or remove it
 token USER!ID revoke                             delete an API token
@@ -130,6 +131,9 @@ def _storage(cluster: Cluster, words: list[str]) -> str:
     name, _, node = words[0].partition("@")
     if name not in world.storages:
         raise ScriptError(f"unknown storage '{name}'. Storages: {', '.join(world.storages)}")
+    if words[1] == "list":
+        world.storages[name].list_s_per_image = float(words[2])
+        return f"storage {name} needs {words[2]} s for each disk image in a list"
     if words[1] == "growth":
         storage, percent = world.storages[name], float(words[2].rstrip("%"))
         storage.daily_growth_bytes = int(storage.total_bytes * percent / 100)

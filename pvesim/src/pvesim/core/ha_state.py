@@ -61,6 +61,8 @@ class HaState:
     leaving: dict[str, Service] = field(default_factory=dict)
     """Services that were removed from the configuration, until the manager has noticed."""
     rules: dict[str, dict[str, str]] = field(default_factory=dict)
+    groups: dict[str, dict[str, str]] = field(default_factory=dict)
+    """``groups.cfg`` of PVE 8."""
     master: str = ""
     active_nodes: set[str] = field(default_factory=set)
     maintenance: set[str] = field(default_factory=set)

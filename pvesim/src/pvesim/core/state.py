@@ -283,6 +283,8 @@ class Storage:
     may_prune: bool = True
     verifies_new: bool = False
     list_s_per_backup: float = 0.0
+    list_s_per_image: float = 0.0
+    """PVE runs ``qemu-img info`` for each disk image in the list of a file storage."""
 
     @property
     def is_pbs(self) -> bool:

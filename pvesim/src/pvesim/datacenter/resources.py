@@ -126,7 +126,7 @@ def node_rows(call: Call) -> Iterator[Row]:
     for name in sorted(world.nodes):
         row = node_row(world, name, full=call.may(f"/nodes/{name}", "Sys.Audit"))
         row["cgroup-mode"] = 2
-        if world.ha.services:
+        if requests.lists_nodes(world):
             row["hastate"] = requests.node_state(world, name)
         row.pop("ssl_fingerprint", None)
         yield row

@@ -11,6 +11,7 @@ from pvesim.core.ha_state import Service
 from pvesim.core.state import Guest, Kind
 from pvesim.ha import lrm as ha_lrm
 from pvesim.ha import rules as ha_rules
+from pvesim.replication import copies
 
 TICK_S = 10.0
 
@@ -203,6 +204,7 @@ def _recover(world: World, service: Service, guest: Guest) -> None:
         return
     guest.node = service.node = node
     guest.config.pop("lock", None)
+    copies.follow_guest(world, guest)
     world.wrote(guest)
     service.enter("started" if service.request == "started" else "request_stop")
 

@@ -125,6 +125,11 @@ def node_state(world: World, name: str) -> str:
     return "unknown" if name in world.ha.offline_since else "online"
 
 
+def lists_nodes(world: World) -> bool:
+    """Return whether the resource list has the HA state of nodes (``PVE/API2/Cluster.pm``)."""
+    return bool(world.ha.services) and not ha_rules.is_older(world, 8, 2, 9)
+
+
 def listed_state(world: World, vmid: int) -> str | None:
     """Return a guest's HA state in the resource list, if it has one."""
     ha = world.ha

@@ -7,6 +7,7 @@ from pvesim.core.call import Call, Handlers, constant
 from pvesim.core.engine import World
 from pvesim.core.ha_state import Service
 from pvesim.core.state import Kind
+from pvesim.ha import groups as ha_groups
 from pvesim.ha import requests
 from pvesim.ha import rules as ha_rules
 from pvesim.messages import ApiError, Row
@@ -53,9 +54,11 @@ def _row(call: Call, service: Service) -> Row:
 
 
 def groups(call: Call) -> Json:
-    """Answer ``/cluster/ha/groups`` with an error: PVE 9 has replaced groups by rules."""
-    action = "index groups" if call.route.method == "GET" else "create group"
-    raise ApiError(f"cannot {action}: ha groups have been migrated to rules")
+    """Answer ``GET`` and ``POST /cluster/ha/groups``."""
+    if call.route.method == "GET":
+        return ha_groups.listing(call)
+    ha_groups.add(call)
+    return None
 
 
 def resources(call: Call) -> Json:
@@ -91,7 +94,7 @@ def add(call: Call) -> None:
         raise ApiError(f"resource '{sid}' - guest with ID {vmid} is not {name}")
     if guest.is_template:
         raise ApiError(f"unable to add template '{sid}' to HA")
-    if "group" in call.params:
+    if "group" in call.params and not ha_rules.has_groups(world):
         raise ApiError("cannot create ha resource: ha groups have been migrated to rules")
     if sid in world.ha.services:
         raise ApiError(f"create resource failed: resource ID '{sid}' already defined")
@@ -189,6 +192,7 @@ HANDLERS: Handlers = {
     "GET /cluster/ha": constant([{"id": name} for name in _INDEX]),
     "GET /cluster/ha/groups": groups,
     "POST /cluster/ha/groups": groups,
+    "PUT /cluster/ha/groups/{group}": ha_groups.update,
     "GET /cluster/ha/status": constant([{"name": "current"}, {"name": "manager_status"}]),
     "POST /cluster/ha/status/disarm-ha": disarm,
     "POST /cluster/ha/status/arm-ha": disarm,

@@ -2,20 +2,34 @@
 
 import hashlib
 
-from pvesim.core.call import Call, Handlers
+from pvesim.core.call import Call, Handler, Handlers
 from pvesim.core.engine import World
 from pvesim.ha import rules as ha_rules
-from pvesim.messages import ApiError, Row
+from pvesim.messages import ApiError, Row, SimResponse
 from pvesim.outside import Json
 from pvesim.qemu.config import split_list
 
 _INTEGERS = {"strict", "disable"}
 
-_FOREIGN = {
-    "node-affinity": ("affinity",),
-    "resource-affinity": ("nodes", "strict"),
-}
-"""Options that only the other type of rule has."""
+
+def _foreign(world: World, kind: str) -> tuple[str, ...]:
+    """Return the options that only the other type of rule has."""
+    if kind == "resource-affinity":
+        return "nodes", "strict"
+    return ("affinity",) if ha_rules.is_older(world, 9, 2, 6) else ()
+
+
+def _since_9(handler: Handler) -> Handler:
+    """Return a handler that does not exist in PVE 8."""
+
+    def answer(call: Call) -> Json | SimResponse:
+        if ha_rules.has_groups(call.world):
+            path = call.route.template.format_map(call.params)
+            text = f"Method '{call.route.method} {path}' not implemented"
+            raise ApiError(text, status=501, bare=True)
+        return handler(call)
+
+    return answer
 
 
 def _digest(world: World) -> str:
@@ -65,7 +79,7 @@ def add_rule(call: Call) -> None:
     world = call.world
     name = call.params["rule"]
     given = {key: value for key, value in call.params.items() if key != "rule"}
-    for option in _FOREIGN[given["type"]]:
+    for option in _foreign(world, given["type"]):
         if option in given:
             raise ApiError(f"unexpected property '{option}'")
     for option in ("nodes",) if given["type"] == "node-affinity" else ("affinity",):
@@ -106,7 +120,7 @@ def update_rule(call: Call) -> None:
         raise ApiError("update HA rules failed: unexpected property 'type'")
     handled = {"rule", "delete", "digest"}
     given = {key: value for key, value in call.params.items() if key not in handled}
-    for option in _FOREIGN[stored["type"]]:
+    for option in _foreign(world, stored["type"]):
         if option in given:
             raise ApiError(f"update HA rules failed: unexpected property '{option}'")
     _check_names(world, given, "update HA rules failed: ")
@@ -124,9 +138,9 @@ def remove_rule(call: Call) -> None:
 
 
 HANDLERS: Handlers = {
-    "GET /cluster/ha/rules": rules,
-    "POST /cluster/ha/rules": add_rule,
-    "GET /cluster/ha/rules/{rule}": rule,
-    "PUT /cluster/ha/rules/{rule}": update_rule,
-    "DELETE /cluster/ha/rules/{rule}": remove_rule,
+    "GET /cluster/ha/rules": _since_9(rules),
+    "POST /cluster/ha/rules": _since_9(add_rule),
+    "GET /cluster/ha/rules/{rule}": _since_9(rule),
+    "PUT /cluster/ha/rules/{rule}": _since_9(update_rule),
+    "DELETE /cluster/ha/rules/{rule}": _since_9(remove_rule),
 }

@@ -13,8 +13,22 @@ def online(world: World) -> set[str]:
     return {name for name in world.nodes if world.is_online(name)}
 
 
+def is_older(world: World, *version: int) -> bool:
+    """Return whether pve-manager on the first node is older than a version."""
+    return tuple(map(int, world.spec.nodes[0].version.split("."))) < version
+
+
+def has_groups(world: World) -> bool:
+    """Return whether HA has the groups of PVE 8, and no rules."""
+    return is_older(world, 9)
+
+
 def rules_for(world: World, sid: str, kind: str) -> list[dict[str, str]]:
-    """Return the enabled rules of a type that include a service."""
+    """Return the enabled rules of a type that include a service. A group counts as a node rule."""
+    service = world.ha.services.get(sid)
+    group = world.ha.groups.get(service.options.get("group", "")) if service else None
+    if group is not None and kind == "node-affinity":
+        return [{"nodes": group["nodes"], "strict": group.get("restricted", "0")}]
     return [
         rule
         for rule in world.ha.rules.values()
@@ -76,6 +90,8 @@ def choose(world: World, service: Service, *, elsewhere: bool = False) -> str:
         allowed.discard(service.node)
     for rule in rules_for(world, service.sid, "node-affinity"):
         named = {name: value for name, value in priorities(rule).items() if name in allowed}
+        if rule.get("affinity") == "negative":
+            named = dict.fromkeys(allowed - named.keys(), 0)
         if named:
             best = max(named.values())
             stays = service.node in named and service.options.get("failback", "1") == "0"
@@ -139,7 +155,9 @@ def _resource_complaint(world: World, rule: dict[str, str], others: list[dict[st
         "rule defines more resources than available nodes": is_negative
         and len(sids) > len(world.nodes),
         f"rule shares two or more resources with a {opposite} resource affinity rule": any(
-            other.get("affinity") == opposite and other.get("disable") != "1" and len(both) > 1
+            (other.get("type"), other.get("affinity")) == ("resource-affinity", opposite)
+            and other.get("disable") != "1"
+            and len(both) > 1
             for other, both in shared
         ),
         "resources are in node affinity rules with multiple priorities": any(

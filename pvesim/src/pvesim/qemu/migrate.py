@@ -66,8 +66,8 @@ def _snapshots_with(guest: Guest, key: str, volume: Volume) -> list[str]:
     ]
 
 
-def _snapshot_problem(world: World, guest: Guest, volume: Volume, target: str) -> str:
-    if guest.is_running and not copies.has_copy(world, volume, target):
+def _snapshot_problem(world: World, guest: Guest, key: str, volume: Volume, target: str) -> str:
+    if guest.is_running and not copies.is_replicated(world, guest, key, volume, target):
         return "online storage migration not possible if non-replicated snapshot exists"
     can_copy = (
         world.storages[volume.storage].type in {"zfspool", "btrfs"} or volume.format == "qcow2"
@@ -178,6 +178,7 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
     if guest is None or guest.node != source:
         raise TaskError(f"unable to find configuration file for VM {vmid} on node '{source}'")
     check_lock(guest)
+    copies.check_migration(world, guest, target, force=call.flag("force"))
     log = Log(world, task)
     run = guest.run
     if run is not None and not call.flag("with-conntrack-state"):
@@ -255,7 +256,7 @@ def _scan(world: World, guest: Guest, call: Call, log: Log) -> Worker:
         if (
             is_image
             and _snapshots_with(guest, key, volume)
-            and (why := _snapshot_problem(world, guest, volume, target))
+            and (why := _snapshot_problem(world, guest, key, volume, target))
         ):
             log.say(f"can't migrate local disk '{volume.volid}': {why}")
             problems = True

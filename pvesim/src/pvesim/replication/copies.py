@@ -106,6 +106,22 @@ def copies(world: World, job: Replication) -> Iterator[Volume]:
             yield volume
 
 
+def is_replicated(world: World, guest: Guest, key: str, volume: Volume, target: str) -> bool:
+    """Return whether a migration to ``target`` sends a volume by a job, with or without a copy."""
+    return (
+        any(job.target == target for job in of_guest(world, guest.vmid))
+        and world.storages[volume.storage].type == "zfspool"
+        and drives.parse(guest.config[key]).get("replicate") != "0"
+    )
+
+
+def follow_guest(world: World, guest: Guest) -> None:
+    """Reverse the jobs of a guest that HA has recovered (``job_status`` in ReplicationState.pm)."""
+    for job in of_guest(world, guest.vmid)[:1]:
+        if job.options["source"] != guest.node:
+            moved(world, guest.vmid, job.options["source"], guest.node)
+
+
 def has_copy(world: World, volume: Volume, target: str) -> bool:
     """Return whether a job keeps a copy of a volume on ``target``."""
     jobs = of_guest(world, volume.vmid or 0)

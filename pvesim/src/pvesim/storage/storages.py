@@ -205,6 +205,8 @@ def content(call: Call) -> Json:
         listed.append(volume)
     if storage.is_pbs:
         pbs.wait_for_list(call, storage, listed)
+    elif images := sum(volume.content in {"images", "rootdir"} for volume in listed):
+        call.delay_s = storage.list_s_per_image * images
     rows = [_content_row(storage, volume) for volume in listed if _may_use(call, volume.volid)]
     rows.sort(key=lambda row: str(row["volid"]))
     return list[Json](rows)

@@ -142,7 +142,7 @@ async def _carry_out(
 ) -> list[str]:
     work = [one for one in run.records.values() if chosen.undo or one.step is not VmStep.DONE]
     if request.vmids:
-        needed = Questions(site=True, vmid_uses=True)
+        needed = Questions(site=True, vmid_uses=True, vmids=frozenset(request.vmids.values()))
         seen = await asyncio.to_thread(
             read_cluster.read_more, settings, _check_complete, lambda _: needed
         )

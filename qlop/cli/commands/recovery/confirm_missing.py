@@ -79,6 +79,11 @@ def list_lines(result: CycleResult, created: list[DesiredGuest]) -> list[Line]:
     assert result.source is not None, "callers have checked that the cluster was read"
     archived = {guest.replica: guest for guest in deleted_guests.archived(result.source)}
     unnamed = deleted_guests.unnamed(result.source)
+    uses = result.source.observed.vmid_uses
+    unlisted = [
+        line(Span(f"Storage {name} can't list all its backups. Look there yourself.", Tone.WARN))
+        for name in (uses.unlisted if uses is not None else ())
+    ]
     trace = "no backup under this name" if unnamed else "no trace of an earlier guest"
     rows = [
         (Span(name, Tone.STRONG), Span(held.message))
@@ -99,6 +104,7 @@ def list_lines(result: CycleResult, created: list[DesiredGuest]) -> list[Line]:
         line("These guests are in the manifests, but do not exist:"),
         *(table(rows, indent="  ") or [line("  none")]),
         *_unnamed_lines(unnamed),
+        *unlisted,
         line(Span("If one of them ran before, restore it first.", Tone.WARN)),
     ]
 

@@ -14,6 +14,9 @@ from qlop.model.history.records import (
 )
 from qlop.model.ids import ActionId, SubjectId
 
+FAILS_BY_TARGET = frozenset({Verb.MIGRATE})
+"""Verbs whose failure stays in the history while the action fails with other targets too."""
+
 
 class Outcomes:
     """The failures and repetitions of ``History``, updated with each new record."""
@@ -23,7 +26,7 @@ class Outcomes:
         self.unsent: dict[SubjectId, tuple[ActionId, Failure]] = {}
         self.repetitions: dict[ActionId, Repetition] = {}
         self.tried: dict[ActionId, datetime] = {}
-        self._failing: dict[tuple[SubjectId, Verb], ActionId] = {}
+        self._failing: dict[tuple[SubjectId, Verb], set[ActionId]] = {}
 
     def end(self, intended: AnyIntended, record: Finished, written_at: datetime) -> None:
         """Count the result of an action. ``written_at`` is its time by the clock of orders."""
@@ -33,14 +36,14 @@ class Outcomes:
         self.tried[record.action] = written_at
         if isinstance(intended, Intended) and intended.approval:
             self.tried[intended.approval] = written_at
-        which = (intended.subject, intended.verb)
-        last_failed = self._failing.pop(which, None)
-        before = self.failures.pop(last_failed, None) if last_failed is not None else None
-        if record.outcome is Outcome.FAILED:
-            self._failing[which] = record.action
-            self.failures[record.action] = _failure(
-                record, before if last_failed == record.action else None
-            )
+        which, before = (intended.subject, intended.verb), self.failures.get(record.action)
+        is_failure = record.outcome is Outcome.FAILED
+        if not (is_failure and intended.verb in FAILS_BY_TARGET):
+            for action in self._failing.pop(which, ()):
+                self.failures.pop(action, None)
+        if is_failure:
+            self._failing.setdefault(which, set()).add(record.action)
+            self.failures[record.action] = _failure(record, before)
         if record.outcome is Outcome.SUCCEEDED:
             last = self.repetitions.get(record.action)
             is_repeated = last is not None and record.at - last.at <= REPETITION_GAP_MAX

@@ -1,0 +1,52 @@
+"""Configure the HA groups of PVE 8 (``PVE/API2/HA/Groups.pm``). PVE 9 has rules instead."""
+
+from pvesim.core.call import Call
+from pvesim.ha import rules as ha_rules
+from pvesim.messages import ApiError, Row
+from pvesim.outside import Json
+from pvesim.qemu.config import split_list
+
+_INTEGERS = {"restricted", "nofailback"}
+
+
+def _groups(call: Call, action: str) -> dict[str, dict[str, str]]:
+    if not ha_rules.has_groups(call.world):
+        raise ApiError(f"cannot {action}: ha groups have been migrated to rules")
+    return call.world.ha.groups
+
+
+def _row(name: str, group: dict[str, str]) -> Row:
+    row: Row = {key: int(value) if key in _INTEGERS else value for key, value in group.items()}
+    return {**row, "group": name, "type": "group"}
+
+
+def _options(call: Call) -> dict[str, str]:
+    handled = {"group", "type", "delete", "digest"}
+    return {key: value for key, value in call.params.items() if key not in handled}
+
+
+def listing(call: Call) -> Json:
+    """Answer ``GET /cluster/ha/groups``."""
+    return [_row(*group) for group in _groups(call, "index groups").items()]
+
+
+def add(call: Call) -> None:
+    """Answer ``POST /cluster/ha/groups``."""
+    groups, name = _groups(call, "create group"), call.params["group"]
+    call.world.need_quorum("domain-ha")
+    if name in groups:
+        raise ApiError(f"create group failed: ha group ID '{name}' already defined")
+    groups[name] = _options(call)
+    call.world.wrote_file("ha/groups.cfg")
+
+
+def update(call: Call) -> None:
+    """Answer ``PUT /cluster/ha/groups/{group}``."""
+    groups, name = _groups(call, "update group"), call.params["group"]
+    call.world.need_quorum("domain-ha")
+    if name not in groups:
+        raise ApiError(f"update group failed: no such ha group '{name}'")
+    for key in split_list(call.text("delete")):
+        groups[name].pop(key, None)
+    groups[name].update(_options(call))
+    call.world.wrote_file("ha/groups.cfg")

@@ -1,0 +1,11 @@
+apiVersion: qlop/v1
+kind: Service
+metadata: {name: db}
+spec:
+  type: vm
+  source: {image: "local:import/debian-12-genericcloud-amd64.qcow2"}
+  memory: 2GiB
+  disks:
+    - {slot: scsi0, storage: tank, size: 8GiB}
+  placement: {nodes: [pve1, pve2], preferred: [pve1]}
+  vmid: 502

@@ -1,0 +1,3 @@
+base: hospital
+more_storages:
+  - {name: pbs, type: pbs, content: [backup], total_gib: 4000, shared: true, options: {server: 192.0.2.8, datastore: main}}
