@@ -20,7 +20,7 @@ from qlop.planner.facets.power import ha_id
 def hold_unprotected(builder: PlanBuilder) -> None:
     """Hold these guests. This comes after all other rules, so it stops no change."""
     if any(guest.ha_state for guest in builder.ownership.owned.values()):
-        builder.ask(Questions(replication=True))  # The journal remembers the jobs.
+        builder.ask(Questions(node_limits=True))  # The journal remembers rules and jobs.
     for replica in sorted({*builder.ownership.predecessors, *builder.orders.restores}):
         want, guest = builder.wanted.get(replica), builder.ownership.owned.get(replica)
         if want is None or guest is None:
@@ -117,7 +117,7 @@ def _replication(
     ]
     ids = (f"{guest.vmid}-{number}" for number in range(1000))
     free = (one for one in ids if all(job.id != one for job in own))
-    covered = {guest.node, *(job.target for job in own)}
+    covered = {guest.node, *(job.target for job in own if not job.is_being_removed)}
     for target, schedule, message, rest in wanted:
         if target not in covered:
             covered.add(target)

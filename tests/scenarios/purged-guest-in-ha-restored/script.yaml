@@ -8,5 +8,6 @@ script:
   - {at: 1060, hand: DELETE /nodes/pve1/qemu/10000 purge=1}
   - {at: 1120, order: restore web 1h}
   - {at: 1300, as_root: web}
+  - {at: 1400, hand: "POST /cluster/ha/rules rule=near type=node-affinity resources=vm:10000 nodes=pve1,pve2"}
 until: 1700
 expect: {ready: 1}

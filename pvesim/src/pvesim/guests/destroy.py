@@ -12,6 +12,7 @@ from pvesim.core.call import Call, write
 from pvesim.core.engine import World
 from pvesim.core.state import Guest, Kind, Task, Volume, Worker
 from pvesim.guests import drives, firewall_file
+from pvesim.ha import rules as ha_rules
 from pvesim.messages import ApiError, TaskError
 from pvesim.replication import copies
 from pvesim.storage import volumes
@@ -99,6 +100,7 @@ def _purge(world: World, task: Task, guest: Guest) -> None:
     service = world.ha.of(guest.vmid)
     if service is not None:
         world.ha.remove(service.sid)
+        ha_rules.purge(world, service.sid)
         task.say(f"NOTE: removed {name} {guest.vmid} from HA resource configuration.")
 
 

@@ -144,20 +144,11 @@ def remove(call: Call) -> None:
     world.ha.remove(sid)
     world.wrote_file("ha/resources.cfg")
     if call.text("purge", "1") == "1":
-        _purge_rules(world, sid)
+        ha_rules.purge(world, sid)
     requests.ensure_ticking(world)
     guest = world.guests.get(int(sid.partition(":")[2]))
     if guest is not None:
         world.changed(guest)
-
-
-def _purge_rules(world: World, sid: str) -> None:
-    for name, rule in list(world.ha.rules.items()):
-        left = [item for item in split_list(rule["resources"]) if item != sid]
-        if left:
-            rule["resources"] = ",".join(left)
-        else:
-            del world.ha.rules[name]
 
 
 def move(call: Call) -> Json:

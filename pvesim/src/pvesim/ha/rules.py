@@ -121,6 +121,16 @@ def _load(world: World, name: str) -> int:
     return sum(service.node == name for service in world.ha.services.values())
 
 
+def purge(world: World, sid: str) -> None:
+    """Remove a service from all rules, and the rules that have no other one."""
+    for name, rule in list(world.ha.rules.items()):
+        left = [item for item in split_list(rule["resources"]) if item != sid]
+        if left:
+            rule["resources"] = ",".join(left)
+        else:
+            del world.ha.rules[name]
+
+
 def complaint(world: World, name: str, rule: dict[str, str]) -> str:
     """Return what is wrong with a rule. Empty: nothing."""
     for sid in split_list(rule.get("resources", "")):
