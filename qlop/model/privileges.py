@@ -4,8 +4,8 @@
 ``docs/install.md`` shows them.
 """
 
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Final
 
@@ -273,6 +273,16 @@ def grants_of(features: Iterable[Feature]) -> tuple[Grant, ...]:
     """Return the grants of ``features``, in the order of the table."""
     wanted = frozenset(features)
     return tuple(grant for grant in GRANTS if grant.feature in wanted)
+
+
+def repeated_below(wider: Sequence[Grant], grants: Iterable[Grant]) -> tuple[Grant, ...]:
+    """Return ``wider`` on those paths of ``grants`` that are below them, and would hide them."""
+    return tuple(
+        replace(grant, path=path)
+        for path in dict.fromkeys(grant.path for grant in grants)
+        for grant in wider
+        if grant.path != "/" and path.startswith(f"{grant.path}/")
+    )
 
 
 def role_on(path: str) -> tuple[str, str]:

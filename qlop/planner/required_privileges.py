@@ -117,12 +117,7 @@ def setup_grants(features: Iterable[Feature], desired: Desired | None) -> tuple[
     Roles on one guest or storage replace those of all guests or storages, so these are repeated.
     """
     grants = required_grants(features, desired)
-    return grants + tuple(
-        replace(wider, path=path)
-        for path in dict.fromkeys(grant.path for grant in grants)
-        for wider in grants
-        if wider.path != "/" and path.startswith(f"{wider.path}/")
-    )
+    return grants + privileges.repeated_below(grants, grants)
 
 
 def _paths(path: str, desired: Desired | None) -> list[str]:

@@ -10,7 +10,7 @@ import yaml
 from pvesim import cluster_spec
 from pvesim.cluster_spec import ClusterSpec
 from qlop.model.ids import VmId
-from tests.scenarios import token
+from tests.scenarios import setup_token
 
 HERE = Path(__file__).parent
 BASES = HERE / "bases"
@@ -137,7 +137,7 @@ def read(name: str) -> Story:
         cluster_spec.load(own_world.read_text()) if own_world.exists() else cluster_spec.hospital()
     )
     if "token" not in raw:
-        spec = token.set_up(spec, manifests, raw.get("grants", ()))
+        spec = setup_token.set_up(spec, manifests, raw.get("grants", ()))
     until = raw.get("until", "converged")
     return Story(
         name=name,
@@ -151,7 +151,7 @@ def read(name: str) -> Story:
         limit=float(raw.get("limit", 1800)),
         expect=_expectation(raw.get("expect") or {}),
         seed=int(raw.get("seed", 1)),
-        token=raw.get("token", token.TOKEN),
+        token=raw.get("token", setup_token.TOKEN),
         runs_in=raw.get("runs_in"),
     )
 

@@ -20,7 +20,7 @@ from qlop.planner.node_balance.node_failures import node_failures
 from qlop.settings.values import Address
 from qlop.sources import files
 from tests.controller.fake_parts import FixedManifests, Ids
-from tests.scenarios import converged_start, stage, story, token
+from tests.scenarios import converged_start, setup_token, stage, story
 from tests.scenarios.story import Expectation, Step
 from tests.virtual_time import run
 
@@ -54,7 +54,7 @@ def after(
     told = replace(
         story.read("memory-edited-by-hand"),
         manifests=manifests,
-        spec=token.set_up(cluster_spec.load(cluster), manifests, ["BACKUP_JOBS"]),
+        spec=setup_token.set_up(cluster_spec.load(cluster), manifests, ["BACKUP_JOBS"]),
         converged=converged,
         script=tuple(Step(at=10 * n, verb=one[0], what=one[1]) for n, one in enumerate(steps, 1)),
         until=10 * len(steps) + 60,

@@ -30,13 +30,7 @@ def run(cluster: Cluster, script: str, node: str = "pve1") -> None:
 
 
 def _guest_command(cluster: Cluster, node: str, words: list[str]) -> None:
-    if "&&" in words and words[1] == "unlock":
-        joint = words.index("&&")
-        _guest_command(cluster, node, words[:joint])
-        words = words[joint + 1 :]
     match words:
-        case ["qm" | "pct", "unlock", vmid]:
-            cluster.world.guests[int(vmid)].config.pop("lock")
         case ["qm" | "pct", "start" | "destroy" | "migrate" as verb, vmid, *rest]:
             path = colleague.path_of(cluster.world.guests[int(vmid)])
             options = {word[2:]: "1" for word in rest if word.startswith("--")}
@@ -46,6 +40,13 @@ def _guest_command(cluster: Cluster, node: str, words: list[str]) -> None:
                 _call(cluster, "POST", f"{path}/status/start", options)
             else:
                 _call(cluster, "DELETE", path, options)
+        case ["qm" | "pct", "delsnapshot", vmid, name, "--force"]:
+            path = colleague.path_of(cluster.world.guests[int(vmid)])
+            _call(cluster, "DELETE", f"{path}/snapshot/{name}", {"force": "1"})
+        case ["pvesm", "set", storage, "--content", types]:
+            cluster.world.storages[storage].content = types.split(",")
+        case ["pvesm", "set", storage, "--disable", "1"]:
+            cluster.world.storages[storage].disabled = True
         case _:
             root_commands.root(cluster, [node, *words])
 

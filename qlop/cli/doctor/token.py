@@ -11,6 +11,8 @@ from qlop.planner import required_privileges
 from qlop.planner.required_privileges import PrivilegeCheck
 from qlop.render import pveum
 
+_BASIC = frozenset({Feature.READ, Feature.GUESTS})
+
 _WORKS_WITHOUT = {
     Feature.BACKUP_JOBS: "qlop makes the backups itself.",
     Feature.SYSTEM_OPTIONS: "Guests that need it are held until you grant it or remove the option.",
@@ -55,8 +57,9 @@ def check(desired: Desired | None, rights: Rights) -> list[CheckResult]:
             "The token can only read: `qlop plan` works, but qlop can't change guests.",
             rights.commands(grants, "To allow changes, as root on any node:"),
         )
-        return [*(_result(one, rights) for one in checks if one.feature is Feature.READ), note]
-    return [*(_result(one, rights) for one in checks), *_hidden(checks, desired, rights)]
+        return [*(_result(one, rights, ()) for one in checks if one.feature is Feature.READ), note]
+    basic = [grant for one in checks if one.feature in _BASIC for grant in one.missing]
+    return [*(_result(one, rights, basic) for one in checks), *_hidden(checks, desired, rights)]
 
 
 def _is_read_only(checks: Iterable[PrivilegeCheck], listed: Mapping[str, frozenset[str]]) -> bool:
@@ -72,16 +75,18 @@ def _is_read_only(checks: Iterable[PrivilegeCheck], listed: Mapping[str, frozens
     return needs_changes and not given & changing
 
 
-def _result(found: PrivilegeCheck, rights: Rights) -> CheckResult:
+def _result(found: PrivilegeCheck, rights: Rights, basic: Sequence[Grant]) -> CheckResult:
+    """Return the result of a feature. Its narrower paths get the missing ``basic`` grants too."""
     if not found.missing:
         return passed(f"The token has all privileges to {found.feature.value}.")
     lacking = "; ".join(
         f"{', '.join(grant.privileges)} on {grant.path}" for grant in found.missing
     )
     text = f"The token can't {found.feature.value}. It lacks {lacking}."
+    remedy = rights.commands([*privileges.repeated_below(basic, found.missing), *found.missing])
     if found.feature in _WORKS_WITHOUT:
-        return warning(f"{text} {_WORKS_WITHOUT[found.feature]}", rights.commands(found.missing))
-    return failure(text, rights.commands(found.missing))
+        return warning(f"{text} {_WORKS_WITHOUT[found.feature]}", remedy)
+    return failure(text, remedy)
 
 
 def _hidden(
@@ -97,7 +102,7 @@ def _hidden(
         hidden = [
             replace(grant, path=path, privileges=names)
             for grant in grants
-            if grant.path == above and grant.feature in {Feature.READ, Feature.GUESTS}
+            if grant.path == above and grant.feature in _BASIC
             if (names := tuple(name for name in grant.privileges if name in lost))
         ]
         if hidden:

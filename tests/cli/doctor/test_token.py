@@ -84,7 +84,7 @@ def allowed(cluster: Cluster) -> set[tuple[str, str, str]]:
 async def test_commands_add_all_that_is_missing_and_take_nothing_away(site: str) -> None:
     cluster = cluster_after(SITES[site])
     # A token that can only read learns first how to allow changes.
-    rounds = 1 if SETUP in SITES[site] else 2
+    rounds = 2 if site in {"read-only", "auditor", "user-with-more"} else 1
 
     for _ in range(rounds):
         before = allowed(cluster)

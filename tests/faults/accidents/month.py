@@ -25,7 +25,7 @@ from tests.faults.accidents import hospital
 from tests.faults.accidents.harm import HarmDetector
 from tests.faults.accidents.month_record import LateBackup, MonthRecord
 from tests.faults.accidents.soak import DAY, HOUR, Incident, steps_at
-from tests.scenarios import stage, story, token
+from tests.scenarios import setup_token, stage, story
 from tests.scenarios.converged_start import BEGIN, converged_cluster
 from tests.scenarios.invariants import mark_of
 from tests.scenarios.story import Expectation, Step, Story
@@ -251,7 +251,7 @@ def _story(*, days: float, seed: int) -> tuple[Story, Mapping[str, Sequence[int]
             story.read("node-down-and-back"),
             name=f"{days:g} days",
             manifests=manifests,
-            spec=token.set_up(hospital.cluster(), manifests, ["BACKUP_JOBS"]),
+            spec=setup_token.set_up(hospital.cluster(), manifests, ["BACKUP_JOBS"]),
             script=_in_order([*backups, ha, *script, end]),
             until=days * DAY,
             expect=Expectation(),

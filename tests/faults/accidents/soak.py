@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 
 from pvesim import cluster_spec
 from tests.faults.accidents.harm import HarmDetector
-from tests.scenarios import stage, story, token
+from tests.scenarios import setup_token, stage, story
 from tests.scenarios.converged_start import converged_cluster
 from tests.scenarios.invariants import mark_of
 from tests.scenarios.story import Expectation, Step, Story
@@ -185,7 +185,7 @@ def _story(*, days: float, seed: int) -> tuple[Story, Mapping[str, int]]:
         for number in range(GUESTS)
         for name in (f"ward-{number:02}",)
     }
-    spec = token.set_up(cluster_spec.hospital(), manifests, ["BACKUP_JOBS"])
+    spec = setup_token.set_up(cluster_spec.hospital(), manifests, ["BACKUP_JOBS"])
     base = replace(story.read("node-down-and-back"), spec=spec)
     guests = _guests(base, manifests)
     script = [*_backups(days, guests)]

@@ -39,10 +39,20 @@ class Chosen:
 
 
 def is_missing(seen: CycleResult, name: GuestName) -> bool:
-    """Return whether a guest is held because it has run and no longer exists."""
+    """Return whether a guest has run and no longer exists. An ordered restore may be held too."""
     found = next((one for one in seen.status.subjects if one.name == name), None)
     held = held_in(found.verdict) if found is not None else None
-    return held is not None and held.reason in {Hold.MISSING, Hold.HALF_MADE}
+    if held is None or seen.source is None:
+        return False
+    want = seen.source.desired.guests.get(name)
+    replica = (want.service, want.index) if want is not None else None
+    builder = PlanBuilder(seen.source)
+    return held.reason in {Hold.MISSING, Hold.HALF_MADE} or (
+        held.reason is not Hold.IN_FLIGHT
+        and replica in builder.orders.restores
+        and replica in seen.source.history.vanished
+        and replica not in builder.ownership.owned
+    )
 
 
 def wanted_guest(seen: CycleResult, name: GuestName) -> DesiredGuest:

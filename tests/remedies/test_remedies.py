@@ -1,0 +1,277 @@
+"""For each hold that offers a command, a story runs this command, and the hold ends."""
+
+import itertools
+from dataclasses import replace
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from tests.remedies.follow import Case, follow
+from tests.remedies.offers import offers
+from tests.scenarios.converged_start import BEGIN
+
+pytestmark = pytest.mark.slow  # plays stories
+
+Step = tuple[float, str, Any]
+ARCHIVE = "nas:backup/vzdump-qemu-10000-2026_03_02-08_00_05.vma"
+
+
+def web(*steps: Step) -> Case:
+    """Return a story that begins with the running VM ``web``."""
+    return Case("memory-edited-by-hand", steps)
+
+
+def add(line: str, at: float = 10) -> Step:
+    """Return the step that adds a line to the manifest of ``web``."""
+    return at, "replace", {"web.yaml": ["agent: true", f"agent: true\n  {line}"]}
+
+
+WIPED: Step = (10, "hand", "PUT /nodes/pve1/qemu/10000/config description=hello")
+RENAMED: Step = (10, "replace", {"web.yaml": ["{name: web}", "{name: portal}"]})
+FIXED: Step = (
+    11,
+    "replace",
+    {"web.yaml": ["{name: web}\nspec:", "{name: portal}\nspec:\n  vmid: 10000\n  guestName: web"]},
+)
+COPY = (120, "order", f"test-copy web={ARCHIVE} 1h")
+BACKUP = (5, "hand", "POST /nodes/pve1/vzdump vmid=10000 storage=nas mode=snapshot")
+HOG = "POST /nodes/pve1/qemu vmid=500 name=big memory=23000"
+OWN_NETWORK = "networks:\n    - {name: qlop, addresses: [10.10.10.10]}"
+PORTAL = """
+apiVersion: qlop/v1
+kind: Service
+metadata: {name: portal}
+spec: {type: vm, vmid: 10000, guestName: old, source: {existing: true}, memory: 2GiB}
+"""
+ADOPTS_THE_MISSING = (
+    WIPED,
+    (60, "write", {"portal.yaml": PORTAL}),
+    (100, "order", "adopt portal 1h"),
+)
+NEW = """
+apiVersion: qlop/v1
+kind: Service
+metadata: {name: files}
+spec:
+  type: container
+  source: {archive: "local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst"}
+  rootfs: {storage: local-lvm, size: 1GiB}
+  memory: 512MiB
+"""
+KILLED_DELETION = (
+    (5, "hand", "POST /nodes/pve1/qemu/10000/snapshot snapname=old"),
+    (20, "hand", "DELETE /nodes/pve1/qemu/10000/snapshot/old"),
+    (20.5, "sim", "task qmdelsnapshot 10000 kill"),
+    add("protection: true", 21),
+)
+DELETED_AND_RENAMED = (BACKUP, (60, "sim", "guest 10000 delete"), (150, *RENAMED[1:]))
+
+CASES = {
+    "access/evidence: pvesh set": Case(
+        "firewall-rule-would-lock-qlop-out", ((100, "order", "approve access/web 1h"),)
+    ),
+    "access/plan_access: qlop approve": Case(
+        "firewall-rule-would-lock-qlop-out",
+        (
+            (60, "replace", {"cluster.yaml": ["networks:", OWN_NETWORK]}),
+            (100, "hand", "PUT /cluster/firewall/options enable=1"),
+        ),
+    ),
+    "adoption/adopt_guest: qlop adopt": Case("existing-guests-adopted"),
+    "adoption/adopt_guest: qlop claim": replace(
+        web(*ADOPTS_THE_MISSING), first=("delete", "portal.yaml"), after_s=30
+    ),
+    "adoption/adopt_guest: qlop not-ours": web(*ADOPTS_THE_MISSING),
+    "adoption/adopt_guest: qlop release": web(FIXED, (80, "order", "adopt portal 1h")),
+    "adoption/cluster_rename: qlop not-ours": Case(
+        "cluster-renamed", fill={"--cluster clinic": "10000 10001 10002"}
+    ),
+    "adoption/cluster_rename: qlop rename-cluster": Case("cluster-renamed"),
+    "adoption/hint: commands": Case("vmid-used-by-an-unmanaged-guest"),
+    "builder/approvals: qlop approve": Case("drain-vm-cannot-move-live"),
+    "builder/approvals: qlop revoke": web(
+        (10, "replace", {"web.yaml": ["2GiB", "4GiB"]}),
+        (60, "order", ("approve web 2h", {"since": BEGIN + timedelta(hours=1)})),
+    ),
+    "builder/missing_privilege: commands": Case("missing-privilege-added"),
+    "config/allowed_changes: qlop approve": Case("reboot-approved"),
+    "config/allowed_changes: qlop break-glass": Case("reboot-waits-for-its-window"),
+    "config/disk_growth: pct rescan": Case("container-disk-rescanned"),
+    "config/node_check: pvesh create": web(add("pool: wards")),
+    "config/root_only: qm set": web(add("hookScript: local:snippets/vendor.yaml")),
+    "copies/closed: qm set": Case(
+        "test-copy-for-an-hour",
+        (
+            (1, "sim", "guest 10000 set args=-no-hpet"),
+            (5, "hand", BACKUP[2].replace("pve1", "pve2")),
+            COPY,
+        ),
+    ),
+    "copies/plan_copies: qlop test-copy": Case(
+        "test-copy-for-an-hour", (COPY, (300, "sim", "guest 9900 delete"))
+    ),
+    "creation/choose_vmid: pvesm set": replace(
+        web(
+            (5, "sim", "fault 5xx route=*/storage/local-lvm/content times=all"),
+            (10, "write", {"files.yaml": NEW}),
+        ),
+        fill={"STORAGE": "local-lvm"},
+    ),
+    "creation/root_restore: commands": Case("restore-needs-root"),
+    "drain/ha_mode: ha-manager crm-command": web(
+        (5, "hand", "POST /cluster/ha/resources sid=vm:10000"), (60, "order", "drain pve1 1m")
+    ),
+    "drain/obstacles: qlop test-copy": Case(
+        "test-copy-for-an-hour", (COPY, (300, "order", "drain pve1 1m")), fill={"NAME": "web"}
+    ),
+    "drain/plan_moves: qlop drain": Case("drain-with-foreign-guests"),
+    "drain/plan_moves: qm migrate": Case("drain-with-foreign-guests"),
+    "drain/targets: qlop undrain": web(
+        (10, "order", "drain pve1 1m"),
+        (200, "hand", HOG),
+        (210, "hand", "POST /nodes/pve1/qemu/500/status/start"),
+        (240, "order", "undrain pve1 1m"),
+    ),
+    "existence/journal_gap: qlop confirm-missing": Case("reinstalled-on-an-empty-cluster"),
+    "existence/missing_guest: qlop recreate": Case("deleted-while-qlop-was-down", after_s=35),
+    "existence/missing_guest: qlop restore": Case("missing-guest-restored", after_s=35),
+    "existence/missing_under_old_name: qlop recreate": replace(
+        web(*DELETED_AND_RENAMED), after_s=35
+    ),
+    "existence/missing_under_old_name: qlop rename": replace(
+        web(*DELETED_AND_RENAMED), after_s=35
+    ),
+    "existence/missing_under_old_name: qlop restore": replace(
+        web(*DELETED_AND_RENAMED), first=("order", "rename web=portal 1h"), after_s=65
+    ),
+    "existence/possible_duplicate: qlop claim": web(WIPED),
+    "existence/possible_duplicate: qlop not-ours": web(WIPED),
+    "existence/possible_duplicate: qlop rename-cluster": Case("cluster-renamed"),
+    "existing_guest: qlop recreate": Case("made-a-template", first=("hand", WIPED[2]), after_s=90),
+    "facets/backup_jobs: pvesm set": Case(
+        "retention-mistyped", (add("backup: {schedule: hourly, storage: local-lvm}"),)
+    ),
+    "facets/snapshots: qlop approve": web(
+        add("snapshots: {schedule: '1,2 8 * * *', retain: {last: 5}, prune: true}"),
+        (300, "replace", {"web.yaml": ["schedule: '1,2 8 * * *', retain: {last: 5}, ", ""]}),
+    ),
+    "gates/fuse: qlop acknowledge": Case("fuse-acknowledged"),
+    "gates/restore_proof: qlop restore-test": Case(
+        "test-copy-for-an-hour",
+        (
+            (
+                100,
+                "replace",
+                {
+                    "cluster.yaml": [
+                        "  interval:",
+                        "  policy: {restoreTest: {mode: require}}\n  interval:",
+                    ]
+                },
+            ),
+            (
+                110,
+                "replace",
+                {"web.yaml": ["clone: {template: debian-12-cloud, storage: nas}", "empty: true"]},
+            ),
+            (110, "replace", {"web.yaml": ["size: 8GiB", "size: 8GiB, storage: nas"]}),
+            (150, "order", "approve web 1h"),
+        ),
+        fill={"BACKUP": ARCHIVE},
+    ),
+    "healing/heal_guests: qlop restart": Case("healing-a-hung-kernel"),
+    "healing/ordered_restarts: qlop revoke": Case(
+        "node-bulk-start-by-hand", ((20, "order", ("restart files 1h", {"reset": True})),)
+    ),
+    "load_tests/gate: qlop break-glass": Case("load-test-fails-then-passes"),
+    "load_tests/gate: qlop load-test": Case("load-test-fails-then-passes", returns=True),
+    "placement/choose_node: commands": replace(
+        web((10, "write", {"files.yaml": NEW.replace("debian-12-standard_12.7-1_amd64", "new")})),
+        fill={"URL": "https://example.org/new.tar.zst"},
+    ),
+    "placement/choose_node: qlop restore": replace(
+        web(
+            BACKUP,
+            (60, "sim", "guest 10000 delete"),
+            (61, "sim", "storage local-lvm fill 100"),
+            (120, "order", "restore web@local-lvm 1h"),
+        ),
+        fill={"qlop restore": "qlop restore web --storage nas", "BACKUP": ARCHIVE},
+        after_s=35,
+    ),
+    "preconditions/locked: qm delsnapshot": replace(
+        web(*KILLED_DELETION), first=("sim", "unlock 10000")
+    ),
+    "preconditions/locked: qm unlock": Case("backup-lock-left-behind"),
+    "preconditions/node_tasks: qlop suspend": Case("bulk-shutdown-by-hand"),
+    "preconditions/suspend: qlop resume": Case("guest-suspended"),
+    "preconditions/suspend: qlop thaw": web(
+        (10, "order", "freeze all 1h"), add("protection: true", 20)
+    ),
+    "removal/rename_check: commands": web(RENAMED),
+    "removal/rename_check: qlop approve": Case("service-renamed-with-prune"),
+    "removal/rename_check: qlop not-ours": web(RENAMED),
+    "removal/waiting_for_deletion: qlop undelete": Case("removed-guest-undeleted"),
+    "replacement/blockers: ha-manager set": Case("swap-of-a-guest-in-ha"),
+    "replacement/duties: commands": Case("purged-guest-in-ha-restored"),
+    "replacement/duties: ha-manager remove": Case("swap-of-a-guest-in-ha"),
+    "replacement/duties: qlop revoke": Case("purged-guest-in-ha-restored"),
+    "replacement/failed_start: qlop restore": Case("swapped-guest-does-not-start"),
+    "replacement/predecessor: qlop restore": web(
+        add("health: [{http: {port: 80}, interval: 5s, startPeriod: 10s}]", 1),
+        BACKUP,
+        (50, "sim", "archive 10000 damage app"),
+        (120, "order", f"restore web={ARCHIVE} 1h"),
+    ),
+    "restore/undo: qlop revoke": Case(
+        "restore-replaces-a-guest",
+        (
+            (290, "qlop", "stop"),
+            (291, "order", "undo-restore web 1h"),
+            (292, "sim", "guest 10000 delete"),
+            (293, "qlop", "start"),
+        ),
+    ),
+    "retention/consent: qlop approve": Case("retention-mistyped"),
+    "software/failed_runs: qlop approve": Case("update-breaks-the-second-replica"),
+}
+
+NOT_RUN = {
+    "The text is not that of a hold.": (
+        "copies/restore_warnings: commands",
+        "copies/restore_warnings: qlop restore",
+        "facets/scheduled_snapshots: qm delsnapshot",
+        "facets/snapshots: qm delsnapshot",
+        "node_balance/maintenance_step: qlop drain",
+        "node_balance/maintenance_step: qlop undrain",
+        "unmanaged_guests: qlop not-ours",
+    ),
+    "The text names the program, and the person writes the command.": (
+        "replacement/duties: ha-manager set",
+    ),
+    "pvesim lacks the command, or can't reach the state.": (
+        "existence/interrupted_creation: pct destroy",
+        "existence/interrupted_creation: pct start",
+        "placement/choose_node: pveam download",
+    ),
+    "No story has this hold.": (
+        "copies/existing_copy: qlop test-copy",
+        "copies/plan_copies: qlop load-test",
+        "creation/backup_content: qlop restore",
+        "drain/ha_mode: ha-manager migrate",
+        "drain/obstacles: ha-manager migrate",
+        "existence/missing_guest: qlop claim",
+        "rollback/rollback_snapshot: qm snapshot",
+    ),
+}
+"""Commands without a case, by the reason."""
+
+
+@pytest.mark.parametrize("offer", CASES)
+def test_hold_ends_after_its_command(offer: str) -> None:
+    assert follow(offer, CASES[offer]) == ()
+
+
+def test_every_command_of_the_planner_has_a_case() -> None:
+    assert sorted(itertools.chain(CASES, *NOT_RUN.values())) == sorted(offers())
