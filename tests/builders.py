@@ -318,11 +318,12 @@ def template(
     storage: StorageId = NAS,
     size_bytes: int = 3 * GIB,
     name: str = "debian-12-cloud",
+    ending: str = "",
 ) -> ObservedGuest:
     """A stopped VM template with one disk on shared storage."""
     disk = Disk(
         slot="scsi0",
-        volume=f"{storage}:base-{vmid}-disk-0",
+        volume=f"{storage}:base-{vmid}-disk-0{ending}",
         storage=storage,
         size_bytes=size_bytes,
     )

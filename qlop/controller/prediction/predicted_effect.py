@@ -465,11 +465,14 @@ def _volume(kind: GuestKind, vmid: VmId, slot: str, value: str, have: GuestConfi
         return disk_text(disk.volume, size, rest)
     is_image = "import-from" in disk.properties
     size_bytes = _IMAGE_BYTES if is_image else int(float(new[2]) * GIB) or None
-    return disk_text(f"{new[1]}:vm-{vmid}-{_volume_tail(slot, '')}", size_bytes, rest)
+    tail = _volume_tail(slot, disk.properties.get("format", ""))
+    return disk_text(f"{new[1]}:vm-{vmid}-{tail}", size_bytes, rest)
 
 
 def _volume_tail(slot: str, volume: str) -> str:
-    return CLOUD_INIT_VOLUME if "cloudinit" in volume else f"disk-{slot}"
+    """Return the end of the name of a new volume. A copy keeps the format, which allows snapshots."""
+    ending = ".qcow2" if volume.endswith("qcow2") else ""
+    return CLOUD_INIT_VOLUME if "cloudinit" in volume else f"disk-{slot}{ending}"
 
 
 def _placeholder_mac(vmid: VmId, slot: str) -> str:

@@ -13,10 +13,9 @@ from qlop.model.desired.traffic.balancer import (
     CLIENTS_KEPT,
     CONFIG_FILE,
     SOCKET,
-    STATE_FILE,
     STATUS_PORT,
 )
-from qlop.model.guest.balancer_server import REPLICA, RESERVE, SLOT_HOST
+from qlop.model.guest.balancer_server import REPLICA, RESERVE, SLOT_HOST, STATE_FILE
 from qlop.model.guest.guest_file import NEW_FILE, DesiredFile
 
 SLOTS = 16

@@ -6,6 +6,8 @@ from qlop.model.ids import ReplicaId, ServiceName
 
 REPLICA, RESERVE = "replica-", "reserve-"
 """Each guest has two slots in HAProxy. The reserve gets requests only if no replica works."""
+STATE_FILE = "/etc/haproxy/qlop-servers.state"
+"""The servers. HAProxy reads them at each start and reload, so a drained server stays drained."""
 SLOT_HOST = "unused.invalid"
 """HAProxy takes an address from the state file only for a server with a host name."""
 

@@ -6,8 +6,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from hashlib import sha256
 
-from qlop.model.desired.traffic.balancer import STATE_FILE
-from qlop.model.guest.balancer_server import REPLICA, RESERVE, SLOT_HOST, Server
+from qlop.model.guest.balancer_server import REPLICA, RESERVE, SLOT_HOST, STATE_FILE, Server
 from qlop.model.ids import NodeName, ReplicaId, VmId
 
 

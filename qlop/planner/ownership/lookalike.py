@@ -171,7 +171,11 @@ class Lookalikes:
             ids = _derived_ids(self._cluster, want, vmid, generations)
             if self._guests[vmid][1].hardware_id in ids:
                 found[vmid].append(f"hardware id of {want.name}")
-        for known in self._known.get(replica, ()):
+        recorded, marks = self._known.get(replica, ()), self._owners.generations.get(replica)
+        last = marks.line[-1].vmid if marks is not None and not is_replaced else None
+        if last in self._guests and all(known.vmid != last for known in recorded):
+            found[last].append(f"last VMID of {want.name}")
+        for known in recorded:
             if known.vmid not in self._guests:
                 continue
             if self._guests[known.vmid][1].hardware_id == known.hardware_id:

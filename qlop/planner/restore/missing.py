@@ -108,7 +108,7 @@ def _vmid_hold(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) -> H
     if is_own and interrupted_creation.is_empty_vm(other):
         return None
     builder.reread.add(known.vmid)  # Root may restore it, and write its owner mark last.
-    return Held(
+    return possible_duplicate.hold(builder, want) or Held(
         reason=Hold.NOT_OURS,
         message=f"{want.name} can't be restored: its VMID {known.vmid} is used by"
         f" {vmid_owner.text(builder, other)}.",

@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 from ipaddress import ip_address
 
 from qlop.model.action.action import SetServers
-from qlop.model.desired.traffic.balancer import SOCKET, STATE_FILE
-from qlop.model.guest.balancer_server import REPLICA, RESERVE, Server
+from qlop.model.desired.traffic.balancer import SOCKET
+from qlop.model.guest.balancer_server import REPLICA, RESERVE, STATE_FILE, Server
 from qlop.model.ids import ServiceName
 from qlop.model.observed.balancer import ObservedBalancer, Slot, digest_of, state_file
 from qlop.model.observed.reading import Absent, Known, Reading, Unknown

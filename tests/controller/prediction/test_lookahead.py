@@ -38,7 +38,10 @@ def texts(found: Lookahead) -> list[str]:
 
 
 def test_start_that_waits_for_a_healthy_guest_is_predicted() -> None:
-    want, have = with_dependency(b.desired(DB, WEB)), b.observed(b.template())
+    want, have = (
+        with_dependency(b.desired(DB, WEB)),
+        b.observed(b.template(ending=".qcow2"), with_template=False),
+    )
     planned = [action_text(one.action) for one in planner.plan(b.plan_input(want, have)).actions]
 
     found = predicted(want, have)

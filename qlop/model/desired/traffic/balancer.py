@@ -7,8 +7,6 @@ from qlop.model.desired.traffic.access import Allowed
 from qlop.model.ids import ServiceName
 
 CONFIG_FILE = "/etc/haproxy/haproxy.cfg"
-STATE_FILE = "/etc/haproxy/qlop-servers.state"
-"""The servers. HAProxy reads them at each start and reload, so a drained server stays drained."""
 SOCKET = "/run/qlop-haproxy.sock"
 STATUS_PORT = 8404
 """HAProxy serves ``/healthz`` and ``/metrics`` here."""
