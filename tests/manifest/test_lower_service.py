@@ -103,7 +103,7 @@ disks:
     backup: false
     readOnly: false
     replicate: false
-    aio: native
+    aio: threads
     serial: A1
     limits: {{mbpsRead: 50.5, mbpsWrite: 60, iopsRead: 500, iopsWrite: 400}}
   - {{bus: virtio, index: 3, storage: nas, size: 512MiB, discard: false, limits: {{mbps: 100, iops: 1000}}}}
@@ -240,7 +240,7 @@ def test_every_setting_of_a_vm_is_converted() -> None:
                 "backup": "0",
                 "ro": "0",
                 "replicate": "0",
-                "aio": "native",
+                "aio": "threads",
                 "serial": "A1",
                 "mbps_rd": "50.5",
                 "mbps_wr": "60",
