@@ -45,6 +45,10 @@ class Case:
     which: int = 0
     first: tuple[str, Any] | None = None
     """The step that the remedy asks for before its command."""
+    last: tuple[str, Any] | None = None
+    """The step that it asks for after its command."""
+    storage_options: Mapping[str, str] = field(default_factory=dict)
+    """More options for each storage of the story."""
     after_s: float = 0
     """How long the person needs to begin."""
     returns: bool = False
@@ -66,8 +70,12 @@ def follow(offer: str, case: Case) -> tuple[str, ...]:
     told = story.read(case.story)
     steps = [Step(at=at, verb=verb, what=what) for at, verb, what in case.script]
     kept = [step for step in told.script if not steps or step.at < steps[0].at]
+    storages = [
+        replace(one, options={**one.options, **case.storage_options}) for one in told.spec.storages
+    ]
     told = replace(
         told,
+        spec=replace(told.spec, storages=tuple(storages)),
         node_ssh=False,
         script=(*kept, *steps),
         expect=Expectation(refused=told.expect.refused),
@@ -130,14 +138,18 @@ class _Following(stage.StoryRun):
         await self._wait_until(max(now_s(), self._story.until or 0) + self._story.limit)
         assert self._held(), f"no hold offers the command:\n{self._script.text()}"
         subject, remedy = min(self._held().items())
-        if self._case.first is not None:
-            await super()._do(Step(at=now_s(), verb=self._case.first[0], what=self._case.first[1]))
+        await self._do_now(self._case.first)
         await asyncio.sleep(self._case.after_s)
         await self._type(subject, remedy)
+        await self._do_now(self._case.last)
         self._has_ended = False
         await asyncio.sleep(AFTER_S)
         if self._held().get(subject) and not (self._case.returns and self._has_ended):
             self._invariants.broken.append(f"{subject} is still held:\n{self._script.text()}")
+
+    async def _do_now(self, step: tuple[str, Any] | None) -> None:
+        if step is not None:
+            await super()._do(Step(at=now_s(), verb=step[0], what=step[1]))
 
     async def _type(self, subject: str, remedy: str) -> None:
         wanted = self._offer.partition(": ")[2].replace("qm ", "(qm|pct) ").replace(ASSEMBLED, "")
@@ -159,6 +171,9 @@ class _Following(stage.StoryRun):
                 f"unlock {words[2]}" if words[1] == "unlock" else f"guest {words[-1]} rescan"
             )
             return
+        if words[1] == "unlock":
+            await self._sim(f"unlock {words[2]}")
+            command = command.partition(" && ")[2]
         node = re.search(r"on (pve\d)", remedy)
         self._cluster.advance(self._world_clock.now().timestamp())
         node_commands.run(self._cluster, command, node[1] if node else "pve1")
@@ -209,7 +224,8 @@ class _Following(stage.StoryRun):
                     )
                 )
                 return
-            case ["restore", name, "--storage", storage]:
+            case ["restore", name, "--storage" | "--at" as option, value]:
+                storage = value if option == "--storage" else ""
                 want = restore_orders.wanted_guest(self._last, GuestName(name))
                 assert restore_orders.is_missing(self._last, want.name)
                 volume = self._case.fill["BACKUP"]

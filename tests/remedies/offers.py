@@ -11,7 +11,7 @@ ASSEMBLED = "commands"
 """Stands for commands that the planner puts together from parts."""
 _VALUE = "\0"
 _COMMAND = re.compile(
-    rf"`((?:qlop|qm|pct|pve(?:sm|sh|um|am)|ha-manager) [a-z-]+)|`{_VALUE} ([a-z]+)|`{_VALUE}`| `$"
+    rf"`((?:qlop|qm|pct|pve(?:sm|sh|um|am)|ha-manager) [a-z-]+)|`{_VALUE}+ ([a-z]+)|`{_VALUE}`| `$"
 )
 _ONLY_SHOW = re.compile(
     r"qlop (access|backups|doctor|explain|output|plan|status)|ha-manager (status|config)|pvesm path"

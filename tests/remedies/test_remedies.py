@@ -1,6 +1,5 @@
 """For each hold that offers a command, a story runs this command, and the hold ends."""
 
-import itertools
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
@@ -66,6 +65,16 @@ KILLED_DELETION = (
     add("protection: true", 21),
 )
 DELETED_AND_RENAMED = (BACKUP, (60, "sim", "guest 10000 delete"), (150, *RENAMED[1:]))
+LOAD_TESTED = {"web.yaml": ["memory: 2GiB", "memory: 3GiB\n  loadTest: {duration: 30s}"]}
+NEW_ARCHIVE: Step = (
+    10,
+    "write",
+    {"files.yaml": NEW.replace("debian-12-standard_12.7-1_amd64", "new")},
+)
+INTERRUPTED = (
+    (5, "sim", "fault task-spoiled task=vzcreate text='unexpected status'"),
+    (10, "write", {"files.yaml": NEW + "  networks: [{bridge: vmbr0}]"}),
+)
 
 CASES = {
     "access/evidence: pvesh set": Case(
@@ -108,8 +117,29 @@ CASES = {
             COPY,
         ),
     ),
+    "copies/existing_copy: qlop test-copy": Case(
+        "test-copy-for-an-hour", (COPY, (200, "replace", LOAD_TESTED))
+    ),
+    "copies/plan_copies: qlop load-test": Case(
+        "test-copy-for-an-hour",
+        ((90, "sim", "archive 10000 damage"), (100, "replace", LOAD_TESTED)),
+        first=("hand", BACKUP[2].replace("pve1", "pve2")),
+        after_s=90,
+    ),
     "copies/plan_copies: qlop test-copy": Case(
         "test-copy-for-an-hour", (COPY, (300, "sim", "guest 9900 delete"))
+    ),
+    "creation/backup_content: qlop restore": replace(
+        web(
+            BACKUP,
+            (60, *BACKUP[1:]),
+            (120, "sim", "guest 10000 delete"),
+            (200, "qlop", "stop"),
+            (201, "order", "restore web 1h"),
+            (202, "sim", f"volume {ARCHIVE.replace('00_05', '01_00')} remove"),
+            (203, "qlop", "start"),
+        ),
+        fill={"BACKUP": ARCHIVE},
     ),
     "creation/choose_vmid: pvesm set": replace(
         web(
@@ -122,6 +152,22 @@ CASES = {
     "drain/ha_mode: ha-manager crm-command": web(
         (5, "hand", "POST /cluster/ha/resources sid=vm:10000"), (60, "order", "drain pve1 1m")
     ),
+    "drain/ha_mode: ha-manager migrate": Case(
+        "drain-with-a-replicated-ha-guest",
+        ((100, "order", "drain pve1 1m"), (110, "sim", "node pve1 maintenance on")),
+    ),
+    "drain/obstacles: ha-manager migrate": Case(
+        "drain-with-ha-rules",
+        (
+            (
+                6,
+                "hand",
+                "POST /cluster/ha/rules rule=together type=resource-affinity affinity=positive resources=vm:502,vm:503",
+            ),
+            (60, "order", "drain pve1 1m"),
+        ),
+        fill={"NODE": "pve2"},
+    ),
     "drain/obstacles: qlop test-copy": Case(
         "test-copy-for-an-hour", (COPY, (300, "order", "drain pve1 1m")), fill={"NAME": "web"}
     ),
@@ -133,7 +179,20 @@ CASES = {
         (210, "hand", "POST /nodes/pve1/qemu/500/status/start"),
         (240, "order", "undrain pve1 1m"),
     ),
+    "existence/interrupted_creation: pct destroy": web(*INTERRUPTED),
+    "existence/interrupted_creation: pct start": web(*INTERRUPTED),
+    "existence/interrupted_creation: qm destroy": Case("node-fails-during-a-create"),
     "existence/journal_gap: qlop confirm-missing": Case("reinstalled-on-an-empty-cluster"),
+    "existence/missing_guest: qlop claim": Case(
+        "replacement-with-a-lost-journal",
+        (
+            (100, "order", "approve db 1h"),
+            (100, "kill_when", "hand-over ended"),
+            (300, "sim", "guest 10001 delete"),
+            (310, "qlop", "start"),
+        ),
+        which=1,
+    ),
     "existence/missing_guest: qlop recreate": Case("deleted-while-qlop-was-down", after_s=35),
     "existence/missing_guest: qlop restore": Case("missing-guest-restored", after_s=35),
     "existence/missing_under_old_name: qlop recreate": replace(
@@ -187,9 +246,10 @@ CASES = {
     "load_tests/gate: qlop break-glass": Case("load-test-fails-then-passes"),
     "load_tests/gate: qlop load-test": Case("load-test-fails-then-passes", returns=True),
     "placement/choose_node: commands": replace(
-        web((10, "write", {"files.yaml": NEW.replace("debian-12-standard_12.7-1_amd64", "new")})),
+        web(NEW_ARCHIVE),
         fill={"URL": "https://example.org/new.tar.zst"},
     ),
+    "placement/choose_node: pveam download": web(NEW_ARCHIVE),
     "placement/choose_node: qlop restore": replace(
         web(
             BACKUP,
@@ -216,6 +276,12 @@ CASES = {
     "replacement/blockers: ha-manager set": Case("swap-of-a-guest-in-ha"),
     "replacement/duties: commands": Case("purged-guest-in-ha-restored"),
     "replacement/duties: ha-manager remove": Case("swap-of-a-guest-in-ha"),
+    "replacement/duties: ha-manager set": Case(
+        "swap-of-a-guest-in-ha",
+        first=("sim", "root pve1 ha-manager add vm:10001 --state started"),
+        fill={"ha-manager set": "ha-manager set vm:10001 --max_restart 2"},
+        last=("sim", "root pve1 ha-manager remove vm:10000"),
+    ),
     "replacement/duties: qlop revoke": Case("purged-guest-in-ha-restored"),
     "replacement/failed_start: qlop restore": Case("swapped-guest-does-not-start"),
     "replacement/predecessor: qlop restore": web(
@@ -234,38 +300,32 @@ CASES = {
         ),
     ),
     "retention/consent: qlop approve": Case("retention-mistyped"),
+    "rollback/rollback_snapshot: qm snapshot": replace(
+        web(
+            (1, "hand", "PUT /nodes/pve1/qemu/10000/config tpmstate0=nas:1,format=qcow2"),
+            (5, "hand", "POST /nodes/pve1/qemu/10000/status/reboot"),
+            add("rollback: {mode: auto}\n  changes: {impact: {reboot: do}}", 60),
+            (60, "replace", {"web.yaml": ["2GiB", "4GiB"]}),
+            (4000, "qlop", "stop"),
+            (4001, "hand", "PUT /nodes/pve1/qemu/10000/config memory=1024"),
+            (4002, "hand", "POST /nodes/pve1/qemu/10000/status/reboot"),
+            (4060, "qlop", "start"),
+        ),
+        storage_options={"snapshot-as-volume-chain": "1"},
+    ),
     "software/failed_runs: qlop approve": Case("update-breaks-the-second-replica"),
 }
 
-NOT_RUN = {
-    "The text is not that of a hold.": (
-        "copies/restore_warnings: commands",
-        "copies/restore_warnings: qlop restore",
-        "facets/scheduled_snapshots: qm delsnapshot",
-        "facets/snapshots: qm delsnapshot",
-        "node_balance/maintenance_step: qlop drain",
-        "node_balance/maintenance_step: qlop undrain",
-        "unmanaged_guests: qlop not-ours",
-    ),
-    "The text names the program, and the person writes the command.": (
-        "replacement/duties: ha-manager set",
-    ),
-    "pvesim lacks the command, or can't reach the state.": (
-        "existence/interrupted_creation: pct destroy",
-        "existence/interrupted_creation: pct start",
-        "placement/choose_node: pveam download",
-    ),
-    "No story has this hold.": (
-        "copies/existing_copy: qlop test-copy",
-        "copies/plan_copies: qlop load-test",
-        "creation/backup_content: qlop restore",
-        "drain/ha_mode: ha-manager migrate",
-        "drain/obstacles: ha-manager migrate",
-        "existence/missing_guest: qlop claim",
-        "rollback/rollback_snapshot: qm snapshot",
-    ),
-}
-"""Commands without a case, by the reason."""
+NOT_HOLDS = (
+    "copies/restore_warnings: commands",
+    "copies/restore_warnings: qlop restore",
+    "facets/scheduled_snapshots: qm delsnapshot",
+    "facets/snapshots: qm delsnapshot",
+    "node_balance/maintenance_step: qlop drain",
+    "node_balance/maintenance_step: qlop undrain",
+    "unmanaged_guests: qlop not-ours",
+)
+"""Commands in texts that are not those of a hold."""
 
 
 @pytest.mark.parametrize("offer", CASES)
@@ -274,4 +334,4 @@ def test_hold_ends_after_its_command(offer: str) -> None:
 
 
 def test_every_command_of_the_planner_has_a_case() -> None:
-    assert sorted(itertools.chain(CASES, *NOT_RUN.values())) == sorted(offers())
+    assert sorted([*CASES, *NOT_HOLDS]) == sorted(offers())

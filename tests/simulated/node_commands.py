@@ -43,6 +43,14 @@ def _guest_command(cluster: Cluster, node: str, words: list[str]) -> None:
         case ["qm" | "pct", "delsnapshot", vmid, name, "--force"]:
             path = colleague.path_of(cluster.world.guests[int(vmid)])
             _call(cluster, "DELETE", f"{path}/snapshot/{name}", {"force": "1"})
+        case ["qm" | "pct", "snapshot", vmid, name]:
+            path = colleague.path_of(cluster.world.guests[int(vmid)])
+            _call(cluster, "POST", f"{path}/snapshot", {"snapname": name})
+        case ["ha-manager", "migrate", sid, target]:
+            _call(cluster, "POST", f"/cluster/ha/resources/{sid}/migrate", {"node": target})
+        case ["pveam", "download", storage, name]:  # pvesim has no catalogue of archives.
+            file = {"content": "vztmpl", "filename": name, "url": f"https://example.org/{name}"}
+            _call(cluster, "POST", f"/nodes/{node}/storage/{storage}/download-url", file)
         case ["pvesm", "set", storage, "--content", types]:
             cluster.world.storages[storage].content = types.split(",")
         case ["pvesm", "set", storage, "--disable", "1"]:

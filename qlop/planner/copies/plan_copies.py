@@ -125,7 +125,7 @@ def _ended(wanted: WantedCopy, text: str) -> Proposal | None:
     if wanted.purpose is Purpose.RESTORE_TEST:
         return None
     if wanted.purpose is Purpose.LOAD_TEST:
-        remedy = "Make a new backup, then run `qlop load-test` again."
+        remedy = f"Make a new backup, then run `qlop load-test {wanted.tested}` again."
         return Proposal(held=Held(reason=Hold.LOAD_TEST_BLOCKED, message=text, remedy=remedy))
     again = f"To make another one: `qlop test-copy {wanted.original.name}`."
     return Proposal(held=Held(reason=Hold.MISSING, message=text, remedy=again))

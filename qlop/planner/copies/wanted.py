@@ -46,6 +46,8 @@ class WantedCopy:
     problem: tuple[TestResult, str] | None = None
     recoveries: tuple[Recovery, ...] = ()
     commit: TriedCommit | None = None
+    tested: str = ""
+    """The service whose load test needs the copy. It may only depend on the original."""
 
     @property
     def replica(self) -> ReplicaId:

@@ -57,6 +57,7 @@ def wanted(builder: PlanBuilder, due: DueTest) -> list[WantedCopy] | Held:
             backup=backup.volume if backup is not None else "",
             taken_at=backup.taken_at if backup is not None else builder.source.now,
             problem=problem,
+            tested=due.service.name,
             commit=_settings(due, guest) if want is due.first else None,
         )
         if problem is not None and copy.replica not in builder.ownership.copies:
