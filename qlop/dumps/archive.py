@@ -17,6 +17,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from qlop.model.desired import retention
 from qlop.model.desired.retention import Retention
+from qlop.model.local_time import is_usable
 from qlop.model.stored_dump import RestoreTest, StoredDump
 from qlop.ports import ErrorKind, FileReader, FileStorage, PortError
 
@@ -90,7 +91,7 @@ class DumpFolder:
                 if is_foreign:
                     continue
                 raise
-            except ValidationError:
+            if dump is None:
                 if not is_foreign:
                     problems.append(f"{self.title}/{name} has no valid {DESCRIPTION}")
                 continue
@@ -160,7 +161,7 @@ class DumpFolder:
                 return ()
             raise
 
-    async def _described(self, path: str) -> StoredDump:
+    async def _described(self, path: str) -> StoredDump | None:
         try:
             async with self.storage.open(f"{path}/{DESCRIPTION}") as file:
                 text = b"".join([part async for part in parts_of(file)])
@@ -168,11 +169,20 @@ class DumpFolder:
             if error.kind is not ErrorKind.NOT_FOUND:
                 raise
             text = b""
-        return _DUMP.validate_json(text)
+        return parse_description(text)
 
     async def _write(self, path: str, content: bytes) -> None:
         async with self.storage.create(path) as file:
             await file.write(content)
+
+
+def parse_description(text: bytes) -> StoredDump | None:
+    """Return the description of a dump, None if it is invalid."""
+    try:
+        dump = _DUMP.validate_json(text)
+    except ValidationError:
+        return None
+    return dump if is_usable(dump.began_at) and is_usable(dump.ended_at) else None
 
 
 async def parts_of(file: FileReader) -> AsyncIterator[bytes]:

@@ -17,7 +17,7 @@ TABLES: Final = f"{_VIEWS}d\n/^LOCK TABLES `.*` WRITE;$/d"
 VIEWS: Final = rf"{_VIEWS}!{{/^\/\*M?![0-9]+ SET (@OLD_|NAMES )/!d}}"
 """A program for sed: the views, and the settings of the session."""
 
-_NAME: Final = r"`(?:[^`]|``)*`"
+_NAME: Final = r"`(?:[^`]|``)*+`"
 _ACCOUNT: Final = rf"{_NAME}(?:@{_NAME})?"
 _USER: Final = re.compile(rf"CREATE USER IF NOT EXISTS ({_ACCOUNT})")
 _GRANT: Final = re.compile(rf"GRANT ((?:{_NAME}|[^`])+?) TO ({_ACCOUNT}|PUBLIC)")
@@ -74,8 +74,8 @@ def accounts(script: str, present: str, own: str) -> list[str]:
 
 def test_accounts(script: str, present: str) -> list[str]:
     """Return statements that create the missing accounts, locked and marked, with their privileges."""
-    existing = _accounts_in(present)
-    new = [one for one in _accounts_in(script) if one not in existing]
+    existing = set(_accounts_in(present))
+    new = dict.fromkeys(one for one in _accounts_in(script) if one not in existing)
     created = [
         f"CREATE USER {one} ACCOUNT LOCK; GRANT {TEST_ROLE} TO {one};"
         if re.fullmatch(f"{_NAME}@{_NAME}", one)

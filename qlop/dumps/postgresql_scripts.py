@@ -7,8 +7,8 @@ from typing import Final
 from qlop.dumps.database_server import TEST_ROLE, Purpose
 
 _NAME: Final = r'(?:"(?:[^"]|"")*"|[^\s";]+)'
-_PART: Final = re.compile(r"""\s+|(?:--|\\).*|((?:'[^']*'|"[^"]*"|[^;'"])*+;)""")
-"""Space, a comment, a command of psql, or a statement."""
+_PART: Final = re.compile(r"""\s+|(?:--|\\).*|((?:'[^']*'|"[^"]*"|[^;'"])*+;)|(?s:.+)""")
+"""Space, a comment, a command of psql, a statement, or the rest if its statement has no end."""
 _ROLE: Final = re.compile(
     rf"(?:CREATE ROLE|ALTER ROLE|COMMENT ON ROLE|GRANT {_NAME} TO) ({_NAME})"
 )

@@ -113,7 +113,7 @@ class Collector:
         for record in records:
             try:
                 found = parse(record)
-            except (ValueError, LookupError, TypeError):
+            except (ValueError, LookupError, TypeError, OverflowError, RecursionError):
                 found = Finding(address="", is_blocked=False), set()
             if found and found[0].client == _LOCAL and _TEST.encode() in record:
                 self.tested.set()

@@ -6,7 +6,7 @@ convert them to the time zone of the site.
 
 import re
 from collections.abc import Callable
-from datetime import UTC, datetime, time, timedelta
+from datetime import MAXYEAR, MINYEAR, UTC, datetime, time, timedelta
 from zoneinfo import ZoneInfo
 
 _UTC_TIME = re.compile(r"(?:(\d{4}-\d\d-\d\d) |(?<![\d:…])(?<!\d ))(\d\d:\d\d)(:\d\d)? UTC\b")
@@ -79,6 +79,11 @@ def utc_seconds_text(at: datetime) -> str:
 def utc_clock_text(at: datetime) -> str:
     """Return a time near the present, without its date: ``07:03:10 UTC``."""
     return f"{at.astimezone(UTC):%H:%M:%S} UTC"
+
+
+def is_usable(at: datetime) -> bool:
+    """Return whether a time from outside has a zone, and can be converted to any other zone."""
+    return at.tzinfo is not None and MINYEAR < at.year < MAXYEAR
 
 
 def local_text(at: datetime, zone: str) -> str:

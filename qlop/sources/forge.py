@@ -69,11 +69,11 @@ class Forge:
         path = f"pulls?state=open&sort=recentupdate&limit={PULL_REQUESTS_MAX}"
         found = await self._send("GET", path)
         rows = found if isinstance(found, list) else []
-        return tuple(filter(None, map(_pull_request, rows)))
+        return tuple(filter(None, map(parse_pull_request, rows)))
 
     async def merged_by(self, commit: str) -> PullRequest | None:
         """Return the pull request whose merge has created ``commit``, None if there is none."""
-        return _pull_request(await self._send("GET", f"commits/{commit}/pull"))
+        return parse_pull_request(await self._send("GET", f"commits/{commit}/pull"))
 
     async def comment(self, number: int) -> Comment | None:
         """Return qlop's comment on a pull request, None if there is none."""
@@ -121,15 +121,27 @@ class Forge:
                     text += more
                     if len(text) > ANSWER_BYTES_MAX:
                         raise ForgeError(f"{method} {path}: the answer is too large")
-                found: object = json.loads(text) if text else None
-                return found
+                return parse_answer(text)
         except TimeoutError:
             raise ForgeError(f"no answer within {TIMEOUT_S:.0f} s") from None
         except (OSError, aiohttp.ClientError, ValueError) as error:
             raise ForgeError(str(error) or type(error).__name__) from error
 
 
-def _pull_request(row: object) -> PullRequest | None:
+def parse_answer(text: bytes) -> object:
+    """Return the JSON in an answer, None if it is empty.
+
+    Raises:
+        ForgeError: if it is invalid.
+    """
+    try:
+        return json.loads(text) if text else None
+    except (ValueError, RecursionError) as error:
+        raise ForgeError(str(error)) from error
+
+
+def parse_pull_request(row: object) -> PullRequest | None:
+    """Return the pull request in an answer, None if it is something else."""
     match row:
         case {
             "number": int() as number,

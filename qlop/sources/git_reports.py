@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 from pydantic import TypeAdapter, ValidationError
 
 from qlop.model.fleet.report import ClusterReport, Reports
+from qlop.model.local_time import is_usable
 from qlop.settings.git import FLEET_NAME, FleetSettings, GitSettings
 from qlop.sources.git_command import GitError
 from qlop.sources.git_copy import GitCopy
@@ -79,8 +80,13 @@ class GitReports:
         signature, _, body = shown.partition("\0")
         if signature != f"G {name}":
             return "The report is ignored, because it is not signed with the key of this cluster."
-        try:
-            report = _REPORT.validate_json(body)
-        except ValidationError:
-            return "The report can't be read. Upgrade this qlop."
-        return report if report.at.tzinfo is not None else "The time in the report is invalid."
+        return parse_report(body)
+
+
+def parse_report(text: str) -> ClusterReport | str:
+    """Return a report, or why it is invalid."""
+    try:
+        report = _REPORT.validate_json(text)
+    except ValidationError:
+        return "The report can't be read. Upgrade this qlop."
+    return report if is_usable(report.at) else "The time in the report is invalid."

@@ -1,15 +1,11 @@
 """The parsers of text from outside, each with a valid example. A new parser needs a row."""
 
 import logging
-import re
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from collections.abc import Mapping
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from zoneinfo import ZoneInfo
-
-import orjson
 
 from qlop.cli.settings import settings_yaml
 from qlop.dumps import failure
@@ -20,10 +16,11 @@ from qlop.manifest.load import load
 from qlop.model import local_time, masking, units
 from qlop.model.desired import maintenance_window, retention, schedule
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, SourceTree
-from qlop.model.guest import damaged_mark, guest_file, owner_mark
+from qlop.model.guest import balancer_settings, damaged_mark, guest_file, owner_mark
 from qlop.model.guest.guest import GuestKind
-from qlop.model.ids import NodeName, StorageId
+from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.cluster_object import ObservedObject
+from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.model.privileges import LEASE_MAP
 from qlop.model.subject import Subject, SubjectKind, parse_subject
 from qlop.ports import CommandResult, Json, PortError
@@ -51,6 +48,8 @@ from qlop.sources import git_tree, lookalikes, transfer
 from qlop.telemetry.repeats import Repeats
 from qlop.web import access, dump_requests, webhook
 from tests.manifest import trees
+from tests.parsers.parser import Parser, as_bytes, of_json
+from tests.parsers.programs import PROGRAMS
 from tests.pve import test_invalid_answers
 
 NOW, ZONE = datetime(2026, 11, 24, tzinfo=UTC), "Asia/Jakarta"
@@ -60,41 +59,10 @@ MARK = (
     "qlop/v1 cluster=a service=b index=1 vmid=100 generation=1 line=0:100,1:101@20261125T080000Z"
     " until=2026-11-25T08:00Z witness=y"
 )
-_TOKEN = re.compile(r"[^\W_]+|.", re.DOTALL)
-
-
-@dataclass(frozen=True)
-class Parser:
-    """``errors`` are those that its callers expect. It never gets more than ``limit`` characters."""
-
-    parse: Callable[[str], object]
-    example: str
-    errors: tuple[type[Exception], ...] = ()
-    limit: int = 16 * 1024**2
-
-    @property
-    def tokens(self) -> list[str]:
-        """Return the words and the other characters of the example."""
-        return _TOKEN.findall(self.example)
-
-    def feed(self, text: str) -> None:
-        try:
-            self.parse(text[: self.limit])
-        except self.errors:
-            return
-
-
-def _bytes(text: str) -> bytes:
-    return text.encode(errors="surrogateescape")
 
 
 def _file(text: str) -> SourceFile:
-    return trees.file(_bytes(text))
-
-
-def _json(parse: Callable[[Json], object], example: Json, *errors: type[Exception]) -> Parser:
-    text = orjson.dumps(example).decode()
-    return Parser(lambda t: parse(orjson.loads(t)), text, (orjson.JSONDecodeError, *errors))
+    return trees.file(as_bytes(text))
 
 
 def _manifests(text: str) -> object:
@@ -113,7 +81,15 @@ def _mark(text: str) -> object:
 
 def _guest_file(path: str, content: str) -> Parser:
     example = f"# [qlop/v1 {path} 0123abcd]\n{content}"
-    return Parser(lambda text: guest_file.observed_file(_bytes(text)), example)
+    return Parser(lambda text: guest_file.observed_file(as_bytes(text)), example)
+
+
+def _balancer_file(path: str, example: str) -> Parser:
+    def parse(text: str) -> object:
+        settings = balancer_settings.parse_file(path, as_bytes(text))
+        return balancer_settings.port_of(settings, "a") or settings
+
+    return Parser(parse, example)
 
 
 def _log_line(text: str) -> object:
@@ -144,12 +120,14 @@ PEOPLE: Mapping[str, Parser] = {
         limit=settings_yaml.BYTES_MAX,
     ),
     "file that is not read": Parser(
-        lambda text: [*lookalikes.warnings({"a": 1}, {"a": _bytes(text)})],
+        lambda text: [*lookalikes.warnings({"a": 1}, {"a": as_bytes(text)})],
         "# a\n---\napiVersion: qlop/v1",
         limit=lookalikes.BYTES_MAX,
     ),
     "secret": Parser(
-        lambda text: secret_file.parse(_bytes(text), secret_file.SecretFile(path=Path(), name="")),
+        lambda text: secret_file.parse(
+            as_bytes(text), secret_file.SecretFile(path=Path(), name="")
+        ),
         UUID,
     ),
     "size": Parser(units.parse_size, "1.5 GiB", (ValueError,)),
@@ -163,7 +141,7 @@ PEOPLE: Mapping[str, Parser] = {
         (ValueError,),
     ),
     "subject": Parser(parse_subject, "pool/a"),
-    "commit": Parser(lambda text: git_tree.parse_commit("a", _bytes(text)), "Ani\x001\x00Add a"),
+    "commit": Parser(lambda text: git_tree.parse_commit("a", as_bytes(text)), "Ani\x001\x00Add a"),
     "owner mark": Parser(_mark, f"notes\n{MARK}"),
     "damaged mark": Parser(damaged_mark.parse_damaged_mark, "qlop/v1 service=b index=1 vmid="),
     "mark in a comment": Parser(
@@ -212,10 +190,10 @@ REQUESTS: Mapping[str, Parser] = {
         '{"format":2,"record":"heartbeat","at":"2026-11-24T00:00:00Z","run":"a","uptime_us":1}',
         (RecordError,),
     ),
-    "sent manifests": _json(
+    "sent manifests": of_json(
         transfer.parse_tree, {"root": "a", "files": [["a", "YQ==", 1]], "findings": []}, ValueError
     ),
-    "request for a restore": _json(
+    "request for a restore": of_json(
         dump_requests.parse,
         {
             "restore": {"dump": "a", "began_at": "2026-11-24", "into": "b"}
@@ -233,6 +211,26 @@ GUESTS: Mapping[str, Parser] = {
         "frontend port.443\n  redirect scheme https code 308 if TRUE\n"
         "  use_backend a.writes if { b -i c }\n",
     ),
+    "backends": _balancer_file(
+        "/etc/haproxy/haproxy.cfg",
+        "backend a\n  balance source\n  timeout server 5s\n  default-server b\n  c\n"
+        "  server-template replica- 1 d:80 e\nbackend a.waf\n crt /etc/haproxy/qlop-certificates/f",
+    ),
+    "rules of a service": _balancer_file(
+        "/etc/qlop-guest/waf/a.conf",
+        "# service a b block c\n  client_max_body_size 1;\nparanoia_level=1\n"
+        """  modsecurity_rules 'SecRule a "@rx b" "c,ctl:d"';\n""",
+    ),
+    "keepalived.conf": _balancer_file(
+        "/etc/keepalived/keepalived.conf", "  interface a\n  virtual_ipaddress {\n    10.0.0.1\n"
+    ),
+    "acme.sh": _balancer_file("/etc/qlop-guest/acme.sh", "a --server b"),
+    "blocked commands": of_json(
+        parse_agent.parse_blocked_commands,
+        {"result": {"supported_commands": [{"name": "a", "enabled": 0}]}},
+    ),
+    "process id": of_json(parse_agent.parse_process_id, {"pid": 1}),
+    "file": of_json(parse_agent.parse_file, {"content": "a"}),
     "runs": Parser(
         run_records.parse_records,
         f'provision {"a" * 16} at=1 guest=a basis=a fallback=a 1 failed 1 0 TASK [a] * "msg": "b"',
@@ -247,21 +245,24 @@ GUESTS: Mapping[str, Parser] = {
         "# pxname,svname,status,scur,lastchg,addr\na,b,UP,0,1,10.0.0.1:80\n\nFilename: a\n"
         "notBefore: Jan 01 00:00:00 2026 GMT\nnotAfter: Jan 01 00:00:00 2027 GMT",
     ),
-    "gateway": _json(
+    "gateway": of_json(
         parse_gateway.parse_report, {"content": '{"at": 1, "error": "a", "events": []}'}
     ),
-    "program": _json(parse_agent.parse_program_result, {"exited": 1, "exitcode": 0}),
-    "file systems": _json(
+    "program": of_json(parse_agent.parse_program_result, {"exited": 1, "exitcode": 0}),
+    "file systems": of_json(
         parse_usage.parse_file_systems,
         {"result": [{"mountpoint": "/", "type": "xfs", "used-bytes": 1, "total-bytes": 2}]},
     ),
-    "page faults": _json(parse_usage.parse_page_faults, {"ballooninfo": {"major_page_faults": 1}}),
+    "page faults": of_json(
+        parse_usage.parse_page_faults, {"ballooninfo": {"major_page_faults": 1}}
+    ),
 }
 
 _BACKUP: Json = [{"volid": "a", "vmid": 100, "subtype": "qemu", "ctime": 1, "content": "backup"}]
+_STORED = StoredVolume(vmid=VmId(100), volume="a", node=NODE, is_backup=True, taken_at=NOW)
 CLUSTER: Mapping[str, Parser] = {
     **{
-        f"PVE: {name}": _json(*row)
+        f"PVE: {name}": of_json(*row)
         for name, row in test_invalid_answers.PARSERS.items()
         if "heads" not in name
     },
@@ -277,44 +278,70 @@ CLUSTER: Mapping[str, Parser] = {
     "configuration in a backup": Parser(
         partial(parse_backup_content.parse_backup_config, VM), "#a\nscsi0: a:b,size=1G\nlxc.a: b"
     ),
-    "archives": _json(
+    "archives": of_json(
         partial(parse_archives.parse_archives, node=NODE, storage=StorageId("a"), verifies=True),
         _BACKUP,
     ),
-    "volumes": _json(partial(parse_site.parse_stored, node=NODE), _BACKUP),
-    "pruned": _json(parse_archives.parse_pruned, [{"volid": "a", "mark": "remove"}]),
-    "accounts": _json(
+    "volumes": of_json(partial(parse_site.parse_stored, node=NODE), _BACKUP),
+    "pruned": of_json(parse_archives.parse_pruned, [{"volid": "a", "mark": "remove"}]),
+    "accounts": of_json(
         parse_accounts.parse_accounts, [{"userid": "a", "expire": 1, "tokens": [{"tokenid": "b"}]}]
     ),
-    "jobs": _json(
+    "jobs": of_json(
         partial(parse_objects.parse_objects, SubjectKind.BACKUP_JOB),
         [{"id": "a", "vmid": "100,101", "prune-backups": "keep-last=1"}],
     ),
-    "members": _json(parse_members.parse_members, [{"type": "node", "name": "a", "local": 1}]),
-    "replication": _json(
+    "members": of_json(parse_members.parse_members, [{"type": "node", "name": "a", "local": 1}]),
+    "replication": of_json(
         parse_replication.parse_replication,
         [{"id": "a", "guest": 100, "target": "b", "last_sync": 1}],
     ),
-    "bridges": _json(parse_site.parse_bridges, [{"iface": "a", "bridge_vids": "2-9 11"}]),
-    "load": _json(
+    "bridges": of_json(parse_site.parse_bridges, [{"iface": "a", "bridge_vids": "2-9 11"}]),
+    "load": of_json(
         partial(parse_usage.parse_guest_load, vmid=100),
         [{"vmid": 100, "cpu": 0.5, "mem": 1, "maxmem": 2}],
     ),
-    "history": _json(parse_usage.parse_guest_history, [{"time": 1, "cpu": 0.5, "mem": 1}]),
-    "migration": _json(
+    "history": of_json(parse_usage.parse_guest_history, [{"time": 1, "cpu": 0.5, "mem": 1}]),
+    "migration": of_json(
         migration.parse_preconditions,
         {"not_allowed_nodes": {"a": {"unavailable_storages": ["b"]}}, "local_resources": ["c"]},
     ),
-    "HA rules": _json(
+    "HA rules": of_json(
         migration.parse_limits, [{"rule": "a", "strict": 1, "resources": "vm:100", "nodes": "b:1"}]
     ),
-    "lease": _json(lease_calls.parse_entry, {"digest": "a", "map": [LEASE_MAP]}, PortError),
-    "expiries": _json(
+    "HA balancer": of_json(migration.parse_balancer, {"crs": {"ha-auto-rebalance": 1}}),
+    "HA resources": of_json(migration.parse_group_members, [{"sid": "vm:100", "group": "a"}]),
+    "HA groups": of_json(
+        partial(migration.parse_groups, members={VmId(100): "a"}),
+        [{"group": "a", "restricted": 1, "nodes": "b:1"}],
+    ),
+    "HA manager": of_json(
+        migration.parse_maintenance, {"manager_status": {"node_status": {"a": "maintenance"}}}
+    ),
+    "files": of_json(parse_site.parse_files, _BACKUP),
+    "pools": of_json(parse_site.parse_pools, [{"poolid": "a"}]),
+    "guests of jobs": of_json(parse_site.parse_job_vmids, [{"vmid": "100,101"}]),
+    "encrypting": of_json(
+        parse_archives.parse_encrypting, [{"storage": "a", "type": "pbs", "encryption-key": "b"}]
+    ),
+    "zone": of_json(parse_archives.parse_zone, {"timezone": ZONE}),
+    "certificates": of_json(
+        parse_members.parse_certificates,
+        [{"filename": "a", "fingerprint": "b"}, {"filename": "pve-root-ca.pem", "pem": "c"}],
+    ),
+    "size of a backup": of_json(parse_backup_content.parse_data_bytes, {"size": 1}),
+    "guest of a backup": Parser(
+        partial(parse_backup_content.parse_archived, backup=_STORED),
+        f"#{MARK}\nname: a\nsmbios1: uuid=b\nnet0: virtio=c",
+    ),
+    "storage history": of_json(parse_usage.parse_storage_history, [{"time": 1, "used": 2}]),
+    "lease": of_json(lease_calls.parse_entry, {"digest": "a", "map": [LEASE_MAP]}, PortError),
+    "expiries": of_json(
         partial(lease_calls.parse_expiries, "a"), [{"tokenid": "b", "expire": 1}], PortError
     ),
 }
 
-PARSERS: Mapping[str, Parser] = {**PEOPLE, **MESSAGES, **REQUESTS, **GUESTS, **CLUSTER}
+PARSERS: Mapping[str, Parser] = {**PEOPLE, **MESSAGES, **REQUESTS, **GUESTS, **CLUSTER, **PROGRAMS}
 
 ODD = (
     *("", " ", "\n", "\0", "\udcff", "\u00a0", "²", "٣", "-1", "0", "1e999", "nan", "9" * 19),

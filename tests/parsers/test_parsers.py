@@ -1,9 +1,12 @@
 """No text makes a parser raise an unexpected error, or take more than linear time."""
 
+import re
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from qlop.controller.moving_in.failure import CopyError
 from qlop.model.desired.retention import Retention
 from qlop.model.observed.reading import Known, Unknown
 from tests.parsers.table import ODD, PARSERS
@@ -66,12 +69,42 @@ def test_parsers_end_after_a_long_run_of_one_character(character: str) -> None:
         ("file that is not read", "qlop/v1", "-"),
         ("peers", "# ", "[qlop/v1 /a"),
         ("settings", "a: ", "["),
+        ("accounts of MariaDB", "GRANT `", "``"),
+        ("accounts of PostgreSQL", "", "a '"),
+        ("pull request", "", "["),
+        ("audit log of the WAF", "", "["),
     ],
 )
 def test_parser_ends_after_many_beginnings_of_a_match(
     name: str, start: str, repeated: str
 ) -> None:
     PARSERS[name].feed(f"{start}{repeated * (LONG // len(repeated))}\1")
+
+
+@pytest.mark.parametrize(
+    ("name", "start", "row", "rows"),
+    [
+        ("accounts of MariaDB", "", "GRANT USAGE ON *.* TO `{}`;\n", 20_000),
+        ("databases of a server", "postgresql a b /c\n", "file /{}\n", 4000),
+    ],
+)
+def test_parser_ends_after_many_different_rows(name: str, start: str, row: str, rows: int) -> None:
+    assert PARSERS[name].parse(start + "".join(map(row.format, range(rows))))
+
+
+@pytest.mark.parametrize("name", ["description of a dump", "report of a cluster"])
+@pytest.mark.parametrize("time", ["2026-11-24T00:00:00", "0001-01-01T00:00:00+07:00"])
+def test_time_that_cannot_be_converted_is_invalid(name: str, time: str) -> None:
+    parser = PARSERS[name]
+
+    assert parser.parse(re.sub(r'2026-[^"]+', time, parser.example)) is None
+
+
+def test_greeting_of_a_login_script_is_named_in_the_error() -> None:
+    with pytest.raises(
+        CopyError, match=r"Welcome\. Check that root's login scripts print nothing"
+    ):
+        PARSERS["databases of a server"].parse("Welcome")
 
 
 def test_impossible_option_makes_only_a_configuration_unknown() -> None:
@@ -81,3 +114,9 @@ def test_impossible_option_makes_only_a_configuration_unknown() -> None:
     assert isinstance(parse('{"rootfs2": "nas:1/a.raw"}'), Unknown)
     assert isinstance(parse(f'{{"description": "{number}"}}'), Known)
     assert PARSERS["retention"].parse(f"keep-last={number},keep-daily=2") == Retention(daily=2)
+
+
+def test_folder_of_a_database_stands_for_its_files() -> None:
+    text = "postgresql a b /c\nfile /d/e\nfile /d-f\nfile /c/g\nfile /d\nfile /d/h/i"
+
+    assert PARSERS["databases of a server"].parse(text)[0].outside == ("/d", "/d-f")

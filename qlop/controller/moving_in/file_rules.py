@@ -87,11 +87,13 @@ def related(mounts: Mapping[str, str], paths: Iterable[str]) -> tuple[str, ...]:
 def database_files(folder: str, used: Iterable[str]) -> tuple[str, ...]:
     """Return the files and folders with data that a database server uses outside its ``folder``."""
     found: list[str] = []
-    for path in sorted(used):
+    for path in sorted(
+        used, key=lambda one: PurePosixPath(one).parts
+    ):  # Files follow their folder.
         is_system = is_within(path, _NO_DATABASE) and not is_within(path, ["/usr/local"])
-        if not (is_system or is_within(path, [folder, *found]) or is_within(folder, [path])):
+        if not (is_system or is_within(path, [folder, *found[-1:]]) or is_within(folder, [path])):
             found.append(path)
-    return tuple(found)
+    return tuple(sorted(found))
 
 
 def is_within(path: str, folders: Iterable[str]) -> bool:

@@ -2,16 +2,19 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import cache
+from functools import cache, partial
 from importlib import resources
 from ipaddress import IPv4Interface
+from typing import TypeVar
 
 from qlop.controller.moving_in import file_rules
 from qlop.controller.moving_in.failure import CopyError
 from qlop.controller.moving_in.server_record import Database, Engine
 from qlop.ports import GuestShell
+
+T = TypeVar("T")
 
 TIMEOUT_S = 1800.0
 """A large database server can take minutes to stop."""
@@ -61,37 +64,63 @@ class Machine:
 
     async def facts(self, units: Iterable[str] = ()) -> Facts:
         """Return the state of the machine, and which of ``units`` are active."""
-        found: dict[str, list[str]] = defaultdict(list)
-        for text in await self.do("facts", *units):
-            key, _, value = text.partition(" ")
-            found[key].append(value)
-        return Facts(
-            system="".join(found["system"]),
-            reached_at="".join("".join(found["connection"]).split()[2:3]),
-            macs=tuple(found["mac"]),
-            addresses=tuple(_address(one.split()) for one in found["address"]),
-            mounts=_mounts(found["mount"]),
-            fstab=_mounts(found["fstab"]),
-            programs=frozenset(found["program"]),
-            active=frozenset(found["active"]),
-            database_processes=tuple(one.partition(" ")[0] for one in found["process"]),
-            copy_id="".join(found["id"]),
-            is_used=bool(found["used"]),
-        )
+        return parsed(self.name, parse_facts, await self.do("facts", *units))
 
     async def databases(self, facts: Facts, units: Iterable[str] = ()) -> tuple[Database, ...]:
         """Return the database servers that run in a unit with their name, or in ``units``."""
-        found: list[tuple[str, list[str]]] = []
-        for text in await self.do("databases", *units):
-            if text.startswith("file "):
-                found[-1][1].append(text.removeprefix("file "))
-            else:
-                found.append((text, []))
-        return tuple(_database(text, files, facts) for text, files in sorted(found))
+        lines = await self.do("databases", *units)
+        return parsed(self.name, partial(parse_databases, facts), lines)
 
     async def claim(self, copy_id: str) -> None:
         """Mark the machine as a part of this copy, and store the script there."""
         await self.do("claim", copy_id, _script("machine.sh"))
+
+
+def parsed(name: str, parse: Callable[[list[str]], T], lines: list[str]) -> T:
+    """Return the result of a parser for the output of a function on a machine.
+
+    Raises:
+        CopyError: if the output is invalid.
+    """
+    try:
+        return parse(lines)
+    except (ValueError, IndexError) as error:
+        raise CopyError(
+            f"{name}: its output is invalid: {shortened(' '.join(lines))}."
+            " Check that root's login scripts print nothing."
+        ) from error
+
+
+def parse_facts(lines: list[str]) -> Facts:
+    """Return the output of the function ``facts``."""
+    found: dict[str, list[str]] = defaultdict(list)
+    for text in lines:
+        key, _, value = text.partition(" ")
+        found[key].append(value)
+    return Facts(
+        system="".join(found["system"]),
+        reached_at="".join("".join(found["connection"]).split()[2:3]),
+        macs=tuple(found["mac"]),
+        addresses=tuple(_address(one.split()) for one in found["address"]),
+        mounts=_mounts(found["mount"]),
+        fstab=_mounts(found["fstab"]),
+        programs=frozenset(found["program"]),
+        active=frozenset(found["active"]),
+        database_processes=tuple(one.partition(" ")[0] for one in found["process"]),
+        copy_id="".join(found["id"]),
+        is_used=bool(found["used"]),
+    )
+
+
+def parse_databases(facts: Facts, lines: list[str]) -> tuple[Database, ...]:
+    """Return the output of the function ``databases``."""
+    found: list[tuple[str, list[str]]] = []
+    for text in lines:
+        if text.startswith("file "):
+            found[-1][1].append(text.removeprefix("file "))
+        else:
+            found.append((text, []))
+    return tuple(_database(text, files, facts) for text, files in sorted(found))
 
 
 def command(function: str, *arguments: str) -> list[str]:

@@ -53,7 +53,8 @@ def parse_certificates(payload: Json) -> NodeCertificates:
     """Return the certificates from ``GET /nodes/{node}/certificates/info``."""
     rows = rows_of(payload)
     own = [row for row in rows if not text(row, "filename").endswith(_CA_FILE)]
+    cas = (row for row in rows if text(row, "filename").endswith(_CA_FILE))
     return NodeCertificates(
-        ca=next((text(row, "pem") for row in rows if row not in own), ""),
+        ca=next((text(row, "pem") for row in cas), ""),
         fingerprints=frozenset(text(row, "fingerprint").upper() for row in own),
     )
