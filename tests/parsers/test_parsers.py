@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from qlop.controller.moving_in import file_rules
 from qlop.controller.moving_in.failure import CopyError
 from qlop.model.desired.retention import Retention
 from qlop.model.observed.reading import Known, Unknown
@@ -117,6 +118,6 @@ def test_impossible_option_makes_only_a_configuration_unknown() -> None:
 
 
 def test_folder_of_a_database_stands_for_its_files() -> None:
-    text = "postgresql a b /c\nfile /d/e\nfile /d-f\nfile /c/g\nfile /d\nfile /d/h/i"
+    used = ["/d/e", "/d-f", "/c/g", "/d", "/d/h/i"]
 
-    assert PARSERS["databases of a server"].parse(text)[0].outside == ("/d", "/d-f")
+    assert file_rules.database_files("/c", used) == ("/d", "/d-f")
