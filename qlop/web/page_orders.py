@@ -93,10 +93,7 @@ def _suspension(name: str, status: Status, head: Head) -> Suspend:
 
 
 def _duration(text: str) -> timedelta:
-    try:
-        duration = parse_span(text)
-    except OverflowError:
-        duration = timedelta.max
+    duration = parse_span(text)
     if not timedelta() < duration <= SUSPENDED_FOR_MAX:
         raise ValueError("The page suspends for up to three days. For more, use `qlop suspend`.")
     return duration

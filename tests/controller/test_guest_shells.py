@@ -28,7 +28,8 @@ OWN_MACS = [path.read_text().strip() for path in Path("/sys/class/net").glob("*/
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    with guest(tmp_path_factory.mktemp("sshd")) as running:
+    # 127.0.0.1 marks the loopback interface of a guest, which qlop does not use.
+    with guest(tmp_path_factory.mktemp("sshd"), address="127.0.0.2") as running:
         yield running
 
 

@@ -127,6 +127,7 @@ def test_nothing_is_written_from_partial_knowledge(site: Site, accident: str) ->
 
 def test_incomplete_handbook_names_what_is_unknown(site: Site) -> None:
     site.do("node pve2 down")
+    site.cluster.world.nodes["pve2"].down_at -= 60  # The others have noticed it.
 
     assert "could not be read: " in written(site, "--incomplete")["network.md"]
 
