@@ -116,8 +116,9 @@ class Orders:
 def fold(records: Iterable[Order]) -> Orders:
     """Return the orders that result from the records, oldest first.
 
-    A restore ends the earlier one of its guest for good, also if it is revoked itself. Orders from
-    before a rename have the new name.
+    A restore ends the earlier one of its guest for good, also if it is revoked itself. A claim or
+    an adoption ends a swap, because the guest may get its first generation again. Orders from before
+    a rename have the new name.
     """
     active: dict[OrderId, Order] = {}
     restores: dict[tuple[ServiceName, int], OrderId] = {}
@@ -125,6 +126,10 @@ def fold(records: Iterable[Order]) -> Orders:
         if isinstance(order, Restore | UndoRestore):
             active.pop(restores.get((order.service, order.index), order.id), None)
             restores[order.service, order.index] = order.id
+        if isinstance(order, Claim | Adopt):
+            last = active.get(restores.get((order.service, order.index), order.id))
+            if isinstance(last, UndoRestore) or (isinstance(last, Restore) and last.replaces):
+                del active[last.id]
         if isinstance(order, Revoke):
             active.pop(order.order, None)
         else:

@@ -54,7 +54,7 @@ def post(url: str, form: object, token: str = "act") -> str:
         ({**RESTART, "vmid": "10001"}, "removed or replaced"),
         ({**RESTART, "reason": " "}, "A reason is required"),
         ({**RESTART, "kind": "suspend", "duration": "4d"}, "up to three days"),
-            ({**RESTART, "kind": "suspend", "duration": "9" * 30 + "d"}, "more than 1000 years"),
+        ({**RESTART, "kind": "suspend", "duration": "9" * 30 + "d"}, "more than 1000 years"),
         ({**RESTART, "kind": "drain"}, "not online"),
         ({**RESTART, "kind": "undrain", "target": "pve1"}, "No order drains"),
         ({**RESTART, "kind": "revoke"}, "no longer in force"),

@@ -57,6 +57,7 @@ def test_line_survives_any_sequence(manifest: Manifest, steps: list[Step], has_j
         (Manifest(), "rename:1 delete"),
         (Manifest(), "replace:7 delete lose-journal"),
         (Manifest(), "replace:7 swap"),
+        (Manifest(has_vmid=True), "swap delete last-remedy wipe-notes lose-journal"),
         (Manifest(), "swap wipe-notes rename lose-journal"),
         (Manifest(), "lose-journal:2 replace swap undo"),
         (Manifest(is_vm=False), "replace:3 swap"),
