@@ -21,12 +21,13 @@ from qlop.model.observed import archive
 from qlop.model.observed.archive import Archive
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.orders import Restore
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.subject import SubjectKind
 from qlop.planner.builder import schedule_times
 from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, precondition_of
+from qlop.planner.builder.proposal import Proposal, precondition_of, replica_of
 from qlop.planner.facets import backup_jobs, job_retention
 from qlop.planner.lost_answers import SKEW
 
@@ -148,9 +149,14 @@ def _deletions(  # noqa: PLR0917 - the parameters of every rule, and two more
     policy: BackupPolicy,
     approved: Retention,
 ) -> tuple[ProposedAction, ...]:
-    """Return the deletion of the backups that neither the manifest nor ``approved`` keeps."""
+    """Return the deletion of the backups that neither the manifest nor ``approved`` keeps.
+
+    The backup of an ordered swap stays.
+    """
     own, zone = deletable(builder, guest, policy.storage) or {}, policy.schedule.zone
     keep = kept(own, policy.keep, zone) | kept(own, approved, zone) | {max(own, default=None)}
+    order = builder.orders.restores.get(replica_of(want))
+    ordered = order.volume if isinstance(order, Restore) and order.replaces == guest.vmid else ""
     return tuple(
         ProposedAction(
             action=DeleteBackup(
@@ -166,5 +172,5 @@ def _deletions(  # noqa: PLR0917 - the parameters of every rule, and two more
             precondition=precondition_of(have),
         )
         for at, backup in sorted(own.items())
-        if at not in keep
+        if at not in keep and backup.volume != ordered
     )

@@ -59,14 +59,20 @@ def continue_replacement(
         return None
     why = _cancelled(builder, want, guest, have)
     if why:
-        first = _hardware_id_write(builder, want, guest, found.successor)
-        return Proposal(steps=first or (handover.cancellation(want, guest, found.line, why),))
+        return cancel(builder, want, guest, why)
     if found.successor is not None:
         return _with_successor(builder, want, guest, have, found.successor)
     moved_disks = replacement_reason.moved_disks(want, guest, have)
     if (mark.next_build, mark.moved_disks) != (source_name(want.source), moved_disks):
         return None
     return _create_successor(builder, want, guest, have)
+
+
+def cancel(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, why: str) -> Proposal:
+    """Return the next write that gives up a replacement."""
+    found = generations(builder.ownership, replica_of(want), guest)
+    first = _hardware_id_write(builder, want, guest, found.successor)
+    return Proposal(steps=first or (handover.cancellation(want, guest, found.line, why),))
 
 
 def _hardware_id_write(

@@ -26,7 +26,7 @@ from qlop.planner.facets import power
 from qlop.planner.ownership import ownership
 from qlop.planner.ownership.marks import config_of, mark_of
 from qlop.planner.preconditions import availability
-from qlop.planner.replacement import blockers, handover
+from qlop.planner.replacement import blockers, handover, replace_guest
 
 
 def plan_returns(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
@@ -74,7 +74,7 @@ def plan_undo(
     build, found = guest_name(previous.vmid), builder.ownership.generations[replica_of(want)]
     if mark_of(guest).next_build != build:
         if mark_of(guest).next_build:
-            return Proposal(steps=(handover.cancellation(want, guest, found.line, reason),))
+            return replace_guest.cancel(builder, want, guest, reason)
         return Proposal(steps=(_marking(want, guest, have, build, reason),))
     shutdown = power.plan_power(replace(want, power=Power.STOPPED), guest, have)
     if shutdown.held is not None:
