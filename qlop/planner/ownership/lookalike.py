@@ -28,6 +28,7 @@ from qlop.model.observed.last_known import AddressClaim, KnownGuest
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import PlanInput
+from qlop.model.renames import renames_of
 from qlop.planner.ownership import addresses, ownership
 from qlop.planner.ownership.ownership import Ownership
 
@@ -61,7 +62,7 @@ class Lookalikes:
     def __init__(self, source: PlanInput, orders: Orders, owners: Ownership) -> None:
         """Read all guests, except those that a person excluded (``Orders.not_ours``)."""
         self._cluster = source.desired.cluster.name
-        self._owners = owners
+        self._owners, self._renames = owners, orders.renames
         self._guests = {
             guest.vmid: (guest, config) for guest, config in _unproven(source, orders, owners)
         }
@@ -166,6 +167,8 @@ class Lookalikes:
         found: dict[VmId, list[str]] = defaultdict(list)
         for vmid, reason in self._marked(want, is_replaced=is_replaced):
             found[vmid].append(reason)
+        for vmid in () if is_replaced else self._renamed(want):
+            found[vmid].append(f"hardware id of {want.name}")
         generations = [generation] if is_replaced else range(GENERATIONS)
         for vmid in self._derived_ids:
             ids = _derived_ids(self._cluster, want, vmid, generations)
@@ -183,6 +186,13 @@ class Lookalikes:
             elif not is_replaced and known.hardware_id in _UNKNOWN_IDS:
                 found[known.vmid].append(f"last VMID of {want.name}")
         return found
+
+    def _renamed(self, want: DesiredGuest) -> Iterator[VmId]:
+        """Yield the guests that a rename gave to the service. Their ids derive from an old name."""
+        for order in renames_of(self._renames, want.service):
+            for vmid, hardware_id in order.guests.items():
+                if vmid in self._guests and self._guests[vmid][1].hardware_id == hardware_id:
+                    yield vmid
 
     def _marked(self, want: DesiredGuest, *, is_replaced: bool) -> Iterator[tuple[VmId, str]]:
         """Yield the guests with an owner mark of ``want``, or a damaged one.

@@ -57,6 +57,7 @@ def test_line_survives_any_sequence(manifest: Manifest, steps: list[Step], has_j
         (Manifest(), "rename:1 delete"),
         (Manifest(), "replace:7 delete lose-journal"),
         (Manifest(), "replace:7 swap"),
+        (Manifest(), "wipe-notes rename lose-journal"),
         (Manifest(has_data_disk=True), "swap:8 undo replace:8 undo"),
         (Manifest(has_data_disk=True), "keep delete-other swap swap:5 night:10"),
         (Manifest(has_vmid=True), "swap delete last-remedy wipe-notes lose-journal"),

@@ -467,10 +467,14 @@ class Site:
     async def lose_journal(self) -> None:
         self._sim.records.clear()
         self._sim.invariants.forget()
-        if not self._guests() and all(one.vmid != self._in_use for one in self._backups.values()):
-            # Nothing is left of the guest in use. The newest backup shows the end of the line.
+        lines = [found for one in self._guests() if (found := _LINE.search(self._notes(one)))]
+        named = [int(found[2]) for found in lines]
+        traces = {*named, *self._world.guests, *(one.vmid for one in self._backups.values())}
+        if self._in_use not in traces:
+            # Nothing is left of the guest in use. Marks and backups show an earlier end of the line.
             used = [one for one in self._backups.values() if one.was_in_use]
-            self._in_use = max(used, key=lambda one: one.ctime).vmid if used else FIRST
+            last = [max(used, key=lambda one: one.ctime).vmid] if used else []
+            self._in_use = max([FIRST, *named, *last])
 
     async def reboot(self) -> None:
         await self._wait(60)
