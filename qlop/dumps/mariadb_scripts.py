@@ -21,8 +21,9 @@ _NAME: Final = r"`(?:[^`]|``)*+`"
 _ACCOUNT: Final = rf"{_NAME}(?:@{_NAME})?"
 _USER: Final = re.compile(rf"CREATE USER IF NOT EXISTS ({_ACCOUNT})")
 _GRANT: Final = re.compile(rf"GRANT ((?:{_NAME}|[^`])+?) TO ({_ACCOUNT}|PUBLIC)")
-_UNWANTED: Final = ("/*M!100005 GRANT ", "GRANT PROXY ON ``@")
-"""The first is repeated by a later line. The second is from MariaDB's installer, for root."""
+_UNWANTED: Final = ("/*M!100005 GRANT ", "GRANT PROXY ON ``@", "GRANT PROXY ON ''@")
+"""The first is repeated by a later line. The others are from MariaDB's installer, for root: 10.11.18
+writes single quotes."""
 
 
 def renaming(original: str, name: str) -> str:
