@@ -63,13 +63,13 @@ def test_backup_of_another_guest_with_the_same_vmid_is_not_restored(
 ) -> None:
     other = app.cluster.world.guests[10000]
     other.config |= {"description": "", "net0": "name=eth0,hwaddr=BC:24:11:00:00:99,bridge=vmbr0"}
-    commands.do(app.cluster, "backup 10000 nas", time.time() + 60)
+    commands.do(app.cluster, "backup 10000 nas", time.time())
     app.cluster.world.guests.pop(10000)
     assert qlop(capsys, "apply")[0] == 3
 
     code, _, err = qlop(capsys, "restore", "app")
 
-    assert code == 0
+    assert code == 0, err
     assert "does not count: it is of an unmanaged guest" in err
     assert qlop(capsys, "apply")[0] == 0
     assert "BC:24:11:00:00:99" not in app.cluster.world.guests[10000].config.get("net0", "")

@@ -322,3 +322,13 @@ def test_backup_of_linked_clone_contains_the_data_of_its_template(lab: Lab) -> N
     row = lab.get("/nodes/pve1/storage/nas/content", content="backup", vmid=101)[0]
 
     assert row["size"] > 500 * 1024**2
+
+
+def test_backups_by_hand_in_one_second_are_both_kept(lab: Lab) -> None:
+    lab.clone(101)
+    lab.by_hand("backup 101 nas notes=first")
+    lab.by_hand("backup 101 nas notes=second")
+
+    rows = lab.get("/nodes/pve1/storage/nas/content", content="backup", vmid=101)
+
+    assert [row["notes"] for row in rows] == ["first", "second"]

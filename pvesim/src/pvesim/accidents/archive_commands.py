@@ -41,6 +41,13 @@ def backup(cluster: Cluster, words: list[str]) -> str:
         )
     age = dt.timedelta(days=float(options.get("age", "0")))
     at = dt.datetime.fromtimestamp(world.stamp(), dt.UTC) - age
+    taken = {
+        one.ctime
+        for one in world.volumes.values()
+        if (one.storage, one.content, one.vmid) == (name, "backup", guest.vmid)
+    }
+    while at.timestamp() in taken:  # The name has the second, and would replace that backup.
+        at += dt.timedelta(seconds=1)
     if options.get("unfinished") == "1":
         begun = archives.begin(world, guest, _server_of(world, name), at)
         return f"created unfinished backup {begun.volid}"
