@@ -210,10 +210,8 @@ class Lookalikes:
     def _likely_reasons(self, want: DesiredGuest) -> Mapping[VmId, list[str]]:
         """Return the guests with the same name, address or MAC, except those in manifests."""
         found: dict[VmId, list[str]] = defaultdict(list)
-        key = "name" if want.kind is GuestKind.VM else "hostname"
-        for name in sorted({want.name.lower(), str(want.options.get(key, want.name)).lower()}):
-            for vmid in self._by_name.get(name, ()):
-                found[vmid].append("same name")
+        for vmid in self._named_like(want):
+            found[vmid].append("same name")
         known = self._known.get((want.service, want.index), ())
         claims = {claim for guest in known for claim in guest.claims}
         for claim in sorted(map(_comparable, claims.union(addresses.desired_addresses(want)))):
@@ -221,7 +219,7 @@ class Lookalikes:
             for vmid in self._by_claim.get(claim, ()):
                 found[vmid].append(f"same {what} {claim[0]}")
         for vmid, remains in self._damaged_marks:
-            if remains.lacks_service and self._could_have(want, vmid):
+            if remains.lacks_service and self._could_have(want, vmid, remains):
                 found[vmid].append("damaged owner mark")
         return {
             vmid: reasons
@@ -229,9 +227,41 @@ class Lookalikes:
             if vmid not in self._vmids_in_manifests
         }
 
-    def _could_have(self, want: DesiredGuest, vmid: VmId) -> bool:
+    def _named_like(self, want: DesiredGuest) -> Iterator[VmId]:
+        key = "name" if want.kind is GuestKind.VM else "hostname"
+        for name in sorted({want.name.lower(), str(want.options.get(key, want.name)).lower()}):
+            yield from self._by_name.get(name, ())
+
+    def _could_have(self, want: DesiredGuest, vmid: VmId, remains: DamagedMark) -> bool:
+        """Return whether a guest whose mark names no service could be ``want``."""
         guest, (low, high) = self._guests[vmid][0], want.vmid_range
-        return guest.kind is want.kind and not guest.template and low <= vmid <= high
+        replica = (want.service, want.index)
+        fits = guest.kind is want.kind and not guest.template and low <= vmid <= high
+        return (
+            fits
+            and remains.may_name(*replica)
+            and replica in self._identities.get(vmid, {replica})
+        )
+
+    @cached_property
+    def _identities(self) -> Mapping[VmId, set[ReplicaId]]:
+        """Return the replicas that a guest is, by the journal, its hardware id or its name.
+
+        A name counts only if that replica is missing, because a guest may be named after another.
+        """
+        found: dict[VmId, set[ReplicaId]] = defaultdict(set)
+        for want in self._missing:
+            for vmid in (*self._known_reasons(want, 0), *self._named_like(want)):
+                found[vmid].add((want.service, want.index))
+        ids = {(vmid, config.hardware_id) for vmid, (_, config) in self._guests.items()}
+        for replica, recorded in self._known.items():
+            for known in recorded:
+                if (
+                    known.hardware_id not in _UNKNOWN_IDS
+                    and (known.vmid, known.hardware_id) in ids
+                ):
+                    found[known.vmid].add(replica)
+        return found
 
     def _mark_text(self, want: DesiredGuest, vmid: VmId) -> str:
         mark = self._guests[vmid][1].mark

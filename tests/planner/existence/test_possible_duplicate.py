@@ -181,12 +181,63 @@ def test_guest_is_not_created_while_another_could_be_it(
         pytest.param(
             unmarked(notes="qlop/v1 cluster=test"), id="damaged-owner-mark-outside-the-vmid-range"
         ),
+        pytest.param(
+            unmarked(notes="qlop/v1 index=2 vmid=", vmid=10005),
+            id="damaged-owner-mark-of-another-replica",
+        ),
     ],
 )
 def test_guest_is_created_beside_a_clearly_different_one(guest: ObservedGuest) -> None:
     plan = planning.plan_of(b.desired(WANT), b.observed(guest))
 
     assert planning.verbs(plan)[0] == Verb.CLONE.value
+
+
+def with_nameless_mark(name: str = "x", hardware_id: str = "uuid:x") -> ObservedGuest:
+    """Return a guest in the VMID range whose mark ends before the service."""
+    return unmarked(notes="qlop/v1 clus", vmid=10005, name=name, hardware_id=hardware_id)
+
+
+@pytest.mark.parametrize(
+    ("guest", "records"),
+    [
+        pytest.param(with_nameless_mark(name="Web"), [], id="name"),
+        pytest.param(
+            with_nameless_mark(hardware_id=b.mark(vmid=10005).hardware_id), [], id="hardware-id"
+        ),
+        pytest.param(
+            with_nameless_mark(hardware_id="uuid:known"), journal(vmid=VmId(10005)), id="journal"
+        ),
+    ],
+)
+def test_mark_without_a_service_holds_only_the_replica_that_its_guest_is(
+    guest: ObservedGuest, records: Iterable[JournalRecord]
+) -> None:
+    plan = planning.plan_of(b.desired(WANT, b.desired_guest("lab")), b.observed(guest), records)
+
+    assert planning.verbs(plan, "web") == ()
+    assert "`qlop claim web 10005`" in planning.held(plan, "web").remedy
+    assert planning.verbs(plan, "lab")[0] == Verb.CLONE.value
+
+
+def test_mark_without_a_service_on_the_guest_of_a_removed_service_holds_nothing() -> None:
+    guest = with_nameless_mark(hardware_id="uuid:known")
+    records = journal(vmid=VmId(10005))
+
+    plan = planning.plan_of(b.desired(b.desired_guest("lab")), b.observed(guest), records)
+
+    assert planning.verbs(plan, "lab")[0] == Verb.CLONE.value
+
+
+def test_mark_without_a_service_on_an_unknown_guest_holds_creations_until_it_is_excluded() -> None:
+    desired, observed = b.desired(WANT, b.desired_guest("lab")), b.observed(with_nameless_mark())
+
+    held = planning.plan_of(desired, observed)
+    freed = planning.plan_of(desired, observed, orders=[not_ours(10005, "uuid:x")])
+
+    for name in ("web", "lab"):
+        assert "`qlop not-ours 10005`" in planning.held(held, name).remedy
+        assert planning.verbs(freed, name)[0] == Verb.CLONE.value
 
 
 def test_guest_with_its_vmid_in_another_manifest_is_no_duplicate() -> None:
