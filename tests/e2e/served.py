@@ -372,16 +372,28 @@ class Daemon:
         return time.monotonic() - started
 
 
+_WITH_BUG = """
+import runpy, sys
+sys.executable = sys.argv.pop(1)  # Its workers are forked as usual.
+exec(sys.argv.pop(1))
+runpy.run_module("qlop", run_name="__main__")
+"""
+
+
 @contextlib.contextmanager
-def run_daemon(site: Site | Mapping[str, str], **changes: str) -> Iterator[Daemon]:
-    """Run the daemon while the context lasts. ``site`` may also be its settings."""
+def run_daemon(site: Site | Mapping[str, str], bug: str = "", **changes: str) -> Iterator[Daemon]:
+    """Run the daemon while the context lasts. ``site`` may also be its settings.
+
+    ``bug`` is code that its process runs first. Only then its log may have a traceback.
+    """
+    with_bug = [sys.executable, "-c", _WITH_BUG, programs.python(), bug]
     port = int(changes.get("QLOP_WEB_LISTEN", ":0").rpartition(":")[2]) or free_port()
     settings = site.environment if isinstance(site, Site) else site
     environment = clean_environment(
         {**settings, "QLOP_WEB_LISTEN": f"127.0.0.1:{port}", **changes}
     )
     with subprocess.Popen(
-        [programs.python(), "-m", "qlop", "run"],
+        [*with_bug, "run"] if bug else [programs.python(), "-m", "qlop", "run"],
         env=environment,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
@@ -393,7 +405,7 @@ def run_daemon(site: Site | Mapping[str, str], **changes: str) -> Iterator[Daemo
         finally:
             running.kill()
     assert SECRET not in running.log()
-    assert "Traceback" not in running.log(), running.log()[-4000:]
+    assert bug or "Traceback" not in running.log(), running.log()[-4000:]
 
 
 def _read(daemon: Daemon) -> None:
