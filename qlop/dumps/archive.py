@@ -15,6 +15,8 @@ from typing import Final
 
 from pydantic import TypeAdapter, ValidationError
 
+from qlop.dumps import limit
+from qlop.dumps.failure import DumpError
 from qlop.model.desired import retention
 from qlop.model.desired.retention import Retention
 from qlop.model.local_time import is_usable
@@ -91,6 +93,9 @@ class DumpFolder:
                 if is_foreign:
                     continue
                 raise
+            except DumpError as error:
+                problems += [] if is_foreign else [str(error).removesuffix(".")]
+                continue
             if dump is None:
                 if not is_foreign:
                     problems.append(f"{self.title}/{name} has no valid {DESCRIPTION}")
@@ -127,12 +132,12 @@ class DumpFolder:
         files = [*(one.file for one in dump.databases), dump.accounts]
         sums = "".join(f"{file.sha256}  {file.name}\n" for file in files)
         await self._write(f"{path}/{CHECKSUMS}", sums.encode())
-        await self._write(f"{path}/{DESCRIPTION}", _DUMP.dump_json(dump, indent=1))
+        await self._write(f"{path}/{DESCRIPTION}", _description(dump))
         await self.storage.rename(path, self.path_of(dump))
 
     async def note_test(self, dump: StoredDump, test: RestoreTest) -> None:
         """Store the result of a test with ``dump``."""
-        text = _DUMP.dump_json(replace(dump, test=test), indent=1)
+        text = _description(replace(dump, test=test))
         partial = f"{self.path}/{PARTIAL}{DESCRIPTION}"
         await self._write(partial, text)
         await self.storage.rename(partial, f"{self.path_of(dump)}/{DESCRIPTION}")
@@ -164,7 +169,9 @@ class DumpFolder:
     async def _described(self, path: str) -> StoredDump | None:
         try:
             async with self.storage.open(f"{path}/{DESCRIPTION}") as file:
-                text = b"".join([part async for part in parts_of(file)])
+                text = await limit.whole(
+                    parts_of(file), f"{self.storage.title}/{path}/{DESCRIPTION}"
+                )
         except PortError as error:
             if error.kind is not ErrorKind.NOT_FOUND:
                 raise
@@ -182,7 +189,17 @@ def parse_description(text: bytes) -> StoredDump | None:
         dump = _DUMP.validate_json(text)
     except ValidationError:
         return None
-    return dump if is_usable(dump.began_at) and is_usable(dump.ended_at) else None
+    times = [dump.began_at, dump.ended_at, *([dump.test.at] if dump.test else [])]
+    numbers = [dump.accounts.size, *(one.file.size for one in dump.databases)]
+    numbers += [rows for one in dump.databases for pair in one.rows.values() for rows in pair]
+    return dump if all(map(is_usable, times)) and max(map(abs, numbers)) < 2**64 else None
+
+
+def _description(dump: StoredDump) -> bytes:
+    """Return the text of a description. One that could not be read again is an error."""
+    text = _DUMP.dump_json(dump, indent=1)
+    limit.check_size(len(text), "The list of the tables in the dump")
+    return text
 
 
 async def parts_of(file: FileReader) -> AsyncIterator[bytes]:

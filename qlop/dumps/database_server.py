@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Any, Final, Protocol, TypeVar
 
+from qlop.dumps import limit
 from qlop.dumps.encrypted_stream import Write
 from qlop.dumps.failure import DumpError, failed_command
 from qlop.dumps.sql_session import Contents
@@ -157,7 +158,11 @@ async def store_output(
 
 
 async def exchange(shell: GuestShell, script: str, *arguments: str, feed: Feed) -> CommandResult:
-    """Send a stream to a script of bash, and return its result with its output."""
+    """Send a stream to a script of bash, and return its result with its output.
+
+    Raises:
+        DumpError: if the output is too long.
+    """
     command = ["bash", "-c", f"set -o pipefail; {script}", "bash", *arguments]
     async with shell.start(command, timeout_s=LONGEST_S) as process:
 
@@ -171,7 +176,7 @@ async def exchange(shell: GuestShell, script: str, *arguments: str, feed: Feed) 
             process.end_input()
 
         async def receive() -> bytes:
-            return b"".join([part async for part in output_of(process, LONGEST_S)])
+            return await limit.whole(output_of(process, LONGEST_S), "An SQL script or its output")
 
         _, output = await together(send(), receive())
         return replace(await process.wait(), output=output.decode(errors="surrogateescape"))

@@ -155,7 +155,7 @@ class Postgresql(DatabaseServer):
 
     @override
     async def create(self, database: str, *, properties: str, comment: str) -> None:
-        options = " ".join(_options(properties))
+        options = " ".join(database_options(properties))
         async with self._connected(_MAINTENANCE) as session:
             await session.rows(f"CREATE DATABASE {_name(database)} TEMPLATE template0 {options}")
             await session.rows(f"COMMENT ON DATABASE {_name(database)} IS {_text(comment)}")
@@ -239,18 +239,24 @@ async def _names(session: SqlSession, column: str, table: str) -> frozenset[str]
     return frozenset(unhex(row[0]) for row in await session.rows(query))
 
 
-def _options(properties: str) -> list[str]:
+def database_options(properties: str) -> list[str]:
     """Return the options that create a database like the one with these ``properties``.
 
     They are a row of ``pg_database``, whose columns differ between versions.
+
+    Raises:
+        DumpError: if they are invalid.
     """
-    row = json.loads(properties)
-    options = [f"ENCODING {row['encoding']}"]
-    options += [f"LC_COLLATE {_text(row['datcollate'])} LC_CTYPE {_text(row['datctype'])}"]
-    provider = _PROVIDERS.get(row.get("datlocprovider", "c"))
-    if provider is not None:
-        locale = row.get("datlocale") or row.get("daticulocale")
-        options.append(f"LOCALE_PROVIDER {provider} {provider}_LOCALE {_text(locale)}")
+    try:
+        row = json.loads(properties)
+        options = [f"ENCODING {row['encoding']}"]
+        options += [f"LC_COLLATE {_text(row['datcollate'])} LC_CTYPE {_text(row['datctype'])}"]
+        provider = _PROVIDERS.get(row.get("datlocprovider", "c"))
+        if provider is not None:
+            locale = row.get("datlocale") or row.get("daticulocale")
+            options.append(f"LOCALE_PROVIDER {provider} {provider}_LOCALE {_text(locale)}")
+    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+        raise DumpError("The properties of the database in dump.json are invalid.") from None
     return options
 
 

@@ -16,6 +16,17 @@ EVENTS_KEPT = 500
 START_S = 60.0
 """How long a program may take until it works."""
 
+BYTES_MAX = 1024**2
+
+_FORM = {
+    "at": int,
+    "error": str,
+    "events": {"run": str, "number": int, "at": int, "event": str},
+    "peers": {"key": str, "name": str, "has_access": bool, "seen_at": int, "client": str},
+    "causes": {"address": str, "rule": int, "path": str, "field": str, "count": int},
+}
+"""The values that programs read again: the type of each, or the fields of the rows of a list."""
+
 
 class Report:
     """The report of a running program. Events of earlier runs stay in it."""
@@ -49,9 +60,34 @@ class Report:
 def read(name: str) -> dict[str, Any]:
     """Return the last report of a program. It is empty if the file is missing or damaged."""
     try:
-        return dict(json.loads((FOLDER / f"{name}.json").read_bytes()))
-    except (OSError, ValueError, TypeError):
+        with (FOLDER / f"{name}.json").open("rb") as stream:
+            return parse(stream.read(BYTES_MAX))
+    except OSError:
         return {}
+
+
+def parse(text: bytes) -> dict[str, Any]:
+    """Return the valid parts of a report. Another part would stop the program at each start."""
+    try:
+        found = dict(json.loads(text))
+    except (ValueError, TypeError, RecursionError):
+        return {}
+    valid: dict[str, Any] = {}
+    for name, form in _FORM.items():
+        value = found.get(name)
+        if isinstance(form, dict) and isinstance(value, list):
+            valid[name] = [row for row in value if _fits(row, form)]
+        elif isinstance(form, type) and _fits(value, form):
+            valid[name] = value
+    return valid
+
+
+def _fits(value: object, form: object) -> bool:
+    if isinstance(form, dict):
+        return isinstance(value, dict) and all(_fits(value.get(key), form[key]) for key in form)
+    if form is int:
+        return isinstance(value, int | float) and 0 <= value < 2**53
+    return type(value) is form
 
 
 def await_start(name: str, period_s: float) -> str:
@@ -60,7 +96,7 @@ def await_start(name: str, period_s: float) -> str:
     while error and time.monotonic() < deadline:
         found = read(name)
         if abs(time.time() - found.get("at", 0)) <= 2 * period_s:
-            error = found["error"]
+            error = found.get("error", error)
         time.sleep(0.1)
     return error
 

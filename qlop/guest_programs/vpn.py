@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import NoReturn
+from typing import NamedTuple, NoReturn
 
 from qlop.guest_programs import report
 
@@ -32,6 +32,8 @@ end, because people may need the VPN to repair qlop."""
 
 SESSION_S = 300
 """A connected peer repeats its handshake every two minutes. A longer pause ends its session."""
+
+DUMP_CHARS_MAX = 16 * 1024**2
 
 _ERRORS = (OSError, ValueError, LookupError, subprocess.SubprocessError)
 
@@ -69,6 +71,41 @@ def parse(text: str) -> Settings:
     if missing := {"public-key", "key-file", "port", "address"} - found.values.keys():
         raise ValueError(f"{min(missing)} is missing in {SETTINGS}")
     return found
+
+
+class Peer(NamedTuple):
+    """A peer of the interface. ``seen_at`` is 0 before its first handshake."""
+
+    client: str
+    addresses: str
+    seen_at: int
+
+
+class Interface(NamedTuple):
+    """The state of WireGuard. ``peers`` are by their public key."""
+
+    public_key: str
+    port: str
+    peers: dict[str, Peer]
+
+
+def parse_dump(text: str) -> Interface:
+    """Return the output of ``wg show INTERFACE dump``, as wg(8) describes it.
+
+    Raises:
+        ValueError: if it is invalid. The message never quotes it, because it has the private key.
+    """
+    if len(text) > DUMP_CHARS_MAX:
+        raise ValueError("wg prints more than 16 MiB")
+    try:
+        (_, public_key, port, *_), *rows = (row.split("\t") for row in text.splitlines())
+        peers = {
+            key: Peer(endpoint.rpartition(":")[0].strip("[]").partition("%")[0], allowed, int(at))
+            for key, _, endpoint, allowed, at, *_ in rows
+        }
+    except ValueError:
+        raise ValueError(f"the output of `wg show {INTERFACE} dump` is invalid") from None
+    return Interface(public_key, port, peers)
 
 
 def main(arguments: list[str]) -> str:
@@ -125,9 +162,9 @@ class _Service:
         try:
             _configure(self._settings)
         finally:
-            self._note(_dump()[1])
+            self._note(_dump().peers)
 
-    def _note(self, present: Mapping[str, list[str]]) -> None:
+    def _note(self, present: Mapping[str, Peer]) -> None:
         """Remember when each peer was seen. WireGuard forgets this at a reboot."""
         declared = self._settings.peers
         for key, (name, _, _) in declared.items():
@@ -138,8 +175,8 @@ class _Service:
                 peer["has_access"] = key in present
                 event = "vpn-access-started" if key in present else "vpn-access-ended"
                 self._report.add_event(event, peer=peer["name"])
-            if key in present and (seen_at := int(present[key][4])):
-                client = present[key][2].rpartition(":")[0].strip("[]").partition("%")[0]
+            if key in present and (seen_at := present[key].seen_at):
+                client = present[key].client
                 if seen_at - peer["seen_at"] > SESSION_S or client != peer["client"]:
                     self._report.add_event("vpn-connected", peer=peer["name"], client=client)
                 peer.update(seen_at=seen_at, client=client)
@@ -158,7 +195,7 @@ def _create() -> None:
 
 def _configure(settings: Settings) -> None:
     """Change what differs. Removals come first, so that no other error prevents them."""
-    (_, public, port, *_), present = _dump()
+    public, port, present = _dump()
     values, admitted = settings.values, settings.admitted(time.time())
     for key in present.keys() - admitted.keys():
         _run("wg", "set", INTERFACE, "peer", key, "remove")
@@ -174,14 +211,12 @@ def _configure(settings: Settings) -> None:
         _run("ip", "address", "add", values["address"], "dev", INTERFACE)
     _run("ip", "link", "set", INTERFACE, "up")
     for key, address in admitted.items():
-        if key not in present or present[key][3] != address:
+        if key not in present or present[key].addresses != address:
             _run("wg", "set", INTERFACE, "peer", key, "allowed-ips", address)
 
 
-def _dump() -> tuple[list[str], dict[str, list[str]]]:
-    """Return the columns of the interface, and those of each peer, as wg(8) describes them."""
-    own, *peers = (row.split("\t") for row in _run("wg", "show", INTERFACE, "dump").splitlines())
-    return own, {peer[0]: peer for peer in peers}
+def _dump() -> Interface:
+    return parse_dump(_run("wg", "show", INTERFACE, "dump"))
 
 
 def _exists() -> bool:

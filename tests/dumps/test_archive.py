@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import os
 import subprocess
 import sys
 from dataclasses import replace
@@ -12,9 +13,10 @@ from typing import Any
 import pytest
 
 from qlop.controller.dumps.former_folders import former_folders
-from qlop.dumps import worker
+from qlop.dumps import limit, worker
 from qlop.dumps.archive import DumpFolder, kept
 from qlop.dumps.directory import Directory
+from qlop.dumps.failure import DumpError
 from qlop.dumps.job import Access, Job
 from qlop.dumps.restore import difference
 from qlop.dumps.take import missing_bytes
@@ -111,6 +113,31 @@ def test_dump_that_fails_leaves_nothing(folder: DumpFolder, tmp_path: Path) -> N
 
     with pytest.raises(PortError, match="gone"):
         asyncio.run(failing())
+
+    assert [*(tmp_path / "hospital/lis").iterdir()] == []
+
+
+@pytest.mark.slow  # reads 64 MiB
+def test_description_above_the_limit_is_named_and_not_deleted(
+    folder: DumpFolder, tmp_path: Path
+) -> None:
+    add(folder, dump(0), dump(1))
+    large = tmp_path / folder.path_of(dump(1)) / "dump.json"
+    os.truncate(large, 1024**4)
+
+    asyncio.run(folder.remove_expired(Retention(last=1), "UTC"))
+    archive = asyncio.run(folder.read())
+
+    assert archive.dumps == (dump(0),)
+    assert archive.problems == (f"{large} is larger than 64 MiB, the limit of qlop",)
+
+
+@pytest.mark.slow  # writes 64 MiB
+def test_dump_that_could_not_be_read_again_is_not_stored(
+    folder: DumpFolder, tmp_path: Path
+) -> None:
+    with pytest.raises(DumpError, match="tables in the dump is larger than 64 MiB"):
+        add(folder, replace(dump(0), guest="a" * limit.TEXT_BYTES_MAX))
 
     assert [*(tmp_path / "hospital/lis").iterdir()] == []
 

@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from qlop.dumps.database_server import DatabaseServer, Purpose
+from qlop.dumps import limit
+from qlop.dumps.database_server import DatabaseServer, Purpose, exchange, feed_of
 from qlop.dumps.failure import DumpError
 from qlop.dumps.restore import TEST_COMMENT
 from qlop.model.stored_dump import RestoreTest, StoredDump
@@ -294,6 +295,15 @@ def names(server: Server) -> list[str]:
     is_postgresql = server.engine == "postgresql"
     query = "SELECT datname FROM pg_database" if is_postgresql else "SHOW DATABASES"
     return server.sql(query).splitlines()
+
+
+def test_script_without_an_end_is_stopped_at_the_limit(
+    pair: Pair, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limit, "TEXT_BYTES_MAX", 1024**2)
+
+    with pytest.raises(DumpError, match="An SQL script or its output is larger than 1 MiB"):
+        pair.test.using(lambda server: exchange(server.shell, "yes", feed=feed_of("")))
 
 
 def test_missing_database_is_reported(pair: Pair, tmp_path: Path) -> None:

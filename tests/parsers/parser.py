@@ -3,6 +3,7 @@
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import cached_property
 
 import orjson
 
@@ -20,10 +21,10 @@ class Parser:
     errors: tuple[type[Exception], ...] = ()
     limit: int = 16 * 1024**2
 
-    @property
-    def tokens(self) -> list[str]:
+    @cached_property
+    def tokens(self) -> tuple[str, ...]:
         """Return the words and the other characters of the example."""
-        return _TOKEN.findall(self.example)
+        return tuple(_TOKEN.findall(self.example))
 
     def feed(self, text: str) -> None:
         try:

@@ -8,6 +8,7 @@ from pathlib import Path
 from zoneinfo import ZoneInfo
 
 from qlop.cli.settings import settings_yaml
+from qlop.cli.setup import pasted
 from qlop.dumps import failure
 from qlop.executor import tasks
 from qlop.journal import order_json, record_json
@@ -18,14 +19,17 @@ from qlop.model.desired import maintenance_window, retention, schedule
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, SourceTree
 from qlop.model.guest import balancer_settings, damaged_mark, guest_file, owner_mark
 from qlop.model.guest.guest import GuestKind
+from qlop.model.history.records import Failure
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.model.privileges import LEASE_MAP
 from qlop.model.subject import Subject, SubjectKind, parse_subject
+from qlop.planner.builder import missing_privilege
 from qlop.ports import CommandResult, Json, PortError
 from qlop.pve import migration
 from qlop.pve.calls import lease_calls
+from qlop.pve.http import answer
 from qlop.pve.parsers import (
     parse_accounts,
     parse_agent,
@@ -50,6 +54,7 @@ from qlop.web import access, dump_requests, webhook
 from tests.manifest import trees
 from tests.parsers.parser import Parser, as_bytes, of_json
 from tests.parsers.programs import PROGRAMS
+from tests.parsers.stored import STORED
 from tests.pve import test_invalid_answers
 
 NOW, ZONE = datetime(2026, 11, 24, tzinfo=UTC), "Asia/Jakarta"
@@ -101,6 +106,18 @@ def _request(text: str) -> object:
     return access.decide(method="GET", path="/", peer="", listen="", headers=headers, tokens=())
 
 
+def _answer(status: int, text: str) -> object:
+    sent = answer.HttpAnswer(status=status, reason="", content_type="", body=as_bytes(text))
+    return answer.data_of(lease_calls.read("a"), sent, "a")
+
+
+def _refusal(text: str) -> object:
+    try:
+        return _answer(500, text)
+    except PortError as error:
+        return error
+
+
 PEOPLE: Mapping[str, Parser] = {
     "manifests": Parser(
         _manifests,
@@ -129,6 +146,10 @@ PEOPLE: Mapping[str, Parser] = {
             as_bytes(text), secret_file.SecretFile(path=Path(), name="")
         ),
         UUID,
+    ),
+    "pasted token": Parser(
+        lambda text: pasted.secret_in(text) and pasted.fingerprints_in(text),
+        f"value | {UUID} | {'AB:' * 31}AB",
     ),
     "size": Parser(units.parse_size, "1.5 GiB", (ValueError,)),
     "duration": Parser(lambda text: NOW + units.parse_span(text), "1 h 30m", (ValueError,)),
@@ -165,6 +186,12 @@ MESSAGES: Mapping[str, Parser] = {
     "error of a dump": Parser(
         lambda t: failure.failed_command("a", CommandResult(status=1, output="", errors=t)),
         'ERROR: invalid input for type a: "b" at or near "c"',
+    ),
+    "missing privilege": Parser(
+        lambda text: missing_privilege.hold(
+            "a", Failure(count=1, at=NOW, error="denied", message=text), "b", ""
+        ),
+        "Permission check failed (/vms/100, VM.Audit|VM.Clone)",
     ),
     "error of a task": Parser(
         lambda text: tasks._shortened([text]),  # noqa: SLF001 - its caller needs a cluster
@@ -266,6 +293,11 @@ CLUSTER: Mapping[str, Parser] = {
         for name, row in test_invalid_answers.PARSERS.items()
         if "heads" not in name
     },
+    "answer of PVE": Parser(partial(_answer, 200), '{"data": [1]}', (PortError,)),
+    "refusal of PVE": Parser(
+        _refusal, """{"message": "storage 'a' does not exist", "errors": {"b": "c"}}"""
+    ),
+    "Date": Parser(answer.date_of, "Tue, 24 Nov 2026 00:00:00 GMT", limit=64 * 1024),
     "size in PVE": Parser(units.parse_pve_size, "1.5G", (ValueError,)),
     "schedule in PVE": Parser(schedule.cron_line, "mon..fri 2,3:00"),
     "retention": Parser(retention.parse_retention, "keep-last=1,keep-daily=2"),
@@ -341,7 +373,15 @@ CLUSTER: Mapping[str, Parser] = {
     ),
 }
 
-PARSERS: Mapping[str, Parser] = {**PEOPLE, **MESSAGES, **REQUESTS, **GUESTS, **CLUSTER, **PROGRAMS}
+PARSERS: Mapping[str, Parser] = {
+    **PEOPLE,
+    **MESSAGES,
+    **REQUESTS,
+    **GUESTS,
+    **CLUSTER,
+    **PROGRAMS,
+    **STORED,
+}
 
 ODD = (
     *("", " ", "\n", "\0", "\udcff", "\u00a0", "²", "٣", "-1", "0", "1e999", "nan", "9" * 19),

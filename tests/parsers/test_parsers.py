@@ -1,13 +1,16 @@
 """No text makes a parser raise an unexpected error, or take more than linear time."""
 
 import re
+from functools import cache
 
+import orjson
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from qlop.controller.moving_in import file_rules
 from qlop.controller.moving_in.failure import CopyError
+from qlop.guest_programs import report
 from qlop.model.desired.retention import Retention
 from qlop.model.observed.reading import Known, Unknown
 from tests.parsers.table import ODD, PARSERS
@@ -36,15 +39,27 @@ def test_example_of_each_parser_is_valid() -> None:
     assert [name for name, one in results.items() if not one or "Unknown(" in repr(one)] == []
 
 
+@cache
+def feed_to_all(text: str) -> None:
+    """Give one text to each parser. Many cases have the same one."""
+    for parser in PARSERS.values():
+        parser.feed(text)
+
+
+def test_parsers_raise_only_their_own_errors_for_odd_texts() -> None:
+    for text in ODD:
+        feed_to_all(text)
+
+
 @given(EDITS)
 def test_parsers_raise_only_their_own_errors(edits: list[tuple[int, int, str]]) -> None:
+    feed_to_all(edits[0][2])
     for parser in PARSERS.values():
-        tokens = parser.tokens
+        tokens = [*parser.tokens]
         for place, removed, text in edits:
             at = place % len(tokens)
             tokens[at : at + removed] = [text]
         parser.feed("".join(tokens))
-        parser.feed(edits[0][2])
 
 
 @pytest.mark.parametrize("character", ["a", "1", " "])
@@ -74,6 +89,10 @@ def test_parsers_end_after_a_long_run_of_one_character(character: str) -> None:
         ("accounts of PostgreSQL", "", "a '"),
         ("pull request", "", "["),
         ("audit log of the WAF", "", "["),
+        ("missing privilege", "", "Permission check failed (/"),
+        ("row counts", "1 a", "\n"),
+        ("statistics of rsync", "files transferred: 1\n\nTotal transferred file size: ", "1"),
+        ("plan file", "", "["),
     ],
 )
 def test_parser_ends_after_many_beginnings_of_a_match(
@@ -101,11 +120,37 @@ def test_time_that_cannot_be_converted_is_invalid(name: str, time: str) -> None:
     assert parser.parse(re.sub(r'2026-[^"]+', time, parser.example)) is None
 
 
-def test_greeting_of_a_login_script_is_named_in_the_error() -> None:
+@pytest.mark.parametrize("name", ["databases of a server", "row counts", "losses of a dump"])
+def test_greeting_of_a_login_script_is_named_in_the_error(name: str) -> None:
     with pytest.raises(
         CopyError, match=r"Welcome\. Check that root's login scripts print nothing"
     ):
-        PARSERS["databases of a server"].parse("Welcome")
+        PARSERS[name].parse("Welcome")
+
+
+def test_name_of_a_table_may_have_several_lines() -> None:
+    assert PARSERS["row counts"].parse("2 a\nb\n3 c d") == {("a\nb", 2), ("c d", 3)}
+
+
+def test_output_of_wg_has_each_peer_and_its_error_has_no_key() -> None:
+    parser = PARSERS["output of wg"]
+
+    assert parser.parse(parser.example) == ("b", "51820", {"c": ("fe80::1", "10.0.0.1/32", 1)})
+    with pytest.raises(ValueError, match=r"^the output of `wg show qlop-vpn dump` is invalid$"):
+        parser.parse("private")
+
+
+def test_damaged_report_of_a_gateway_keeps_its_valid_parts() -> None:
+    event = {"run": "a", "number": 1, "at": 2, "event": "b", "peer": "c"}
+    damaged = {"at": 3.5, "error": 1, "events": [1, event], "peers": [{"key": "a"}], "causes": 1}
+
+    assert report.parse(orjson.dumps(damaged)) == {"at": 3.5, "events": [event], "peers": []}
+
+
+def test_dump_with_an_impossible_size_is_invalid() -> None:
+    parser = PARSERS["description of a dump"]
+
+    assert parser.parse(parser.example.replace('"size":1', f'"size":{"9" * 400}')) is None
 
 
 def test_impossible_option_makes_only_a_configuration_unknown() -> None:

@@ -3,6 +3,7 @@
 A whole server needs no dump: its stopped data folders are copied. No dump is written to a disk.
 """
 
+import re
 from collections.abc import Callable, Sequence
 
 from qlop.controller.moving_in import machine, rsync
@@ -12,6 +13,7 @@ from qlop.controller.moving_in.server_record import Engine
 from qlop.model.units import counted
 
 _NAMES_MAX = 5
+_NEXT_TABLE = re.compile(r"\n(?=[0-9]{1,19} )")
 _LOSSES = {
     "float": "A dump rounds FLOAT values to six digits: {}. To keep them, change these columns to"
     " DOUBLE, or copy the whole server without --path.",
@@ -22,11 +24,23 @@ _LOSSES = {
 
 async def losses(engine: Engine, source: Machine) -> list[str]:
     """Return a warning for each kind of data that a dump of this server does not keep."""
+    lines = await source.do("dump_losses") if engine is Engine.MARIADB else []
+    return machine.parsed(source.name, parse_losses, lines)
+
+
+def parse_losses(lines: list[str]) -> list[str]:
+    """Return the warnings for the output of the function ``dump_losses``."""
     found: dict[str, list[str]] = {}
-    for text in await source.do("dump_losses") if engine is Engine.MARIADB else ():
+    for text in lines:
         kind, _, name = text.partition(".")
         found.setdefault(kind, []).append(name)
     return [_LOSSES[kind].format(_some(sorted(names))) for kind, names in found.items()]
+
+
+def parse_row_counts(lines: list[str]) -> set[tuple[str, int]]:
+    """Return each table with its number of rows. The name of a table may have several lines."""
+    tables = _NEXT_TABLE.split("\n".join(lines)) if lines else []
+    return {(name, int(rows[:20])) for rows, name in (one.split(" ", 1) for one in tables)}
 
 
 async def copy(
@@ -58,12 +72,17 @@ async def copy(
         if group:
             await pass_on("databases", *group)
     for name in names:
-        old, new = [await one.do("row_counts", engine.value, name) for one in (source, guest)]
-        if different := sorted({one.partition(" ")[2] for one in {*old} ^ {*new}}):
+        old, new = [
+            machine.parsed(
+                one.name, parse_row_counts, await one.do("row_counts", engine.value, name)
+            )
+            for one in (source, guest)
+        ]
+        if different := sorted({table for table, _ in old ^ new}):
             raise CopyError(
                 f"Database {name} is incomplete in {guest.name}. These tables have other rows: {_some(different)}."
             )
-        rows = sum(int(one.partition(" ")[0]) for one in new)
+        rows = sum(count for _, count in new)
         say(f"Database {name}: {counted(rows, 'row')}, as on the source.")
     # A privilege on a table requires the table.
     for error in (await pass_on("accounts", "last")).splitlines():

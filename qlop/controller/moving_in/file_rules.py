@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Collection, Iterable, Mapping
+from functools import lru_cache
 from pathlib import PurePosixPath
 
 from qlop.controller.moving_in.server_record import ServerRecord
@@ -98,7 +99,13 @@ def database_files(folder: str, used: Iterable[str]) -> tuple[str, ...]:
 
 def is_within(path: str, folders: Iterable[str]) -> bool:
     """Return whether ``path`` is one of ``folders``, or inside one."""
-    return any(PurePosixPath(path).is_relative_to(folder) for folder in folders)
+    parts = _parts(path)
+    return any(start and parts[: len(start)] == start for start in map(_parts, folders))
+
+
+@lru_cache(maxsize=256)
+def _parts(path: str) -> tuple[str, ...]:
+    return PurePosixPath(path).parts
 
 
 def copy_filters(

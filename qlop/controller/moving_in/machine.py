@@ -84,7 +84,7 @@ def parsed(name: str, parse: Callable[[list[str]], T], lines: list[str]) -> T:
     """
     try:
         return parse(lines)
-    except (ValueError, IndexError) as error:
+    except (ValueError, LookupError) as error:
         raise CopyError(
             f"{name}: its output is invalid: {shortened(' '.join(lines))}."
             " Check that root's login scripts print nothing."

@@ -25,8 +25,9 @@ _PARTIAL = 23
 """The exit status of rsync if a file was not copied, also because it shrank while it was read."""
 _OPTIONS = ("-aHAXS", "--relative", "--protect-args", "--stats")
 """``--one-file-system`` would skip subvolumes of btrfs without a word."""
+_NUMBER = "([0-9][0-9,]{0,25}+)"
 _STATISTICS = re.compile(
-    r"files transferred: ([\d,]+)\n.*\nTotal transferred file size: ([\d,]+).*\nLiteral data: ([\d,]+)"
+    rf"files transferred: {_NUMBER}\n.*\nTotal transferred file size: {_NUMBER}.*\nLiteral data: {_NUMBER}"
 )
 
 
@@ -101,10 +102,17 @@ async def run(
     """
     sending = machine.command("send", *_OPTIONS, *arguments, "guest:/")
     sent, received = await connect(source, sending, guest, machine.command("receive"), say)
-    numbers = _STATISTICS.search(sent.errors)
-    if {sent.status, received.status} - {0, *allowed} or numbers is None:
+    done = parse_statistics(sent.errors)
+    if {sent.status, received.status} - {0, *allowed} or done is None:
         errors = received.errors + sent.errors.partition("Number of files")[0]
         raise CopyError(f"rsync failed with status {sent.status}: {machine.shortened(errors)}")
+    return done
+
+
+def parse_statistics(text: str) -> Round | None:
+    """Return the numbers that rsync prints at its end, None if they are missing."""
+    if (numbers := _STATISTICS.search(text)) is None:
+        return None
     files, size, literal = (int(number.replace(",", "")) for number in numbers.groups())
     return Round(files=files, size_bytes=size, sent_bytes=literal)
 

@@ -15,7 +15,17 @@ from qlop.render.formats.json_value import Document, json_value
 RUNS_KEPT = 2000
 """Old runs are remembered, because a restored gateway reports their events again."""
 
+BYTES_MAX = 1024**2
+
 log = structlog.get_logger(__name__)
+
+
+def parse_copied(text: bytes) -> dict[str, int]:
+    """Return the last copied event of each run, nothing if the text is invalid."""
+    try:
+        return {run: int(last) for run, last in json.loads(text).items()}
+    except (ValueError, TypeError, AttributeError, OverflowError, RecursionError):
+        return {}
 
 
 class GatewayTrail:
@@ -24,8 +34,9 @@ class GatewayTrail:
     def __init__(self, trail: Trail, file: Path) -> None:
         self._trail, self._file = trail, file
         try:
-            self._copied = {run: int(last) for run, last in json.loads(file.read_bytes()).items()}
-        except (OSError, ValueError, TypeError, AttributeError):
+            with file.open("rb") as stream:
+                self._copied = parse_copied(stream.read(BYTES_MAX))
+        except OSError:
             self._copied = {}
 
     def copy(self, guest: GuestName, events: Iterable[GatewayEvent]) -> None:

@@ -25,7 +25,7 @@ VNET = "If it is a VNet, the token needs SDN.Use on its zone: see docs/install.m
 """For a bridge that was not found. PVE hides the VNets that a token may not use, and their zones."""
 
 _MISSING = re.compile(
-    r"Permission check failed \((/[^,]*), ((?:\|?[A-Z][A-Za-z]*(?:\.[A-Za-z]+)+)+)"
+    r"Permission check failed \((/[^,(]*), ((?:\|?[A-Z][A-Za-z]*(?:\.[A-Za-z]+)+)+)"
 )
 _ROOT_ONLY = re.compile(
     r"only root can|only allowed for root@pam|root@pam can set|user != root@pam"

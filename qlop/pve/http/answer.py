@@ -30,7 +30,7 @@ def date_of(header: str | None) -> datetime | None:
     """Return the time in a ``Date`` header, None if it is missing or invalid."""
     try:
         found = parsedate_to_datetime(header or "")
-    except ValueError:
+    except (ValueError, OverflowError):
         return None
     return found if found.tzinfo is not None else None
 

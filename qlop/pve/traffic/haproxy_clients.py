@@ -7,7 +7,9 @@ from ipaddress import IPv4Address
 
 from qlop.model.desired.traffic.balancer import CLIENTS_KEPT, SOCKET, Route
 
-_CLIENT = re.compile(r"key=(\S{1,45}) .{0,80}?exp=([0-9]{1,10}) .{0,80}?conn_cnt=([0-9]{1,10})")
+_CLIENT = re.compile(
+    r"key=(\S{1,45}+) (?>.{0,80}?exp=([0-9]{1,10}) ).{0,80}?conn_cnt=([0-9]{1,10})"
+)
 
 
 def read_command(route: Route) -> tuple[str, ...]:

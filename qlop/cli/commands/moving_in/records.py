@@ -18,6 +18,8 @@ from qlop.settings.settings import Settings
 
 Record = TypeVar("Record")
 
+BYTES_MAX = 16 * 1024**2
+
 
 @dataclass(frozen=True, slots=True)
 class RecordFile(Generic[Record]):
@@ -30,14 +32,10 @@ class RecordFile(Generic[Record]):
     def read(self) -> Record | None:
         """Return the record, None if this copy has not begun."""
         try:
-            return self.form.validate_json(self.path.read_bytes())
+            with self.path.open("rb") as stream:
+                return parse(self.path, self.form, stream.read(BYTES_MAX))
         except FileNotFoundError:
             return None
-        except ValidationError:
-            raise CommandError(
-                f"{self.path} is damaged, so the state of the copy is unknown.",
-                "docs/moving-in.md shows how to go back without this file.",
-            ) from None
 
     def save(self, record: Record) -> None:
         """Write the record to the disk, and to the audit trail."""
@@ -45,6 +43,21 @@ class RecordFile(Generic[Record]):
         self.trail.write(
             "copy-step", {"by": order_options.claimed_author(), "copy": json_value(record)}
         )
+
+
+def parse(path: Path, form: TypeAdapter[Record], text: bytes) -> Record:
+    """Return the record in the text of the file ``path``.
+
+    Raises:
+        CommandError: if it is invalid.
+    """
+    try:
+        return form.validate_json(text)
+    except ValidationError:
+        raise CommandError(
+            f"{path} is damaged, so the state of the copy is unknown.",
+            "docs/moving-in.md shows how to go back without this file.",
+        ) from None
 
 
 @contextmanager

@@ -84,9 +84,15 @@ def read(file: Path) -> SavedPlan:
         CommandError: if the file is not a plan of qlop.
         OSError: if the file can't be read.
     """
+    with file.open("rb") as stream:
+        return parse(file, stream.read(BYTES_MAX))
+
+
+def parse(file: Path, text: bytes) -> SavedPlan:
+    """Return the plan in the text of ``file``, or raise ``CommandError``."""
     try:
-        document: Any = json.loads(file.read_bytes()[:BYTES_MAX])
-    except ValueError as error:
+        document: Any = json.loads(text)
+    except (ValueError, RecursionError) as error:
         raise CommandError(f"{file} is not a plan: {error}") from None
     if not isinstance(document, dict) or document.get("format") != FORMAT:
         raise CommandError(f"{file} is not a plan written by `qlop plan --out` ({FORMAT})")
@@ -102,6 +108,8 @@ def read(file: Path) -> SavedPlan:
         )
     except (KeyError, TypeError) as error:
         raise CommandError(f"{file} is an incomplete plan: {error} is missing") from None
+    except (AttributeError, RecursionError):
+        raise CommandError(f"{file} is not a plan: the details of an action are invalid") from None
 
 
 def changes_since(saved: SavedPlan, plan: Plan) -> list[str]:
