@@ -152,6 +152,7 @@ _CONFLICT_TEXTS = (
     "already exists",
     "already defined",
     "already a pool member",
+    "not a pool member",
     "already running",
     "not running",
     "is running",

@@ -219,6 +219,7 @@ def _first_guest(
         networks_declared=spec.networks is not None,
         create_options=options.create_options(spec),
         pool=None if spec.pool is None else PoolId(spec.pool),
+        leaves_pool=spec.pool is None and "pool" in spec.model_fields_set,
         power=Power.STOPPED if spec.power == "stopped" else Power.RUNNING,
         placement=placement,
         snapshots=copies.snapshots(spec, cluster),

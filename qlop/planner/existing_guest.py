@@ -31,6 +31,7 @@ from qlop.planner.facets import (
     reboot,
     routine_copies,
     snapshots,
+    snippets,
 )
 from qlop.planner.ownership.marks import config_of, mark_of
 from qlop.planner.ownership.ownership import generations
@@ -139,7 +140,7 @@ def _changes(
     if guest.power is Power.SUSPENDED:
         return _hibernated(builder, want, guest, have)
     start_hold = None
-    if interrupted_creation.never_started(builder, want, guest):
+    if is_new := interrupted_creation.never_started(builder, want, guest):
         start_hold = root_only.start_hold(want, have)
         want = predecessor.with_onboot(builder, replace(want, change_policy=UNUSED_GUEST_POLICY))
     parts = allowed_changes.plan_writes(builder, want, guest, have)
@@ -157,6 +158,10 @@ def _changes(
         taken = snapshots.plan_snapshots(builder, want, guest, have, needed)
         steps += taken.steps
         holds += [taken.held] if taken.held is not None else []
+    if not steps and not holds:
+        checked = snippets.check(builder, want, guest, have, is_new=is_new)
+        steps += checked.steps
+        holds += [checked.held] if checked.held is not None else []
     return Proposal(
         steps=tuple(steps),
         held=_merged(holds),
@@ -295,11 +300,22 @@ def _note(
     undeclared = sorted(
         slot for slot, disk in have.disks.items() if slot not in known and not disk.is_cdrom
     )
-    notes = [f"disks that are not in the manifest: {', '.join(undeclared)}"] if undeclared else []
+    notes = [_undeclared_text(guest, undeclared)] if undeclared else []
     if have.unused:
         notes.append(f"detached volumes: {', '.join(sorted(have.unused.values()))}")
     notes.append(rollback_snapshot.note(builder, want, guest, have))
+    notes.append(snippets.note(builder, want, guest, have))
     return "; ".join(note for note in notes if note)
+
+
+def _undeclared_text(guest: ObservedGuest, slots: list[str]) -> str:
+    text = f"disks that are not in the manifest: {', '.join(slots)}"
+    tool = "qm" if guest.kind is GuestKind.VM else "pct"
+    if extra := ",".join(slot for slot in slots if slot != "rootfs"):
+        return (
+            f"{text}; to detach, run on {guest.node}: `{tool} set {guest.vmid} --delete {extra}`"
+        )
+    return text
 
 
 def _slots_of_source(
@@ -308,8 +324,10 @@ def _slots_of_source(
     """Return the slots of the disks that a guest got from its source.
 
     The manifest does not have to name these disks. If the template does not exist any more, all
-    disks may be from it.
+    disks may be from it. The manifest of an adopted guest names all its disks, or none.
     """
+    if isinstance(want.source, ExistingSource) and any(not disk.volume for disk in want.disks):
+        return frozenset()
     if isinstance(want.source, CloneSource):
         for template in builder.templates:
             if want.source.means(template.vmid, template.name) and isinstance(

@@ -33,7 +33,7 @@ def required_features(desired: Desired) -> frozenset[Feature]:
     if desired.guests:
         found.add(Feature.GUESTS)
     found.update(_FEATURES_OF_OBJECTS[want.subject.kind] for want in desired.cluster.objects)
-    if any(guest.pool is not None for guest in desired.guests.values()):
+    if any(guest.pool is not None or guest.leaves_pool for guest in desired.guests.values()):
         found.add(Feature.POOLS)
     if any(service.access is not None for service in desired.services.values()):
         found.add(Feature.FIREWALL)

@@ -89,7 +89,8 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
         case RegenerateCloudInit():
             return f"regenerate the cloud-init drive of {guest}"
         case AssignPool():
-            return f"put {guest} into pool {action.pool}"
+            change = f"take {guest} out of" if action.leaves else f"put {guest} into"
+            return f"{change} pool {action.pool}"
         case MarkForReplacement():
             return f"replace {guest} by a guest built from {source_text(action.build)}"
         case ReassignDisk():

@@ -50,6 +50,7 @@ def step_lines(steps: Sequence[MaintenanceStep]) -> list[Line]:
             lines.append(line(Span(f"   restarted twice: {', '.join(names)}", Tone.WARN)))
         if names := [guest.name for guest in step.guests if not guest.is_managed]:
             lines.append(line(Span(f"   unmanaged: {', '.join(names)}", Tone.WARN)))
+        lines += [line(Span(f"   {text}", Tone.WARN)) for text in step.warnings]
         lines += [
             line(Span(f"   {why}", Tone.BAD)) for why in (*step.obstacles, *step.without_spare)
         ]

@@ -253,7 +253,7 @@ def _manifest_lines(found: Explanation) -> list[Line]:
         "VMID": _vmid_text(want),
         "power": want.power.value,
         "memory": format_size(want.memory_bytes),
-        "pool": want.pool or "",
+        "pool": "none" if want.leaves_pool else want.pool or "",
         **{disk.slot: _disk_text(disk) for disk in want.disks},
         **{nic.slot: _option_text(nic.slot, nic.properties) for nic in want.nics},
         **{key: _option_text(key, value) for key, value in sorted(want.options.items())},

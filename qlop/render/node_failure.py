@@ -16,6 +16,10 @@ def failure_lines(failures: Iterable[NodeFailure]) -> list[Line]:
         lines += [
             line(f"    {one.name}: {one.message} {one.remedy}") for one in failure.unplaced[:1]
         ]
+        lines += [
+            line(Span(f"    {one.message} {one.remedy}", Tone.WARN))
+            for one in failure.without_ha_rule
+        ]
     return lines
 
 

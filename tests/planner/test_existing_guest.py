@@ -1,10 +1,17 @@
 """Existing guests are changed in a fixed order, and only if nothing prevents it."""
 
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 
-from qlop.model.desired.state import DesiredGuest, Placement, Snapshots
+from qlop.model.desired.state import (
+    DesiredDisk,
+    DesiredGuest,
+    ExistingSource,
+    Placement,
+    Snapshots,
+)
 from qlop.model.guest.guest import Disk, GuestKind, Power
 from qlop.model.ids import Upid, VmId
 from qlop.model.observed.reading import Absent, Known, Reading
@@ -213,8 +220,41 @@ def test_undeclared_disks_are_noted() -> None:
     plan = planning.plan_one(b.desired_guest(), have)
 
     assert planning.verdict(plan) == Converged(
-        note="disks that are not in the manifest: scsi5; detached volumes: nas:x"
+        note="disks that are not in the manifest: scsi5; to detach, run on pve1:"
+        " `qm set 10000 --delete scsi5`; detached volumes: nas:x"
     )
+
+
+def test_disk_that_left_the_manifest_of_an_adopted_guest_is_noted() -> None:
+    have = b.guest(config=b.config(b.mark(), disks=[disk(), b.disk("scsi5")]))
+    named = (DesiredDisk(slot="scsi0", storage=None, size_bytes=None, properties={}),)
+
+    plan = planning.plan_one(b.desired_guest(source=ExistingSource(), disks=named), have)
+
+    assert "`qm set 10000 --delete scsi5`" in repr(planning.verdict(plan))
+
+
+def test_snippets_of_a_stopped_vm_that_qlop_has_not_changed_are_noted_as_unknown() -> None:
+    drive = replace(
+        b.disk("ide2", volume="nas:10000/vm-10000-cloudinit.qcow2"), properties={"media": "cdrom"}
+    )
+    options = {"cicustom": {"user": "nas:snippets/a.yaml"}}
+    config = b.config(b.mark(), disks=[disk(), drive], options=options)
+
+    plan = planning.plan_one(
+        b.desired_guest(power=Power.STOPPED), b.guest(config=config, power=Power.STOPPED)
+    )
+
+    assert planning.verdict(plan) == Converged(
+        note="unknown whether the snippets for its next start exist: nas:snippets/a.yaml"
+    )
+
+
+def test_guest_stays_in_its_pool_if_the_token_may_not_see_it_outside() -> None:
+    want = replace(b.desired_guest(), leaves_pool=True)
+
+    assert planning.answer(planning.plan_one(want, b.guest(pool="ward"))) is Hold.NO_POOL
+    assert planning.verdict(planning.plan_one(want, b.guest(pool="none"))) == Converged()
 
 
 def test_disk_of_the_template_is_not_noted() -> None:

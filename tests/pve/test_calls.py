@@ -198,6 +198,8 @@ ACTIONS: list[tuple[str, Action, str, str, dict[str, Scalar | tuple[str, ...]]]]
      "/nodes/pve1/qemu/110/cloudinit", {}),
     ("pool", AssignPool(subject=NAME, vmid=VMID, kind=CT, node=NODE, pool=PoolId("team/web")),
      "PUT", "/pools", {"poolid": "team/web", "vms": "110", "allow-move": 1}),
+    ("no-pool", AssignPool(subject=NAME, vmid=VMID, kind=CT, node=NODE, pool=PoolId("web"), leaves=True),
+     "PUT", "/pools", {"poolid": "web", "vms": "110", "delete": 1}),
     ("start", StartGuest(subject=NAME, vmid=VMID, kind=CT, node=NODE), "POST",
      "/nodes/pve1/lxc/110/status/start", {}),
     ("resume", ResumeGuest(subject=NAME, vmid=VMID, kind=VM, node=NODE), "POST",

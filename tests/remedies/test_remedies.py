@@ -141,13 +141,7 @@ CASES = {
         ),
         fill={"BACKUP": ARCHIVE},
     ),
-    "creation/choose_vmid: pvesm set": replace(
-        web(
-            (5, "sim", "fault 5xx route=*/storage/local-lvm/content times=all"),
-            (10, "write", {"files.yaml": NEW}),
-        ),
-        fill={"STORAGE": "local-lvm"},
-    ),
+    "creation/choose_vmid: pvesm set": Case("backup-storage-dead", ((100, "note", "held"),)),
     "creation/root_restore: commands": Case("restore-needs-root"),
     "drain/ha_mode: ha-manager crm-command": web(
         (5, "hand", "POST /cluster/ha/resources sid=vm:10000"), (60, "order", "drain pve1 1m")
@@ -319,8 +313,11 @@ CASES = {
 NOT_HOLDS = (
     "copies/restore_warnings: commands",
     "copies/restore_warnings: qlop restore",
+    "existing_guest: qm set",
     "facets/scheduled_snapshots: qm delsnapshot",
     "facets/snapshots: qm delsnapshot",
+    "node_balance/ha_replicas: ha-manager groupadd",
+    "node_balance/ha_replicas: ha-manager rules",
     "node_balance/maintenance_step: qlop drain",
     "node_balance/maintenance_step: qlop undrain",
     "unmanaged_guests: qlop not-ours",

@@ -238,7 +238,7 @@ def _changed(  # noqa: C901 - one case for each action
         case CreateSnapshot() | DeleteSnapshot():
             return _with_snapshots(guest, action, at)
         case AssignPool():
-            return replace(guest, pool=action.pool)
+            return replace(guest, pool=None if action.leaves else action.pool)
         case MigrateGuest():
             return replace(guest, node=action.target)
         case StartGuest() | RebootGuest() | RestartGuest():

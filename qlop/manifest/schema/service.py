@@ -28,7 +28,7 @@ GuestType = Literal["vm", "container"]
 class GuestSpec(OptionsModel):
     """All settings of a guest. Settings without a value are not changed in PVE."""
 
-    removable = keys("balloon dns bootOrder serialPorts rng watchdog hookScript startup")
+    removable = keys("balloon dns bootOrder serialPorts rng watchdog hookScript startup pool")
 
     type: GuestType | None = Field(None, description="A virtual machine or an LXC container.")
     source: hardware.Source | None = Field(None, description="Where a new guest comes from.")

@@ -131,6 +131,8 @@ class AssignPool(_OnGuest):
     """Put the guest into a pool, and remove it from its current pool."""
 
     pool: PoolId
+    leaves: bool = False
+    """Only remove the guest from ``pool``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,6 +10,8 @@ from qlop.model.ids import ActionId
 
 _LEFT_OUT = frozenset({"digest", "writes", "with_conntrack", "older"})
 """Fields that depend on the time of the decision. Ids depend only on what the action does."""
+_ONLY_IF_SET = frozenset({"leaves"})
+"""Fields that ids contain only if they are set, so that stored approvals stay valid."""
 _NAMES_IN_IDS = {"successor": "heir", "moved_disks": "carries"}
 """Former names of fields. Ids keep them, so that stored approvals and journals stay valid."""
 
@@ -41,6 +43,7 @@ def _id(action: Action, left_out: Iterable[str]) -> ActionId:
         f"{_NAMES_IN_IDS.get(item.name, item.name)}={_stable(getattr(action, item.name))}"
         for item in fields(action)
         if item.name not in left_out
+        and (item.name not in _ONLY_IF_SET or getattr(action, item.name))
     )
     digest = hashlib.sha256("\n".join(parts).encode()).hexdigest()[:12]
     return ActionId(f"{action.subject}/{verb_of(action).value}/{digest}")

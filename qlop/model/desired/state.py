@@ -239,6 +239,8 @@ class DesiredGuest:
     create_options: Mapping[str, str] = field(default_factory=dict)
     """Options that PVE accepts only at creation, and never shows again (``ssh-public-keys``)."""
     pool: PoolId | None
+    leaves_pool: bool = False
+    """The guest must not be in a pool. Otherwise, without ``pool``, it may be in any."""
     power: Power
     placement: Placement
     snapshots: Snapshots

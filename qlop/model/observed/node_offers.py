@@ -19,6 +19,8 @@ class Bridge:
     vlans: tuple[tuple[int, int], ...] = ()
     is_closed: bool | None = None
     """Whether the bridge has no physical port and no address of the node. None if unknown."""
+    lacks_port: bool = False
+    """Whether it is known to have no physical port, like a bridge for NAT."""
     mtu: int | None = None
     """The MTU in the configuration of the bridge."""
     is_vnet: bool = False

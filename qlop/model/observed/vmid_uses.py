@@ -33,8 +33,10 @@ class VmidUses:
     """VMIDs in backup jobs."""
     unread: tuple[str, ...] = ()
     """What could not be read, with the reason. Any VMID may be in use there."""
+    unread_backups: frozenset[StorageId] = frozenset()
+    """The storages in ``unread``."""
     unread_disks: Mapping[StorageId, str] = field(default_factory=dict)
-    """The same for storages without backups. They matter only to guests with a disk there."""
+    """Like ``unread``, for storages without backups. They matter only to guests with a disk there."""
     checked: frozenset[VmId] | None = None
     """Some storages were asked only for these VMIDs. None: all storages were listed."""
     unlisted: tuple[StorageId, ...] = ()

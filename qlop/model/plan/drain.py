@@ -92,6 +92,8 @@ class MaintenanceStep:
     """Guests that would have no place if another node failed meanwhile."""
     targets: Mapping[VmId, NodeName] = field(default_factory=dict)
     """The nodes for which ``without_spare`` is true."""
+    warnings: tuple[str, ...] = ()
+    """What may go wrong, each with the way to prevent it."""
 
     @property
     def restarted(self) -> frozenset[VmId]:

@@ -23,5 +23,7 @@ class NodeFailure:
     unplaced: tuple[UnplacedGuest, ...] = ()
     with_local_disks: tuple[str, ...] = ()
     """Guests that would need a replica or a backup."""
+    without_ha_rule: tuple[UnplacedGuest, ...] = ()
+    """Replicated guests that PVE HA may send to a node without their disks."""
     is_proven: bool = True
     """False if the search has reached its limit, so fewer guests may be without a place."""

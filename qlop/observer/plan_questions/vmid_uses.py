@@ -140,6 +140,7 @@ def _with(uses: VmidUses, answers: Iterable[tuple[ObservedStorage, _Volumes]]) -
     for store, answer in answers:
         if isinstance(answer, Unknown) and "backup" in store.content:
             uses = replace(uses, unread=tuple(dict.fromkeys((*uses.unread, answer.reason))))
+            uses = replace(uses, unread_backups=uses.unread_backups | {store.storage})
         elif isinstance(answer, Unknown):
             uses = replace(uses, unread_disks={**uses.unread_disks, store.storage: answer.reason})
         elif answer.value:

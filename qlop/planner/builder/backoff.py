@@ -1,6 +1,8 @@
 """Hold an action after failures, longer each time."""
 
+import re
 from datetime import datetime, timedelta
+from shlex import quote
 
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.site_policy import Policy
@@ -47,7 +49,8 @@ def hold(
         waits.append((resend_at(unsent, policy), message))
     if waits:
         at, message = max(waits)
-        remedy = f"{agent_limits.remedy(message)} Next attempt: {utc_seconds_text(at)}."
+        advice = agent_limits.remedy(message) or _snippet_remedy(message)
+        remedy = f"{advice} Next attempt: {utc_seconds_text(at)}."
         return _held(sentence(message), remedy.lstrip()), at
     repetition = history.repetitions.get(action)
     if repetition is None:
@@ -55,6 +58,17 @@ def hold(
     at, times = repeat_at(repetition, policy), times_text(repetition.count)
     message = f"{verb} succeeded {times}, but something undid it each time."
     return _held(message, f"Find out what undoes it. Next attempt: {utc_seconds_text(at)}."), at
+
+
+def _snippet_remedy(error: str) -> str:
+    """Return what to do if PVE misses a snippet (``activate_volume``, PVE/Storage/Plugin.pm)."""
+    found = re.search(r"volume '([^':]{1,100}:snippets/[^']{1,255})' does not exist", error)
+    if found is None:
+        return ""
+    return (
+        "Correct cloudInit, or copy the snippet to the node of the guest."
+        f" `pvesm path {quote(found[1])}` prints its path."
+    )
 
 
 def _held(message: str, remedy: str) -> Held:

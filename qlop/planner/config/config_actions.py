@@ -74,17 +74,25 @@ def pool_step(
     want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> ProposedAction | None:
     """Return the action that moves a guest to its pool, None if it is not necessary."""
-    if want.pool is None or want.pool == guest.pool:
+    pool = guest.pool if want.leaves_pool else want.pool
+    if pool is None or want.pool == guest.pool:
         return None
+    if want.leaves_pool and pool.lower() == "none":
+        return None  # The manifest may mean this pool.
     action = AssignPool(
-        subject=want.name, vmid=guest.vmid, kind=want.kind, node=guest.node, pool=want.pool
+        subject=want.name,
+        vmid=guest.vmid,
+        kind=want.kind,
+        node=guest.node,
+        pool=pool,
+        leaves=want.leaves_pool,
     )
     return ProposedAction(
         action=action,
-        reason=f"the guest belongs in pool {want.pool}",
+        reason=f"the guest belongs in {'no pool' if want.leaves_pool else f'pool {pool}'}",
         impact=Impact.NONE,
         precondition=precondition_of(have),
-        changes=(config_diff.change_of("pool", guest.pool or "", want.pool, Impact.NONE),),
+        changes=(config_diff.change_of("pool", guest.pool or "", want.pool or "", Impact.NONE),),
     )
 
 

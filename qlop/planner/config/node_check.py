@@ -193,7 +193,14 @@ def hold_back_disks(
 
 
 def pool_hold(want: DesiredGuest, capacity: Capacity) -> Held | None:
-    """Return the hold of a guest whose pool does not exist, else None."""
+    """Return the hold of a guest whose pool does not exist, or that can't leave its pool."""
+    rights = capacity.token_rights() if want.leaves_pool else None
+    if want.leaves_pool and (rights is None or rights.lacks("VM.Audit", "/vms")):
+        return Held(
+            reason=Hold.NO_POOL,
+            message="The guest stays in its pool, because qlop's token may not see it outside.",
+            remedy="Give the token its role on /vms (docs/install.md), or name a pool in the manifest.",
+        )
     if want.pool is None:
         return None
     site = capacity.site()
@@ -231,7 +238,7 @@ def bridge_problem(
         return f"has bridge {name}, which is not VLAN-aware, but trunks are configured"
     if tag.isdecimal() and not bridge.carries(int(tag)):
         return f"has bridge {name}, which does not carry VLAN {tag}"
-    if tag and is_new and bridge.is_closed and not bridge.filters_vlans:
+    if tag and is_new and bridge.lacks_port and not bridge.filters_vlans:
         # ``activate_bridge_vlan`` (PVE/Network.pm) makes the VLAN on a physical port.
         return f"has bridge {name}, which has no port and is not VLAN-aware, but a VLAN is set"
     mtu, limit = nic.get("mtu", ""), bridge.mtu or (bridge.default_mtu if is_new else None)

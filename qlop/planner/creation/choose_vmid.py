@@ -54,7 +54,8 @@ def unread_hold(
     Disks count on ``storages``, by default on all.
     """
     builder.ask(Questions(vmid_uses=True, vmids=frozenset({vmid})))
-    why = "; ".join((builder.source.observed.vmid_uses or NOT_READ).gaps(vmid, storages))
+    uses = builder.source.observed.vmid_uses or NOT_READ
+    why = "; ".join(uses.gaps(vmid, storages))
     if not why:
         return None
     builder.vmids.add(vmid)  # The next guest asks for another one.
@@ -62,8 +63,24 @@ def unread_hold(
         reason=Hold.NO_FREE_VMID,
         message=f"qlop can't check which VMIDs are free: {why}. Backups of a deleted guest may be"
         " there, and a new guest with its VMID would inherit them.",
-        remedy="Bring the storage back. If it stays offline, disable it:"
-        " `pvesm set STORAGE --disable 1` on a node.",
+        remedy=_unread_remedy(uses, storages),
+    )
+
+
+def _unread_remedy(uses: VmidUses, storages: set[StorageId] | None) -> str:
+    """Return how to go on. A storage that the guest needs for its disks can't be disabled."""
+    silent = uses.unread_backups | uses.unread_disks.keys()
+    if needed := silent & (storages or set()):
+        return (
+            f"Bring storage {', '.join(sorted(needed))} back, or name another one in the manifest."
+        )
+    names = sorted(silent if storages is None else uses.unread_backups)
+    if not names:
+        return "No action needed: qlop reads the lists again within a minute."
+    commands = ", ".join(f"`pvesm set {name} --disable 1`" for name in names)
+    return (
+        "Bring the storage back. To go on without it, choose a vmidRange that no deleted guest has"
+        f" used. Then run on a node: {commands}. Enable the storage again when it is back."
     )
 
 

@@ -11,6 +11,7 @@ from qlop.model.plan.verdict import Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.drain import plan_moves, progress
 from qlop.planner.drain.move import Move
+from qlop.planner.node_balance import ha_replicas
 from qlop.planner.node_balance.node_failures import after_moves, node_failures
 from qlop.planner.node_balance.spare_targets import best_targets
 
@@ -38,6 +39,12 @@ def step_of(source: PlanInput, plan: Plan, node: NodeName) -> MaintenanceStep:
         runs_qlop=any(move.runs_qlop for move in moves),
         obstacles=obstacles,
         targets=planned,
+        warnings=tuple(
+            f"{one.message} {one.remedy}"
+            for one in ha_replicas.at_risk(
+                (move for move in moves if move.is_moved_by_ha), source.observed
+            )
+        ),
         without_spare=()
         if obstacles
         else tuple(_without_spare(after_moves(source, planned), node)),

@@ -22,6 +22,7 @@ from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.drain import runner, targets
 from qlop.planner.drain.move import Move, moves_of
 from qlop.planner.facets import migration, power
+from qlop.planner.node_balance import ha_replicas
 from qlop.planner.ownership.marks import config_of
 from qlop.planner.placement import search
 from qlop.planner.placement.search import Demand, Placed, Room
@@ -115,6 +116,7 @@ def _failure(
             for move, demand in demands.items()
             if demand.space and all(demand.space_on.values())
         ),
+        without_ha_rule=tuple(ha_replicas.at_risk(moves, builder.source.observed)),
         is_proven=placed.is_proven,
     )
 

@@ -105,7 +105,8 @@ def call_for(action: Action) -> PveCall:  # noqa: C901, PLR0912 - one case for e
         case AssignPool():
             # If the pool is part of the path, PVE does not find nested pools (PVE/API2/Pool.pm).
             moved = {"poolid": action.pool, "vms": str(action.vmid)}
-            return PveCall(method=Method.PUT, route="/pools", params={**moved, "allow-move": 1})
+            flag = "delete" if action.leaves else "allow-move"
+            return PveCall(method=Method.PUT, route="/pools", params={**moved, flag: 1})
         case StartGuest() | ResumeGuest():
             return _on_guest(action, Method.POST, f"/status/{verb_of(action).value}", {})
         case ShutdownGuest():

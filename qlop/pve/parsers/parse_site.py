@@ -58,6 +58,7 @@ def _bridge(row: Row) -> Bridge:
         is_vnet=is_vnet,
         vlans=tuple(_ranges(text(row, "bridge_vids"))),
         is_closed=None if not is_linux or _PORTS not in row else not any(map(row.get, _WAYS_OUT)),
+        lacks_port=is_linux and _PORTS in row and not row[_PORTS],
     )
 
 

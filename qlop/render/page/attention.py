@@ -78,6 +78,10 @@ def _node_failures(situation: Situation) -> Iterator[Item]:
         for guest in failure.unplaced[:1]:
             message = f"{failure_text(failure)} {guest.name}: {guest.message}"
             yield Item(topic="spare", names=failure.node, message=message, remedy=guest.remedy)
+        for guest in failure.without_ha_rule:
+            yield Item(
+                topic="spare", names=failure.node, message=guest.message, remedy=guest.remedy
+            )
 
 
 def _backups(situation: Situation) -> Iterator[Item]:

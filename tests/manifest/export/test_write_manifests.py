@@ -387,11 +387,11 @@ def test_manifest_has_only_the_differences_from_its_profile() -> None:
 
 def test_wrong_inherited_settings_are_overridden_or_named() -> None:
     more = PROFILE.partition("spec:")[0].replace("linux", "more")
-    more += "spec: {display: {type: qxl}, rng: {source: /dev/urandom}, cpu: {units: 5}}\n"
+    more += "spec: {display: {type: qxl}, rng: {source: /dev/urandom}, cpu: {units: 5}, pool: a}\n"
     found = exported(unmanaged(), profiles=("linux", "more"), more=more)
 
     spec = spec_of(found)
-    assert (spec["startup"], spec["rng"]) == ("none", "none")
+    assert (spec["startup"], spec["rng"], spec["pool"]) == ("none", "none", "none")
     assert spec["cpu"] == {"cores": 1, "type": "kvm64", "units": "none"}
     assert spec["onBoot"] is False
     assert spec["tags"] == []

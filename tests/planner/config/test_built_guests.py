@@ -2,7 +2,11 @@
 
 import pytest
 
+from qlop.model.observed.reading import Known
 from qlop.model.plan.verdict import Hold
+from qlop.planner.config.node_check import bridge_problem
+from qlop.ports import Json
+from qlop.pve.parsers.parse_site import parse_bridges
 from tests.planner.config.building import CLONE, CONTAINER, build
 
 pytestmark = pytest.mark.slow(reason="each case runs qlop against the simulated cluster")
@@ -236,6 +240,14 @@ def test_vlan_on_a_bridge_without_a_port_requires_that_it_is_vlan_aware() -> Non
     nodes = [{"name": name, "isolated": ["vmbr0"]} for name in ("pve1", "pve2", "pve3")]
     built = build(f"{CLONE}\nnetworks: [{{bridge: vmbr0, vlan: 5}}]", nodes=nodes)
     assert "has no port and is not VLAN-aware" in built.refusal()
+
+
+def test_bridge_with_an_address_and_no_port_carries_no_vlan() -> None:
+    row: Json = {"iface": "vmbr0", "type": "bridge", "bridge_ports": "", "cidr": "192.0.2.1/24"}
+    bridges = parse_bridges([row])
+    assert isinstance(bridges, Known)
+    nic = {"bridge": "vmbr0", "tag": "1"}
+    assert "has no port" in bridge_problem(nic, bridges.value, is_new=True)
 
 
 def test_vnet_is_a_bridge_that_carries_vlans_only_if_it_is_vlan_aware() -> None:

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from qlop.model.desired.state import CloneSource, DesiredGuest
-from qlop.model.ids import VmId
+from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Hold
@@ -63,11 +63,17 @@ def test_guest_is_held_until_the_storages_are_listed() -> None:
 
 def test_unreadable_storage_is_named_with_the_command_to_disable_it() -> None:
     held = planning.held(
-        planned(WEB, VmidUses(unread=("storage nas is not available on any node",)))
+        planned(
+            WEB,
+            VmidUses(
+                unread=("storage pbs is not available on any node",),
+                unread_backups=frozenset({StorageId("pbs")}),
+            ),
+        )
     )
 
-    assert "storage nas is not available on any node" in held.message
-    assert "pvesm set STORAGE --disable 1" in held.remedy
+    assert "storage pbs is not available on any node" in held.message
+    assert "pvesm set pbs --disable 1" in held.remedy
 
 
 def test_storages_are_not_listed_without_a_creation() -> None:

@@ -12,7 +12,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.history.folds.fold import HistoryFold
 from qlop.model.history.records import Finished, Outcome
 from qlop.model.ids import CycleId, OrderId
-from qlop.model.observed.migration import MigrationCheck
+from qlop.model.observed.migration import MigrationCheck, NodeLimits
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import ObservedGuest
@@ -139,6 +139,35 @@ def test_after_a_failure_a_guest_runs_only_where_its_disks_are(kind: GuestKind) 
 
     first, *_ = node_failures(on_zfs(guest, theirs(gib=28, node=b.PVE3), orders=[]))
     assert "pve2 is not a replication target" in first.unplaced[0].message
+
+
+def with_rules(*rules: Json) -> PlanInput:
+    limits = parse_limits([*rules])
+    assert isinstance(limits, Known)
+    return seen(on_zfs(ours(volume=LOCAL, ha_state="started")), node_limits=limits.value)
+
+
+def ha_warnings(source: PlanInput) -> list[str]:
+    found = [f"{one.message} {one.remedy}" for one in node_failures(source)[0].without_ha_rule]
+    assert [*step_of(source, audited(source), b.PVE1).warnings] == found
+    return found
+
+
+def test_replicated_guest_in_ha_gets_a_warning_until_a_strict_rule_has_only_its_nodes() -> None:
+    rule = {"rule": "r", "type": "node-affinity", "nodes": "pve1,pve3", "resources": "vm:10000"}
+
+    (warning,) = ha_warnings(with_rules())
+    assert warning == (
+        "PVE HA may choose a node without a replica of web (pve2). The guest can't run there. Run"
+        " on a node: `ha-manager rules add node-affinity replica-10000 --resources vm:10000"
+        " --nodes pve1,pve3 --strict 1`."
+    )
+    assert "Remove the HA rule r. Run" in ha_warnings(with_rules({**rule}))[0]
+    shared = with_rules({**rule, "resources": "vm:10000,vm:5", "nodes": "pve1,pve2", "strict": 1})
+    assert "Remove vm:10000 from the HA rule r." in ha_warnings(shared)[0]
+    assert "groupadd" in ha_warnings(seen(with_rules(), node_limits=NodeLimits()))[0]
+    assert ha_warnings(with_rules({**rule, "strict": 1})) == []
+    assert ha_warnings(on_zfs(WEB)) == []
 
 
 def test_job_is_reversed_before_it_is_read_again() -> None:

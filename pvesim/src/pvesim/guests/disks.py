@@ -5,7 +5,7 @@ import re
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import guest_lock
 from pvesim.core.state import Guest, Kind, Task, Volume, Worker
-from pvesim.guests import drives, reassign
+from pvesim.guests import drives, option_rules, reassign
 from pvesim.messages import ApiError, TaskError, bad_parameters
 from pvesim.outside import Json
 from pvesim.qemu import disks as qemu_disks
@@ -233,6 +233,8 @@ def regenerate(call: Call) -> Json:
     call.enter()
     guest = call.guest()
     check_lock(guest)
+    if error := option_rules.snippet_error(call.world, guest):
+        raise ApiError(error)
     guest.cloudinit = {}
     write(call.world, guest)
     return None

@@ -128,15 +128,23 @@ def check_nic_at_start(world: World, guest: Guest, option: str) -> None:
         raise TaskError(error)
 
 
-def check_vm_at_start(world: World, guest: Guest) -> None:
-    """Refuse the start with a missing snippet, or with more vcpus than cores."""
+def snippet_error(world: World, guest: Guest) -> str:
+    """Return why the snippets for the cloud-init drive can't be read, empty if they can."""
     config = guest.config
     has_drive = any(drives.is_drive(key) and "cloudinit" in value for key, value in config.items())
     for volid in drives.parse(config.get("cicustom", ""), "user").values() if has_drive else ():
         if ":snippets/" not in volid:
-            raise TaskError(f"{volid} is not in the snippets directory")
+            return f"{volid} is not in the snippets directory"
         if volumes.find(world, volid, guest.node) is None:
-            raise TaskError(f"volume '{volid}' does not exist")
+            return f"volume '{volid}' does not exist"
+    return ""
+
+
+def check_vm_at_start(world: World, guest: Guest) -> None:
+    """Refuse the start with a missing snippet, or with more vcpus than cores."""
+    if error := snippet_error(world, guest):
+        raise TaskError(error)
+    config = guest.config
     cores = int(config.get("sockets", config.get("smp", "1"))) * int(config.get("cores", "1"))
     if int(config.get("vcpus", "0")) > cores:
         raise TaskError("start failed: QEMU exited with code 1")
