@@ -23,6 +23,7 @@ from tests.access.test_balancer_lists import site as with_access
 from tests.balancer import manifests
 from tests.balancer.manifests import ADDRESS, HOST
 from tests.balancer.test_plans import LB, ROUTE, WEB, with_files
+from tests.balancer.test_rename import renamed_with_files
 from tests.gateways.examples import key_of, vpn_with
 from tests.planner import planning
 from tests.planner.facets.test_guest_files import read
@@ -172,6 +173,11 @@ def balancer(publish: str = ACME, spec: str = SPEC) -> DesiredService:
 @cases(PUBLISH)
 def test_key_of_publish(old: str, new: str, *, asks: bool) -> None:
     assert_asks(changing(balancer(old), balancer(new)), asks=asks)
+
+
+@cases(PUBLISH)
+def test_key_of_publish_with_a_rename(old: str, new: str, *, asks: bool) -> None:
+    assert_asks(renamed_with_files(balancer(old).files, balancer(new)), asks=asks)
 
 
 @cases(BALANCER)

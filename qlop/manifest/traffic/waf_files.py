@@ -136,7 +136,7 @@ def files(services: Mapping[str, WafPart]) -> Iterator[DesiredFile]:
     yield DesiredFile(path=f"{generated.FOLDER}/waf.conf", content=_MAIN, apply=apply)
     for name, part in sorted(services.items()):
         yield DesiredFile(
-            path=f"{generated.FOLDER}/waf/{name}.conf",
+            path=waf.SERVICE_FILE.format(name),
             content=_server(name, part),
             check=generated.command_of("waf", "check", NEW_FILE),
             apply=apply,

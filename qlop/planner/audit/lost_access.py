@@ -50,6 +50,8 @@ def _filters_by_itself(own: GuestFirewall) -> bool:
 
 def write_cuts_off(source: PlanInput, service: ServiceName, action: WriteFile) -> bool:
     """Return whether a write cuts off users of a VPN or of a load balancer."""
+    if lost_settings.has_stricter_waf_after_rename(source, service, action):
+        return True
     source = renames.with_carried_routes(source, service, action)
     path, content = action.file.path, action.file.content
     balancer = source.desired.services[service].balancer

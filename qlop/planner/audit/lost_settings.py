@@ -1,13 +1,14 @@
 """Find the writes that change a setting of a load balancer, unless the change is surely harmless."""
 
 from qlop.model.action.action import WriteFile
-from qlop.model.desired.traffic.waf import DEFAULT_BODY_BYTES
+from qlop.model.desired.traffic.waf import DEFAULT_BODY_BYTES, SERVICE_FILE
 from qlop.model.guest.balancer_settings import OFF, ON, Key, Setting, parse_file
-from qlop.model.guest.guest_file import ObservedFile
+from qlop.model.guest.guest_file import FileLocation, ObservedFile
 from qlop.model.guest.health import NetworkCheck
 from qlop.model.ids import ServiceName
-from qlop.model.observed.reading import Known
+from qlop.model.observed.reading import Absent, Known
 from qlop.model.plan.plan import PlanInput
+from qlop.planner.audit import renames
 
 _HARMLESS = {(Key.STICKY, ON), (Key.ACME, OFF), (Key.WAF, OFF), (Key.WAF_MODE, "report")}
 
@@ -22,6 +23,29 @@ def are_stricter(
         for old in found.settings
         if (old.service, old.key) == (new.service, new.key) and old.value != new.value
     )
+
+
+def has_stricter_waf_after_rename(
+    source: PlanInput, balancer: ServiceName, action: WriteFile
+) -> bool:
+    """Return whether a configuration may switch a renamed route to a stricter firewall."""
+    files = source.observed.guest_files
+    config = files.get(FileLocation(vmid=action.vmid, node=action.node, path=action.file.path))
+    in_use = config.value.settings if isinstance(config, Known) else ()
+    for old_name, name in renames.carried_routes(source, balancer, action).items():
+        path = SERVICE_FILE.format(old_name)
+        found = files.get(FileLocation(vmid=action.vmid, node=action.node, path=path))
+        if Setting(service=old_name, key=Key.WAF, value=ON) not in in_use or found == Absent():
+            continue
+        if not isinstance(found, Known) or any(
+            not _is_harmless(source, balancer, action, old.value, new)
+            for file in source.desired.services[balancer].files
+            for new in parse_file(file.path, file.content.encode())
+            for old in found.value.settings
+            if (name, old.key) == (new.service, new.key) and old.value != new.value
+        ):
+            return True
+    return False
 
 
 def _is_harmless(

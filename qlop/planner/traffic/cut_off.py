@@ -1,17 +1,20 @@
 """Ask before a file of a load balancer is written, if its new content can cut users off."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from operator import ne
 
 from qlop.model.action.action import WriteFile
 from qlop.model.desired.traffic.balancer import CONFIG_FILE
-from qlop.model.desired.traffic.waf import DEFAULT_BODY_BYTES
+from qlop.model.desired.traffic.waf import DEFAULT_BODY_BYTES, SERVICE_FILE
 from qlop.model.guest import balancer_endpoints, balancer_settings
 from qlop.model.guest.balancer_settings import OFF, ON, Key, Setting
 from qlop.model.guest.guest_file import DesiredFile, FileLocation
 from qlop.model.ids import ServiceName
-from qlop.model.observed.reading import Known
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.text import sentence
 from qlop.planner.builder.approvals import approval_hold
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.traffic import renamed_routes
@@ -41,6 +44,7 @@ def hold_writes(builder: PlanBuilder, balancer: BalancerGuest) -> None:
     name, guest = balancer.want.name, balancer.guest
     names = renamed_routes.new_names(builder, balancer)
     balancer = renamed_routes.renamed_guest(names, balancer)
+    former, unread = _former_wafs(builder, balancer, names)
     writes = {
         one.action.file.path: (one, one.action.file)
         for one in builder.actions.get(name, ())
@@ -58,7 +62,10 @@ def hold_writes(builder: PlanBuilder, balancer: BalancerGuest) -> None:
         lost = [*_unpublished(balancer, file), *(one.text for one in ended)]
         risks = [f"stop publishing {', '.join(lost)}"] if lost else []
         risks += _risks(builder, balancer, settings, file)
-        held = balancer.unreadable if path == CONFIG_FILE else None
+        held = None
+        if path == CONFIG_FILE:  # This file switches to the firewall under the new name.
+            risks += (text for _, text in _risky_changes(former, _declared(builder, balancer)))
+            held = balancer.unreadable or unread
         if risks and held is None:
             what = (
                 f"{' and '.join(risks)}, which {'cuts off its' if lost else 'can cut off'} users"
@@ -72,6 +79,35 @@ def hold_writes(builder: PlanBuilder, balancer: BalancerGuest) -> None:
             first, _ = next(writes[one] for one in writes if one in paths)
             builder.hold_from(name, first.id, held)
             return
+
+
+def _former_wafs(
+    builder: PlanBuilder, balancer: BalancerGuest, names: renamed_routes.NewNames
+) -> tuple[list[Setting], Held | None]:
+    """Return the settings of the firewalls that run under old names, or why they are unknown."""
+    settings: list[Setting] = []
+    held, guest = None, balancer.guest
+    for name in names:
+        if Setting(service=name, key=Key.WAF, value=ON) not in balancer.settings:
+            continue
+        location = FileLocation(vmid=guest.vmid, node=guest.node, path=SERVICE_FILE.format(name))
+        builder.ask(Questions(guest_files=frozenset({location})))
+        found = builder.source.observed.guest_files.get(location, Unknown("not read yet"))
+        if isinstance(found, Known):
+            settings += renamed_routes.renamed_file(names, found.value).settings
+        elif isinstance(found, Unknown):
+            held = Held(
+                reason=Hold.OBSERVATION_INCOMPLETE,
+                message=sentence(f"{location.path} could not be read: {found.reason}"),
+                remedy=f"Check that the guest agent runs in {balancer.want.name}: `qlop doctor`.",
+            )
+    return settings, held
+
+
+def _declared(builder: PlanBuilder, balancer: BalancerGuest) -> Iterator[Setting]:
+    """Yield the settings in all files that the guest should have."""
+    for file in builder.source.desired.services[balancer.want.service].files:
+        yield from _settings_in(file)
 
 
 def _unpublished(balancer: BalancerGuest, file: DesiredFile) -> list[ServiceName]:
@@ -91,7 +127,7 @@ def _risks(
 
 
 def _risky_changes(
-    old: Sequence[Setting], new: Sequence[Setting]
+    old: Sequence[Setting], new: Iterable[Setting]
 ) -> Iterator[tuple[Setting, str]]:
     values = {(one.service, one.key): one.value for one in old}
     for one in new:
@@ -121,5 +157,4 @@ def _waf_refuses(builder: PlanBuilder, balancer: BalancerGuest, service: Service
         Setting(service=service, key=Key.WAF_MODE, value="report"),
         Setting(service=service, key=Key.MAX_BODY, value=str(DEFAULT_BODY_BYTES)),
     ]
-    files = builder.source.desired.services[balancer.want.service].files
-    return any(any(_risky_changes(usual, _settings_in(file))) for file in files)
+    return any(_risky_changes(usual, _declared(builder, balancer)))

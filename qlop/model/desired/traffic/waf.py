@@ -4,6 +4,8 @@ The messages of the rules are not used, because some of them quote the request.
 """
 
 DEFAULT_BODY_BYTES = 32 * 1024**2
+SERVICE_FILE = "/etc/qlop-guest/waf/{}.conf"
+"""The file with the settings of a service, in the guests of its balancer."""
 
 TOO_LARGE, UNREADABLE, BAD_UPLOAD, TOO_MANY_FIELDS = 1, 2, 3, 4
 """The rules that qlop adds. They refuse requests that the other rules can't check."""
