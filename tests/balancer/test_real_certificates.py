@@ -58,6 +58,14 @@ def test_certificate_is_replaced_only_by_a_usable_one(network: Network) -> None:
     other_key = machine.sh("cat /root/new.crt /root/old.key")
     with application(network.address) as app:
         assert balancer.equip(version(1), old) == ""
+        # A renamed service has a new file, but its host is in use.
+        expired = machine.sh(
+            "cd /root; openssl x509 -in new.crt -signkey new.key -days -1; cat new.key"
+        )
+        renamed = desired(
+            *SINGLE, (HOST, f"{HOST}, tls: {{localSecret: web}}"), ("name: web}", "name: shop}")
+        )
+        assert "the check refused" in balancer.equip(renamed, expired)
         balancer.set(*app.servers)
         for wrong in (certificate(machine, "other", "DNS:other.example"), other_key, "text"):
             assert "the check refused" in balancer.equip(version(2), wrong)

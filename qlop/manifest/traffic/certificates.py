@@ -21,13 +21,15 @@ LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory"
 
 _SCRIPT, _ENVIRONMENT, _CA = (f"{generated.FOLDER}/acme.{end}" for end in ("sh", "env", "crt"))
 
-_CHECK = """\
+_CHECK = f"""\
 openssl x509 -in "$1" -noout || exit 1
 key=$(openssl pkey -in "$1" -passin pass: -pubout)
 test "$key" = "$(openssl x509 -in "$1" -noout -pubkey)" || exit 1
 if openssl x509 -in "$1" -noout -checkhost "$2" | grep -q NOT; then exit 1; fi
-test ! -e "$3" || openssl x509 -in "$1" -noout -checkend 0"""
-"""An expired certificate replaces no other one. In a new guest, it must not block other services."""
+if test -e "$3" || grep -qsF " $2 }}" {CONFIG_FILE}; then
+  openssl x509 -in "$1" -noout -checkend 0
+fi"""
+"""A host in use gets no expired certificate. In a new guest, one must not block other services."""
 
 _UNIT = f"""\
 [Unit]
