@@ -66,6 +66,8 @@ def test_haproxy_refuses_other_clients_and_remembers_them() -> None:
         wait_until(lambda: status() == "403")
 
         assert status("-d x -H 'X-Forwarded-For: 10.0.30.5'") == "403"
+        wait_until(lambda: balancer.answers(site) == {"web": ("WORKS", 200)})
+        assert "127.0.0.1" not in balancer.machine.run(command).out.decode()
         assert clients["10.0.40.5"] < (1, timedelta(minutes=5))
 
 

@@ -16,6 +16,7 @@ from qlop.model.desired.state import Desired
 from qlop.model.guest.balancer_server import Server
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.guest_file import DesiredFile, with_mark, with_secrets
+from qlop.model.guest.route_request import RouteRequest
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.balancer import ObservedBalancer
 from qlop.model.observed.reading import Known
@@ -66,14 +67,24 @@ class RealBalancer:
         """Return the state of HAProxy."""
         return self._run(haproxy_socket.read_command(certificates))
 
+    def answers(self, desired: Desired) -> dict[str, tuple[str, int]]:
+        """Send the test requests, and return the result and the status for each service."""
+        balancer = desired.services[ServiceName("lb")].balancer
+        assert balancer is not None
+        requests = [one.request for one in balancer.routes if one.request]
+        found = self._run(haproxy_socket.read_command((), requests), requests)
+        return {name: (one.result.name, one.status) for name, one in found.answers.items()}
+
     def process(self) -> str:
         """Return the id of the worker process. A reload changes it."""
         return self.machine.sh("echo show info | socat - /run/qlop-haproxy.sock | grep ^Pid:")
 
-    def _run(self, command: Sequence[str]) -> ObservedBalancer:
+    def _run(
+        self, command: Sequence[str], requests: Sequence[RouteRequest] = ()
+    ) -> ObservedBalancer:
         done = self.machine.run(command)
         result = CommandResult(status=done.status, output=done.out.decode(), errors="")
-        found = haproxy_socket.parse_balancer(result)
+        found = haproxy_socket.parse_balancer(result, requests)
         assert isinstance(found, Known), done
         return found.value
 
@@ -85,6 +96,8 @@ class Application:
     servers: list[Server] = field(default_factory=list)
     requests: list[str] = field(default_factory=list)
     sick: set[int] = field(default_factory=set)
+    statuses: dict[str, int] = field(default_factory=dict)
+    """The status for each host name. With -1, the answer is not HTTP."""
     finish: threading.Event = field(default_factory=threading.Event)
     """``/slow`` waits for this."""
 
@@ -100,6 +113,7 @@ class Application:
             self.finish.wait(TIMEOUT_S)
         body = str(request.headers.get_all("X-Forwarded-For") if path == "/client" else index)
         status = 500 if path == "/healthz" and index in self.sick else 200
+        status = self.statuses.get(request.headers["Host"], status)
         request.wfile.write(
             f"HTTP/1.1 {status} -\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
         )

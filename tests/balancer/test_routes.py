@@ -10,12 +10,14 @@ from qlop.model.desired.traffic.balancer import CONFIG_FILE
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_file import DesiredFile, FileLocation, with_mark
 from qlop.model.guest.health import TcpCheck
+from qlop.model.guest.route_request import RouteRequest
 from qlop.model.ids import ObjectId
-from qlop.model.observed.balancer import Slot
+from qlop.model.observed.balancer import RequestResult, RouteAnswer, Slot
+from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Hold, held_in
+from qlop.model.plan.verdict import Converged, Hold, held_in
 from tests import builders as b
-from tests.balancer.manifests import HOST
+from tests.balancer.manifests import HOST, desired
 from tests.balancer.test_plans import (
     BALANCER,
     FIRST,
@@ -25,6 +27,7 @@ from tests.balancer.test_plans import (
     OTHER,
     ROUTE,
     SECOND,
+    TLS,
     TWO,
     UP,
     WEB,
@@ -32,6 +35,7 @@ from tests.balancer.test_plans import (
     haproxy,
     site,
     with_certificate,
+    with_files,
 )
 from tests.planner import planning
 from tests.planner.facets.test_guest_files import read
@@ -69,7 +73,33 @@ def without_guests(source: PlanInput) -> PlanInput:
     return replace(source, observed=replace(source.observed, guests=guests))
 
 
+REQUEST = RouteRequest(service=WEB, protocol="http", listen=80, host="web.example")
+
+
+def answered(
+    result: RequestResult, status: int = 0, *, is_repeated: bool = True, protocol: str = "http"
+) -> PlanInput:
+    """Return the site whose servers are up, with this answer to the test request."""
+    answer = RouteAnswer(result=result, status=status, is_repeated=is_repeated)
+    found = Known(replace(haproxy().value, answers={WEB: answer}))
+    return site(found, routes=(replace(ROUTE, request=replace(REQUEST, protocol=protocol)),))
+
+
 ROUTES: dict[str, tuple[PlanInput, tuple[Hold, bool] | None]] = {
+    "request-works": (answered(RequestResult.WORKS, 401), None),
+    "request-fails-once": (
+        answered(RequestResult.REFUSED, is_repeated=False),
+        (Hold.ROLLOUT, False),
+    ),
+    "request-is-denied": (answered(RequestResult.REFUSED, 403), (Hold.LOAD_BALANCER, True)),
+    "connection-is-closed": (
+        answered(RequestResult.REFUSED, protocol="tcp"),
+        (Hold.LOAD_BALANCER, True),
+    ),
+    "answer-is-not-http": (answered(RequestResult.REFUSED, 502), (Hold.LOAD_BALANCER, True)),
+    "server-has-an-error": (answered(RequestResult.SERVER_ERROR, 500), (Hold.LOAD_BALANCER, True)),
+    "server-is-slow": (answered(RequestResult.NO_ANSWER), (Hold.LOAD_BALANCER, False)),
+    "wrong-certificate": (answered(RequestResult.WRONG_CERTIFICATE), (Hold.LOAD_BALANCER, True)),
     "one-server-is-enough": (site(haproxy(Slot(server=ONE)), sick=FIRST), None),
     "not-checked-yet": (
         site(haproxy(replace(UP, is_new=True), replace(OTHER, is_new=True))),
@@ -94,6 +124,42 @@ def test_route_without_a_working_request_is_held(name: str) -> None:
     held = held_in(planning.audited(source).object_verdicts[ObjectId("route/lb-1/web")].verdict)
 
     assert (held and (held.reason, held.is_outage)) == expected
+
+
+def test_request_that_proves_nothing_is_noted_and_holds_nothing() -> None:
+    plan = planning.audited(answered(RequestResult.UNKNOWN, 429))
+
+    assert plan.object_verdicts[ObjectId("route/lb-1/web")].verdict == Converged(
+        note="web-1 up, web-2 up; unknown whether requests of users work, because the test request"
+        " gets the status 429"
+    )
+
+
+def test_request_goes_to_the_address_in_use_while_a_new_one_waits() -> None:
+    new, old = config_with("host: www.example, listen: 81"), config_with(TLS)
+    route = replace(ROUTE, request=replace(REQUEST, host="www.example", listen=81))
+    plan = planning.audited(with_files({new: read(with_mark(old))}, route))
+    (question,) = plan.questions.load_balancers
+
+    assert question.requests == (replace(REQUEST, protocol="https", listen=443),)
+
+
+@pytest.mark.parametrize(
+    ("lines", "selects"),
+    [
+        ("'acl in src 10.0.0.0/8', 'http-request deny unless in'", True),
+        ("'http-request allow if { req.hdr(key) -m found }', http-request deny", True),
+        ("'http-request deny if { path_beg / }'", False),
+        ("'http-request set-header A %[req.hdr(b)]', http-request deny", False),
+    ],
+)
+def test_refusal_is_expected_only_from_lines_that_select_clients(
+    lines: str, *, selects: bool
+) -> None:
+    balancer = desired((HOST, f"{HOST}, haproxy: [{lines}]")).services[LB].balancer
+
+    assert balancer is not None
+    assert balancer.routes[0].request == replace(REQUEST, path="/healthz", selects_clients=selects)
 
 
 def config(port: int) -> DesiredFile:

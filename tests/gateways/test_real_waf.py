@@ -76,6 +76,8 @@ def test_no_request_passes_unchecked_and_no_post_is_repeated() -> None:
         assert balancer.equip(desired(*SINGLE, (HOST, f"{HOST}, waf: {BLOCK}"))) == ""
         wait_until(lambda: "shutting down" in machine.sh("pgrep -a nginx"))
         wait_until(lambda: ask(LB, *[ATTACK] * 8) == ["403"] * 8)
+        site = desired(*SINGLE)
+        wait_until(lambda: balancer.answers(site) == {"web": ("WORKS", 200)})
         for path, content_type, body, status in POSTS:
             answers = [post(path, content_type, one) for one in (body.encode(), [body.encode()])]
             assert answers == [status] * 2, (path, body[:40])
@@ -88,6 +90,7 @@ def test_no_request_passes_unchecked_and_no_post_is_repeated() -> None:
         app.finish.set()
         wait_until(lambda: ask(f"{LB}:8404", "GET /healthz") == ["503"])
         assert (ask(LB, ATTACK), app.requests.count(ATTACK)) == (["503"], passed)
+        wait_until(lambda: balancer.answers(site) == {"web": ("REFUSED", 503)})
         assert not machine.sh("grep -rls Sutomo /var /run /tmp || true")
 
         assert balancer.equip(desired(*SINGLE)) == ""

@@ -19,8 +19,9 @@ from qlop.model.desired import maintenance_window, retention, schedule
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, SourceTree
 from qlop.model.guest import balancer_settings, damaged_mark, guest_file, owner_mark
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.route_request import RouteRequest
 from qlop.model.history.records import Failure
-from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.ids import NodeName, ServiceName, StorageId, VmId
 from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.model.privileges import LEASE_MAP
@@ -268,9 +269,14 @@ GUESTS: Mapping[str, Parser] = {
         (ValueError,),
     ),
     "servers": Parser(
-        lambda t: haproxy_socket.parse_balancer(CommandResult(status=0, output=t, errors="")),
-        "# pxname,svname,status,scur,lastchg,addr\na,b,UP,0,1,10.0.0.1:80\n\nFilename: a\n"
-        "notBefore: Jan 01 00:00:00 2026 GMT\nnotAfter: Jan 01 00:00:00 2027 GMT",
+        lambda t: haproxy_socket.parse_balancer(
+            CommandResult(status=0, output=t, errors=""),
+            [RouteRequest(service=ServiceName("a"), protocol="http", listen=80, host="a")],
+        ),
+        "# pxname,svname,status,scur,lastchg,addr,stot\na,replica-1,UP,0,1,10.0.0.1:80,1\n"
+        "a,reserve-1,UP,0,1,10.0.0.1:80,0\n\nFilename: a\n"
+        "notBefore: Jan 01 00:00:00 2026 GMT\nnotAfter: Jan 01 00:00:00 2027 GMT\n"
+        "# Requests\nanswer a HTTP/1.1 200 qlop-answer Ended 0\n",
     ),
     "gateway": of_json(
         parse_gateway.parse_report, {"content": '{"at": 1, "error": "a", "events": []}'}

@@ -17,6 +17,7 @@ from qlop.model.desired.traffic.balancer import (
 )
 from qlop.model.guest.balancer_server import REPLICA, RESERVE, SLOT_HOST, STATE_FILE
 from qlop.model.guest.guest_file import NEW_FILE, DesiredFile
+from qlop.model.guest.route_request import ANSWER_HEADER, OWN_ADDRESS, REQUEST_NOTE
 
 SLOTS = 16
 """The number of slots of a service is a multiple of this."""
@@ -43,7 +44,10 @@ for port in $2; do
 done"""
 """If HAProxy can't open one port during a reload, it also loses the ports that it had."""
 
+_IS_TEST = f"{{ src {OWN_ADDRESS} }}"
+
 _GLOBAL = f"""\
+{REQUEST_NOTE}
 global
   log /dev/log local0 notice
   chroot /var/lib/haproxy
@@ -160,7 +164,7 @@ def _restrictions(services: Sequence[Published], rule: str, refusal: str) -> Ite
     no_host = " ".join(f"!{_is_host(one)}" for one in services if one.route.host) or "TRUE"
     for one in services:
         if one.lowered.service.access is not None:
-            chosen = _is_host(one) if one.route.host else no_host
+            chosen = f"{_is_host(one) if one.route.host else no_host} !{_IS_TEST}"
             yield f"{rule} track-sc2 src table {one.route.client_table} if {chosen}"
             yield f"{rule} {refusal} if {chosen} !{{ src -f {one.route.allow_file} }}"
 
@@ -209,6 +213,7 @@ def _backend(one: Published) -> Iterator[str]:
         yield "retry-on conn-failure empty-response"
         yield "http-request disable-l7-retry unless METH_GET"
         yield "timeout tunnel 1h"
+        yield f"http-response set-header {ANSWER_HEADER} 1 if {_IS_TEST}"
     yield from (
         ("balance source", "hash-type consistent") if one.spec.sticky else ("balance roundrobin",)
     )

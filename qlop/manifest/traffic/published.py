@@ -1,5 +1,6 @@
 """Find the services that a load balancer publishes."""
 
+import re
 from dataclasses import dataclass, replace
 
 from qlop.manifest.lower_service import Lowered
@@ -7,10 +8,15 @@ from qlop.manifest.schema.traffic.balancer import Publish
 from qlop.manifest.traffic.service_files import Site
 from qlop.model.desired.traffic.balancer import Route
 from qlop.model.guest.health import HttpCheck
+from qlop.model.guest.route_request import RouteRequest
 
 KIND = "LoadBalancer"
 HTTP_PORT, HTTPS_PORT = 80, 443
 CERTIFICATES = "/etc/haproxy/qlop-certificates"
+
+_OF_CLIENT = re.compile(r"[ .](?:src|ssl_c_|f?hdr|cook)")
+"""The address, certificate, headers and cookies of a client, in a line for HAProxy."""
+_REFUSAL = re.compile(r"(?:tcp|http)-re\S+ +(?:content +)?(?:deny|reject|tarpit|silent-drop)")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
@@ -63,7 +69,36 @@ def _published(lowered: Lowered, spec: Publish) -> Published:
     )
     if spec.drain_timeout is not None:
         route = replace(route, drain_timeout=spec.drain_timeout)
-    return Published(lowered=lowered, spec=spec, route=route, check=check)
+    found = Published(lowered=lowered, spec=spec, route=route, check=check)
+    return replace(found, route=replace(route, request=_request(found)))
+
+
+def _request(one: Published) -> RouteRequest:
+    """Return the test request. It has the path of a health check on the same port, or else ``/``."""
+    route, check = one.route, one.check
+    request = RouteRequest(
+        service=route.service,
+        protocol=one.protocol,
+        listen=route.listen,
+        host=route.host or (check.host if check else "") or route.service,
+        has_own_host=bool(route.host),
+        certificate=route.certificate,
+        selects_clients=_selects_clients(one.spec.haproxy or []),
+    )
+    if check is None or check.port != route.port:
+        return request
+    return replace(request, path=check.path, expected=(check.lowest, check.highest))
+
+
+def _selects_clients(lines: list[str]) -> bool:
+    """Return whether it depends on the client if these lines refuse a request."""
+    words = {*" ".join(lines).split()}
+    for line in filter(_REFUSAL.match, lines):
+        if not {"if", "unless"} & {*line.split()}:
+            return "allow" in words or "accept" in words
+        if _OF_CLIENT.search(" ".join((line, *(one for one in lines if one.startswith("acl "))))):
+            return True
+    return False
 
 
 def _is_plain(check: HttpCheck) -> bool:

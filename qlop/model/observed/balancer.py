@@ -4,10 +4,12 @@ import shlex
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from enum import Enum, auto
 from hashlib import sha256
 
 from qlop.model.guest.balancer_server import REPLICA, RESERVE, SLOT_HOST, STATE_FILE, Server
-from qlop.model.ids import NodeName, ReplicaId, VmId
+from qlop.model.guest.route_request import RouteRequest
+from qlop.model.ids import NodeName, ReplicaId, ServiceName, VmId
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, order=True)
@@ -18,6 +20,37 @@ class BalancerQuestion:
     node: NodeName
     certificates: tuple[str, ...] = ()
     is_urgent: bool = False
+    requests: tuple[RouteRequest, ...] = ()
+
+
+class RequestResult(Enum):
+    """What became of the test request through a route."""
+
+    WORKS = auto()
+    UNKNOWN = auto()
+    """The answer says nothing about the requests of users."""
+    REFUSED = auto()
+    """HAProxy or the WAF has ended the request."""
+    SERVER_ERROR = auto()
+    NOT_UNDERSTOOD = auto()
+    """The server does not accept the host name or the protocol."""
+    NO_ANSWER = auto()
+    WRONG_CERTIFICATE = auto()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RouteAnswer:
+    """The answer to a test request. ``status`` is 0 without an HTTP answer."""
+
+    result: RequestResult
+    status: int = 0
+    is_repeated: bool = False
+    """The requests have failed for some time."""
+
+    @property
+    def has_failed(self) -> bool:
+        """Return whether the route must not count as working."""
+        return self.result not in {RequestResult.WORKS, RequestResult.UNKNOWN}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,6 +76,8 @@ class ObservedBalancer:
     """A restart would not change the servers."""
     certificates: Mapping[str, tuple[datetime, datetime]] = field(default_factory=dict)
     """From when and until when the loaded certificates are valid, by file."""
+    answers: Mapping[ServiceName, RouteAnswer] = field(default_factory=dict)
+    """The answers to the test requests, for the services with a server that is up."""
 
     @property
     def servers(self) -> tuple[Server, ...]:

@@ -1,15 +1,17 @@
 """Find the running guests of load balancers, and what is known about them."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.desired.traffic.balancer import CONFIG_FILE, Route
+from qlop.model.guest.balancer_endpoints import Endpoint
 from qlop.model.guest.balancer_settings import Setting, port_of
 from qlop.model.guest.guest_file import FileLocation
 from qlop.model.guest.health import Condition, NetworkCheck
+from qlop.model.guest.route_request import RouteRequest
 from qlop.model.ids import GuestName, ReplicaId, ServiceName
-from qlop.model.observed.balancer import ObservedBalancer, Slot
+from qlop.model.observed.balancer import ObservedBalancer, RouteAnswer, Slot
 from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
@@ -30,6 +32,22 @@ class BalancerGuest:
     found: Reading[ObservedBalancer]
     settings: tuple[Setting, ...]
     """The settings in the guest's haproxy.cfg, none if it could not be read."""
+    endpoints: tuple[Endpoint, ...]
+
+    def request(self, service: ServiceName) -> RouteRequest | None:
+        """Return the test request for the address in use. A new one may wait for an approval."""
+        request = self.routes[service].request
+        own = [one for one in self.endpoints if one.service == service]
+        if request is None or not own:
+            return request
+        used = max(own, key=lambda one: one.protocol)  # HTTPS, not the redirect to it.
+        return replace(
+            request,
+            protocol=used.protocol,
+            listen=used.port,
+            host=used.host or request.host,
+            has_own_host=bool(used.host),
+        )
 
     @property
     def unreadable(self) -> Held | None:
@@ -50,6 +68,11 @@ class BalancerGuest:
     def slots(self) -> Mapping[ReplicaId, Slot]:
         """Return the slots of HAProxy, none if they could not be read."""
         return self.found.value.slots if isinstance(self.found, Known) else {}
+
+    @property
+    def answers(self) -> Mapping[ServiceName, RouteAnswer]:
+        """Return the answers to the test requests, none if they could not be read."""
+        return self.found.value.answers if isinstance(self.found, Known) else {}
 
     def others(self, replica: ReplicaId) -> dict[ReplicaId, Slot]:
         """Return the used slots of the other replicas of the same service."""
@@ -89,6 +112,7 @@ def balancer_guests(builder: PlanBuilder) -> Iterator[BalancerGuest]:
                     routes={route.service: route for route in balancers[name].routes},
                     found=observed.load_balancers.get(guest.vmid, Unknown("not read yet")),
                     settings=config.value.settings if isinstance(config, Known) else (),
+                    endpoints=config.value.endpoints if isinstance(config, Known) else (),
                 )
 
 

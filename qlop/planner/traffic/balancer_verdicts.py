@@ -1,6 +1,6 @@
 """Give each published service a verdict in each guest of its balancer: ``route/lb-1/simrs``.
 
-A route is converged only while a server passes the check of HAProxy.
+A route is converged only while a server passes the check of HAProxy, and the test request works.
 """
 
 from collections.abc import Sequence
@@ -19,6 +19,7 @@ from qlop.model.subject import Subject, SubjectKind
 from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.planner.builder.proposal import replica_of
 from qlop.planner.preconditions.readiness import condition_of, readiness_of
+from qlop.planner.traffic import request_holds
 from qlop.planner.traffic.balancer_guest import BalancerGuest
 
 DISAGREEMENT_S = 60
@@ -83,12 +84,12 @@ def _verdict(
     if certificate and certificate.is_outage:
         # A new certificate is loaded only with the new configuration.
         return certificate if isinstance(own, Converged) else own
-    for want in wants:
-        if (
-            not _has_joined(slots[want.name])
-            and readiness_of(builder, want)[0] is Condition.UNKNOWN
-        ):
-            return _waiting(f"{want.name} joins when it is healthy.")
+    if held := request_holds.hold_of(builder, balancer, route.service):
+        return held
+    outside = (want for want in wants if not _has_joined(slots[want.name]))
+    starting = (want for want in outside if readiness_of(builder, want)[0] is Condition.UNKNOWN)
+    if first := next(starting, None):
+        return _waiting(f"{first.name} joins when it is healthy.")
     if balancer.is_unproved(route.service) and any(
         _has_joined(slot) and slot.age_s < DOWN_AFTER_S for slot in slots.values()
     ):
@@ -103,7 +104,7 @@ def _verdict(
         return Held(reason=Hold.UNHEALTHY, message=f"{name} is unhealthy: {why}.", remedy=remedy)
     if balancer.written_port(route.service) not in {None, route.port}:
         return own
-    return certificate or Converged(note=states)
+    return certificate or Converged(note=states + request_holds.note(balancer, route.service))
 
 
 def _disagreement(

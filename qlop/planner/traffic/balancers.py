@@ -41,6 +41,7 @@ def plan_servers(builder: PlanBuilder) -> None:
             certificates=tuple(filter(None, (r.certificate for r in balancer.routes.values()))),
             is_urgent=any(service in balancer.routes for service, _ in leaving)
             or any(map(balancer.is_unproved, balancer.routes)),
+            requests=tuple(filter(None, map(balancer.request, balancer.routes))),
         )
         builder.ask(Questions(load_balancers=frozenset({question})))
         renamed_routes.save_servers_first(builder, balancer)

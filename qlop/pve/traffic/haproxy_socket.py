@@ -2,17 +2,20 @@
 
 import csv
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from ipaddress import ip_address
 
 from qlop.model.action.action import SetServers
 from qlop.model.desired.traffic.balancer import SOCKET
 from qlop.model.guest.balancer_server import REPLICA, RESERVE, STATE_FILE, Server
+from qlop.model.guest.route_request import RouteRequest
 from qlop.model.ids import ServiceName
 from qlop.model.observed.balancer import ObservedBalancer, Slot, digest_of, state_file
 from qlop.model.observed.reading import Absent, Known, Reading, Unknown
 from qlop.ports import CommandResult
+from qlop.pve.traffic import route_requests
 
 _SEND = f"socat -t 3 - UNIX-CONNECT:{SOCKET}"
 _SERVERS = "show stat -1 4 -1"
@@ -32,10 +35,15 @@ _CERTIFICATE = re.compile(
 )
 
 
-def read_command(certificates: Iterable[str] = ()) -> tuple[str, ...]:
-    """Return a command that prints the servers and these certificates. It changes nothing."""
+def read_command(
+    certificates: Iterable[str] = (), requests: Sequence[RouteRequest] = ()
+) -> tuple[str, ...]:
+    """Return a command that prints the servers and certificates, and sends the test requests."""
+    script = f"{_READ}\n{route_requests.script(requests)}" if requests else _READ
+    if any(one.protocol == "tcp" for one in requests):
+        script += f"\necho '{_SERVERS}' | {_SEND} || true"
     asked = (_SERVERS, *(f"show ssl cert {path}" for path in certificates))
-    return "sh", "-c", _READ, "qlop", ";".join(asked)
+    return "sh", "-c", script, "qlop", ";".join(asked)
 
 
 def write_command(action: SetServers) -> tuple[str, ...]:
@@ -58,17 +66,21 @@ def _changes(action: SetServers) -> Iterator[str]:
             yield f"set server {service}/{slot}{index} state maint"
 
 
-def parse_balancer(result: CommandResult) -> Reading[ObservedBalancer]:
+def parse_balancer(
+    result: CommandResult, requests: Sequence[RouteRequest] = ()
+) -> Reading[ObservedBalancer]:
     """Return what either command has printed. ``Absent``: HAProxy does not run."""
     if result.status == _NOT_RUNNING:
         return Absent()
-    before, header, rest = result.output.partition("# pxname,")
+    state, were_sent, later = result.output.partition(route_requests.START)
+    before, header, rest = state.partition("# pxname,")
     table, end, rest = rest.partition("\n\n")
     if result.status or not header or not end:
         return Unknown("HAProxy did not answer on its socket")
     try:
-        lines = csv.DictReader(f"pxname,{table}".splitlines(), restval="")
-        rows = {f"{row['pxname']}/{row['svname']}": row for row in lines}
+        rows = _rows(table)
+        connections = _connections(_rows(later.partition("# pxname,")[2]))
+        connections.subtract(_connections(rows))
         slots = {
             (ServiceName(name[1]), int(name[2])): _slot(rows, ServiceName(name[1]), int(name[2]))
             for name in filter(None, map(_SLOT.fullmatch, rows))
@@ -80,7 +92,27 @@ def parse_balancer(result: CommandResult) -> Reading[ObservedBalancer]:
         return Unknown("the answer of HAProxy is invalid")
     servers = ObservedBalancer(slots=slots).servers
     is_saved = before.startswith(digest_of(servers)) if before else not servers
-    return Known(ObservedBalancer(slots=slots, is_saved=is_saved, certificates=certificates))
+    working = {service for (service, _), slot in slots.items() if slot.is_up}
+    sent = (one for one in requests if were_sent and one.service in working)
+    answers = route_requests.parse_answers(later, sent, connections)
+    return Known(
+        ObservedBalancer(
+            slots=slots, is_saved=is_saved, certificates=certificates, answers=answers
+        )
+    )
+
+
+def _rows(table: str) -> dict[str, Mapping[str, str]]:
+    lines = csv.DictReader(f"pxname,{table}".splitlines(), restval="")
+    return {f"{row['pxname']}/{row['svname']}": row for row in lines}
+
+
+def _connections(rows: Mapping[str, Mapping[str, str]]) -> Counter[ServiceName]:
+    """Return how many connections the servers of each service have got, without the checks."""
+    found = Counter[ServiceName]()
+    for row in rows.values():
+        found[ServiceName(row["pxname"])] += int(row.get("stot") or 0)
+    return found
 
 
 def _time(text: str) -> datetime:

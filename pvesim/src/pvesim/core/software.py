@@ -111,6 +111,7 @@ class HaproxyServer:
     is_enabled: bool = False
     status: str = ""
     since: float = 0.0
+    connections: int = 0
     steps: tuple[tuple[int, bool], ...] = ()
     """The connections of its check: the port (0 for its own), and whether a request is sent."""
 
@@ -121,3 +122,4 @@ class Haproxy:
 
     pid: int
     servers: dict[str, HaproxyServer]
+    config: str = ""

@@ -1,6 +1,7 @@
 """Simulate the administration of HAProxy: the check of its keywords, and servers on its socket.
 
-No requests pass through it. A server is up if its guest passes the check of the configuration.
+A server is up if its guest passes the check of the configuration. Only requests from the guest
+itself pass through it: without TLS or a WAF, and with only the refusals that have no condition.
 """
 
 import re
@@ -17,6 +18,10 @@ _KEYWORD = re.compile(
     r"|maxconn|mode|monitor|no|option|retries|server|stats|timeout|user|log|\w+[-_].+"
 )
 _SET = re.compile(r"set server (\S+) (?:addr (\S+) port (\d+)|state (\w+))")
+_TARGET = re.compile(r"(?:TCP|OPENSSL):127\.0\.0\.1:(\d+)")
+_REFUSAL = re.compile(
+    r"^  (?:http-request deny(?: deny_status (\d+))?|tcp-request content (reject))$", re.MULTILINE
+)
 
 
 def haproxy(session: Session, words: list[str], streams: Streams) -> int:
@@ -30,18 +35,20 @@ def haproxy(session: Session, words: list[str], streams: Streams) -> int:
     return status
 
 
-def socat(session: Session, _: list[str], streams: Streams) -> int:
-    """Send the input to the socket of HAProxy."""
+def socat(session: Session, words: list[str], streams: Streams) -> int:
+    """Send the input to the socket of HAProxy, or to one of its ports."""
     process = _process(session)
     if process is None:
         streams.complain("socat: E connect(): Connection refused")
         return 1
+    if target := _TARGET.search(" ".join(words)):
+        return _request(session, process, int(target[1]), streams)
     for command in re.split("[;\n]", streams.stdin):
         if command == "show info":
             streams.write(f"Pid: {process.pid}\n\n")
         elif command.startswith("show stat"):
             rows = "".join(_row(session, *item) for item in process.servers.items())
-            streams.write(f"# pxname,svname,scur,status,lastchg,addr\n{rows}\n")
+            streams.write(f"# pxname,svname,scur,status,lastchg,addr,stot\n{rows}\n")
         elif command.startswith("show table "):
             streams.write(f"# table: {command.split()[-1]}, type: ip, size:20480, used:0\n\n")
         elif command.startswith("show ssl cert "):
@@ -55,6 +62,48 @@ def socat(session: Session, _: list[str], streams: Streams) -> int:
     return 0
 
 
+def _request(session: Session, process: Haproxy, port: int, streams: Streams) -> int:
+    """Pass the input through a frontend, and write the head of the answer."""
+    frontend = _section(process, f"frontend port.{port}")
+    if not frontend:
+        streams.complain("socat: E connect(): Connection refused")
+        return 1
+    host = re.search(r"^Host: (\S+)", streams.stdin, re.MULTILINE)
+    condition = rf"(?:TRUE|.* -i {re.escape(host[1]) if host else ''} )"
+    chosen = re.search(
+        rf"default_backend (\S+)|use_backend (\S+)\.writes if {condition}", frontend
+    )
+    name = chosen[1] or chosen[2] if chosen else ""
+    backend = _section(process, f"backend {name}")
+    own = (one for key, one in process.servers.items() if key.startswith(f"{name}/replica-"))
+    usable = [one for one in own if one.is_enabled and _passes(session, one)]
+    if refusal := _REFUSAL.search(backend):
+        streams.write("" if refusal[2] else f"HTTP/1.1 {refusal[1] or 403}\r\n\r\n")
+    elif not usable:
+        streams.write("HTTP/1.1 503\r\n\r\n" if host else "")
+    else:
+        server = min(usable, key=lambda one: one.connections)
+        server.connections += 1
+        if host:
+            _answer(session, server, backend, streams)
+    return 0
+
+
+def _answer(session: Session, server: HaproxyServer, backend: str, streams: Streams) -> None:
+    guest = applications.reached_from(session.world, session.guest, server.address)
+    answer = applications.serves(session.world, guest, server.port) if guest else None
+    if answer is None or answer.status is None or answer.delay_s:
+        session.seconds += applications.SLOW_S
+        return
+    added = re.findall(r"http-response set-header (\S+) (\S+)", backend)
+    headers = "".join(f"{name}: {value}\r\n" for name, value in added)
+    streams.write(f"HTTP/1.1 {answer.status}\r\n{headers}\r\n")
+
+
+def _section(process: Haproxy, title: str) -> str:
+    return process.config.partition(f"\n{title}\n")[2].partition("\n\n")[0]
+
+
 def _process(session: Session) -> Haproxy | None:
     """Return the running HAProxy. After each start, it reads its files."""
     run, unit = session.guest.run, units.find(session.world, session.guest, "haproxy")
@@ -62,7 +111,7 @@ def _process(session: Session) -> Haproxy | None:
         return None
     config = _text(session, _CONFIG)
     if run.haproxy is None and "stats socket" in config:
-        run.haproxy = Haproxy(pid=run.next_pid, servers=_servers(session, config))
+        run.haproxy = Haproxy(pid=run.next_pid, servers=_servers(session, config), config=config)
         run.next_pid += 1
     return run.haproxy
 
@@ -125,7 +174,7 @@ def _row(session: Session, name: str, server: HaproxyServer) -> str:
     if status != server.status:
         server.status, server.since = status, world.now
     age = int(world.now - server.since)
-    return f"{name.replace('/', ',')},0,{status},{age},{server.address}:{server.port}\n"
+    return f"{name.replace('/', ',')},0,{status},{age},{server.address}:{server.port},{server.connections}\n"
 
 
 def _text(session: Session, path: str) -> str:

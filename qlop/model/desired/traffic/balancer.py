@@ -1,9 +1,10 @@
 """Describe a load balancer, and the services that it publishes."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import timedelta
 
 from qlop.model.desired.traffic.access import Allowed
+from qlop.model.guest.route_request import RouteRequest
 from qlop.model.ids import ServiceName
 
 CONFIG_FILE = "/etc/haproxy/haproxy.cfg"
@@ -28,6 +29,7 @@ class Route:
     certificate: str = ""
     """The file with the certificate in the balancer's guests, empty without TLS."""
     drain_timeout: timedelta = timedelta(minutes=1)
+    request: RouteRequest | None = field(default=None, repr=False)
 
     @property
     def allow_file(self) -> str:
