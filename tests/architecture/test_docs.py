@@ -37,14 +37,15 @@ def test_every_hold_has_an_end_and_a_remedy() -> None:
         assert row[4].endswith("."), row[1]
 
 
-@pytest.mark.parametrize("hold", Hold)
-def test_every_hold_is_used_in_the_code(hold: Hold) -> None:
-    sources = [
-        *(ROOT / "qlop" / "planner").rglob("*.py"),
-        *(ROOT / "qlop" / "controller").rglob("*.py"),
-    ]
+@pytest.fixture(scope="module")
+def sources() -> list[str]:
+    folders = (ROOT / "qlop" / "planner", ROOT / "qlop" / "controller")
+    return [path.read_text() for folder in folders for path in folder.rglob("*.py")]
 
-    assert any(f"Hold.{hold.name}" in path.read_text() for path in sources)
+
+@pytest.mark.parametrize("hold", Hold)
+def test_every_hold_is_used_in_the_code(hold: Hold, sources: list[str]) -> None:
+    assert any(f"Hold.{hold.name}" in text for text in sources)
 
 
 def test_tests_of_laws_exist() -> None:

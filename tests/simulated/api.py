@@ -7,6 +7,7 @@ The time that a call takes (three seconds for a 401, a hanging agent, a lock) pa
 clock. The cluster uses the same clock.
 """
 
+import sys
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import timedelta
@@ -76,17 +77,25 @@ class InProcessApi:
         return response.value()
 
     async def _answer(self, request: SimRequest) -> SimResponse:
-        response = self._cluster.handle(request, self._now())
+        response = self._handle(request)
         waited_s = 0.0
         while response.blocked:
             await self._sleep(LOCK_POLL_S)
             waited_s += LOCK_POLL_S
-            response = self._cluster.handle(replace(request, waited_s=waited_s), self._now())
+            response = self._handle(replace(request, waited_s=waited_s))
         await self._sleep(response.delay_s)
         return response
 
-    def _now(self) -> float:
-        return self._clock.now().timestamp()
+    def _handle(self, request: SimRequest) -> SimResponse:
+        """Pause the tracer of coverage: it slows down the simulator, which is not measured."""
+        now, tracer = self._clock.now().timestamp(), sys.gettrace()
+        if type(tracer).__name__ != "CTracer":
+            return self._cluster.handle(request, now)
+        sys.settrace(None)
+        try:
+            return self._cluster.handle(request, now)
+        finally:
+            sys.settrace(tracer)
 
     async def _sleep(self, seconds: float) -> None:
         if seconds > 0:

@@ -15,7 +15,12 @@ import pytest
 from tests.warm_start import client
 
 _READER = "qlop.controller.manifests.reader_worker"
-IMPORTS = {"qlop": ("qlop.cli.main", "qlop.daemon"), _READER: (_READER,)}
+_WORKERS = ("qlop.dumps.worker", "qlop.notify.worker", "qlop.sources.tree_process")
+IMPORTS = {
+    "qlop": ("qlop.cli.main", "qlop.daemon", "qlop.wiring.for_commands"),
+    _READER: (_READER, "anyio._backends._asyncio"),
+    **{name: (name,) for name in _WORKERS},
+}
 """For each argument of ``python -m``: the module with its ``main``, then others to import."""
 
 _PYTHON = "WARM_START_PYTHON"

@@ -22,10 +22,14 @@ from tests.warm_start.client import DESCRIPTORS_MAX, NETWORK
 
 def main() -> None:
     directory, descriptor, *modules = sys.argv[1:]
+    if sys.stdin in select.select([int(descriptor), sys.stdin], [], [])[0]:
+        os._exit(0)  # No test has needed this program.
+    gc.disable()
     program, *_ = [importlib.import_module(name) for name in modules]
     sys.executable = f"{directory}/python"
     signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job ignores it.
     gc.freeze()
+    gc.enable()
     with socket.socket(fileno=int(descriptor)) as listener:
         client = _next_client(listener)
     with client:
