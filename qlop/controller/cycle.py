@@ -235,9 +235,10 @@ class CycleRunner:
             observed = replace(observed, tasks=(*observed.tasks, *own))
         if executor is not None:
             self._settle(executor, observed)
-        if self.health_monitor is not None:
-            observed = replace(observed, health=self.health_monitor.health(desired, observed))
         orders = self.order_watch.read()  # First, because a rename changes the history.
+        if self.health_monitor is not None:
+            health = self.health_monitor.health(desired, observed, orders.renames)
+            observed = replace(observed, health=health)
         history = self.history()
         ahead = self.cluster_clock.ahead if self.cluster_clock is not None else timedelta()
         return PlanInput(

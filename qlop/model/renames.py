@@ -12,7 +12,9 @@ from qlop.model.action.action import Action, ObjectAction
 from qlop.model.action.action_id import approval_key
 from qlop.model.ids import ActionId, ClusterName, GuestName, ReplicaId, ServiceName
 from qlop.model.orders import (
+    Adopt,
     BreakGlass,
+    Claim,
     ConfirmMissing,
     Order,
     Rename,
@@ -100,8 +102,18 @@ def with_new_names(records: Iterable[Order]) -> list[Order]:
     for order in given:
         if isinstance(order, Rename) and order.id not in revoked:
             found = [_renamed(earlier, order) for earlier in found]
+        elif isinstance(order, Adopt | Claim) and order.id not in revoked:
+            found = [_without_guest(earlier, order) for earlier in found]
         found.append(order)
     return found
+
+
+def _without_guest(order: Order, owner: Adopt | Claim) -> Order:
+    """Return a rename without a guest that a person has given to a service with the old name."""
+    if not isinstance(order, Rename) or order.old != owner.service:
+        return order
+    guests = {vmid: one for vmid, one in order.guests.items() if vmid != owner.vmid}
+    return replace(order, guests=guests)
 
 
 def _renamed(order: Order, rename: Rename) -> Order:

@@ -1,13 +1,13 @@
 """Give the records of the journal the new name of a renamed service.
 
-Ids of actions and texts stay as they were. So do the names of backup jobs, security groups and
-the copies of tests: these objects have the old name in PVE until qlop has removed them.
+Ids of actions and texts stay as they were. So do the names of backup jobs and security
+groups: these objects have the old name in PVE until qlop has removed them.
 """
 
 from collections.abc import Sequence
 from dataclasses import replace
 
-from qlop.model.guest.guest_copy import Purpose, service_of_copy
+from qlop.model.guest.guest_copy import Purpose, original_service, purpose_of, service_of_copy
 from qlop.model.history.access_proof import AccessProbed
 from qlop.model.history.commits import CommitActive
 from qlop.model.history.drains import Home
@@ -20,7 +20,7 @@ from qlop.model.history.records import (
     Tombstone,
     TombstoneCleared,
 )
-from qlop.model.history.restore_tests import CopyChecked, RestoreTested
+from qlop.model.history.restore_tests import EXPECTS_RUN, CopyChecked, RestoreTested
 from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.trial import TrialJudged
 from qlop.model.ids import ObjectId
@@ -70,10 +70,17 @@ def _renamed(record: JournalRecord, rename: Rename) -> JournalRecord:
 
 
 def _of_copy(record: Intended | CopyChecked, rename: Rename) -> JournalRecord:
-    """Return a record after a rename, if it is about a copy that people use."""
-    old, new = (service_of_copy(Purpose.TEST_COPY, name) for name in (rename.old, rename.new))
-    if record.service != old:
+    """Return a record after a rename, if it is about a copy."""
+    purpose = purpose_of(record.service)
+    if purpose is Purpose.LOAD_TEST and isinstance(record, Intended):
+        # The run of a load test begins with the tested service, also in the copies of others.
+        tested, _, rest = record.expects.get(EXPECTS_RUN, "").partition("/")
+        if tested == rename.old:
+            expects = {**record.expects, EXPECTS_RUN: f"{rename.new}/{rest}"}
+            record = replace(record, expects=expects)
+    if purpose is None or original_service(record.service) != rename.old:
         return record
+    new = service_of_copy(purpose, rename.new)
     if isinstance(record, Intended):
         return replace(record, service=new, subject=new_guest(rename, record.subject))
     return replace(record, service=new, name=new_guest(rename, record.name))

@@ -24,6 +24,7 @@ from qlop.model.guest.owner_mark import is_ours
 from qlop.model.ids import NodeName, ServiceName, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.renames import Renamings, former_names
 from qlop.observer.health import check_state
 from qlop.observer.health.check_state import CheckProgress
 
@@ -108,12 +109,14 @@ class CheckedGuest:
         )
 
 
-def checked_guests(desired: Desired, observed: Observed) -> dict[VmId, CheckedGuest]:
+def checked_guests(
+    desired: Desired, observed: Observed, renames: Renamings = ()
+) -> dict[VmId, CheckedGuest]:
     """Return the managed guests that exist, should run, and have checks."""
     checked = {
         name: service.checks for name, service in desired.services.items() if service.checks
     }
-    copies = checked_copies(desired, observed)
+    copies = checked_copies(desired, observed, renames)
     if not checked:
         return copies
     wanted = {
@@ -136,7 +139,9 @@ def checked_guests(desired: Desired, observed: Observed) -> dict[VmId, CheckedGu
     return found
 
 
-def checked_copies(desired: Desired, observed: Observed) -> dict[VmId, CheckedGuest]:
+def checked_copies(
+    desired: Desired, observed: Observed, renames: Renamings
+) -> dict[VmId, CheckedGuest]:
     """Return the copies of guests on the test network, with the checks of the originals.
 
     Without checks in the manifest, the guest agent has to answer, or at least the copy to run.
@@ -145,7 +150,13 @@ def checked_copies(desired: Desired, observed: Observed) -> dict[VmId, CheckedGu
     runner = observed.guests.get(network.runner) if network is not None else None
     if runner is None:
         return {}
-    wanted = {(want.service, want.index): want for want in desired.guests.values()}
+    # A copy keeps the old name in its owner mark.
+    wanted = {
+        (name, want.index): want
+        for want in desired.guests.values()
+        for name in former_names(renames, want.service)
+    }
+    wanted |= {(want.service, want.index): want for want in desired.guests.values()}
     found: dict[VmId, CheckedGuest] = {}
     for guest in observed.guests.values():
         config = guest.config.value if isinstance(guest.config, Known) else None

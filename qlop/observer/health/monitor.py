@@ -29,6 +29,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import AnyIntended, Intended
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.renames import Renamings
 from qlop.observer.health import ask, check_state
 from qlop.observer.health.checked_guest import CheckedGuest, checked_guests
 from qlop.observer.health.guest_prober import GuestProber
@@ -96,16 +97,19 @@ class HealthMonitor:
         self._shown: Mapping[VmId, Health] = {}
         self._stale = False
         self._source: tuple[Desired, Mapping[VmId, ObservedGuest]] | None = None
+        self._renames: Renamings = ()
 
-    def health(self, desired: Desired, observed: Observed) -> Mapping[VmId, Health]:
+    def health(
+        self, desired: Desired, observed: Observed, renames: Renamings = ()
+    ) -> Mapping[VmId, Health]:
         """Update the list of guests to check, and return the health of all of them.
 
         This is the same object until something changes.
         """
-        before = self._source
+        before = self._source if renames == self._renames else None
         if before is None or before[0] is not desired or before[1] is not observed.guests:
-            self._source = (desired, observed.guests)
-            self._update(checked_guests(desired, observed))
+            self._source, self._renames = (desired, observed.guests), renames
+            self._update(checked_guests(desired, observed, renames))
         if self._stale:
             self._stale = False
             now = self._health()

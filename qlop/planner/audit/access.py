@@ -113,19 +113,19 @@ def _guests_of(
     source: PlanInput, service: ServiceName, names: Collection[ClusterName]
 ) -> Iterator[VmId]:
     """Yield the managed guests of a service, also if their marks still have its former name."""
-    renamed = {
-        vmid: {(order.old, hardware_id): order.new}
-        for order in in_force(source.orders, source.now).renames
-        if isinstance(order, Rename)
-        for vmid, hardware_id in order.guests.items()
-    }
+    orders = [
+        one for one in in_force(source.orders, source.now).renames if isinstance(one, Rename)
+    ]
     clones = {one.vmid for one in source.history.reservations.values() if not one.has_hardware_id}
     for vmid, guest in source.observed.guests.items():
         config = known_config(guest)
         if config is None or (mark := config.mark) is None or mark.cluster not in names:
             continue
         is_same = mark.vmid == vmid and (mark.hardware_id == config.hardware_id or vmid in clones)
-        name = renamed.get(vmid, {}).get((mark.service, mark.hardware_id), mark.service)
+        name = mark.service
+        for order in orders:
+            if (order.old, order.guests.get(vmid)) == (name, mark.hardware_id):
+                name = order.new
         if is_same and name == service:
             yield vmid
 

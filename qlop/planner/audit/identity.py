@@ -85,15 +85,13 @@ def only_marks(source: PlanInput, planned: PlannedAction, config: GuestConfig) -
 
 def _renamed(orders: Orders, mark: OwnerMark) -> OwnerMark:
     """Return a mark with the new names of its service and cluster, if they were renamed."""
-    renames = [
-        order for order in orders.renames if order.guests.get(mark.vmid) == mark.hardware_id
-    ]
-    services = [order for order in renames if isinstance(order, Rename)]
-    clusters = [order for order in renames if not isinstance(order, Rename)]
-    if clusters and clusters[-1].old == mark.cluster:
-        mark = replace(mark, cluster=clusters[-1].new)
-    if services and services[-1].old == mark.service:
-        mark = replace(mark, service=services[-1].new)
+    for order in orders.renames:
+        if order.guests.get(mark.vmid) != mark.hardware_id:
+            continue
+        if isinstance(order, Rename):
+            mark = replace(mark, service=order.new) if order.old == mark.service else mark
+        elif order.old == mark.cluster:
+            mark = replace(mark, cluster=order.new)
     return mark
 
 

@@ -27,6 +27,7 @@ from qlop.planner.creation import root_restore
 from qlop.planner.ownership import addresses
 from qlop.planner.ownership.marks import config_of, mark_of
 from qlop.planner.preconditions import availability
+from qlop.planner.removal import rename_check
 
 BOOT_MAX = timedelta(minutes=30)
 """How long a copy may take until its checks succeed. Then the restore test has failed."""
@@ -65,7 +66,8 @@ def next_step(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
     held = availability.hold(builder, copy.name, guest)
     if held is not None:
         return Proposal(held=held)
-    why = _reason_to_delete(builder, copy)
+    pending = _rename_hold(builder, copy)
+    why = _reason_to_delete(builder, copy, may_be_needed=pending is not None)
     if why:
         return Proposal(steps=(_removal(copy, why),))
     if network is None:
@@ -75,6 +77,8 @@ def next_step(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
     if change != closed.Closing() and guest.power is not Power.STOPPED:
         why = "it is running and no longer separated from other guests"
         return Proposal(steps=(_removal(copy, why),))
+    if pending is not None:
+        return Proposal(held=pending)
     if change.refusal:
         return _judged(builder, copy, TestResult.NOT_VERIFIED, change.refusal, change.remedy)
     if change.set or change.delete:
@@ -119,13 +123,27 @@ def _address_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     return None
 
 
-def _reason_to_delete(builder: PlanBuilder, copy: ExistingCopy) -> str:
+def _rename_hold(builder: PlanBuilder, copy: ExistingCopy) -> Held | None:
+    """Return the hold of a copy whose test is of a service that may have been renamed."""
+    purpose, tested = purpose_of(copy.replica[0]), str(original_service(copy.replica[0]))
+    if copy.run is None or purpose is Purpose.TEST_COPY:
+        return None
+    if purpose is Purpose.LOAD_TEST:
+        tested = copy.run.run.partition("/")[0]
+    return (
+        None if tested in builder.source.desired.services else rename_check.pending_hold(builder)
+    )
+
+
+def _reason_to_delete(builder: PlanBuilder, copy: ExistingCopy, *, may_be_needed: bool) -> str:
     """Return why a copy has to be deleted now, empty text if it is still needed."""
     replica, guest, run, wanted = copy.replica, copy.guest, copy.run, copy.wanted
     until = mark_of(guest).until
     if until is None or until <= builder.source.now:
         return "its time is over"
     builder.replan_at(until)
+    if may_be_needed:
+        return ""
     if purpose_of(replica[0]) is Purpose.TEST_COPY:
         order = builder.orders.test_copies.get((original_service(replica[0]), replica[1]))
         is_ordered = isinstance(order, DeletionOrder)

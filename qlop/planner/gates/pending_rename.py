@@ -6,23 +6,17 @@ unfiltered, or cut off its users.
 
 from qlop.model.action.action import WriteFile
 from qlop.model.observed.firewall import access_of
-from qlop.model.plan.verdict import Held, Hold
 from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.removal import rename_check
 
 
 def hold_rules_and_routes(builder: PlanBuilder) -> None:
     """Hold the security groups of the new and the removed services, and the files of balancers."""
-    desired, existing = builder.source.desired, builder.guests_by_service
-    guests = [name for name in builder.renamed if desired.guests[name].service not in existing]
-    if not guests:
+    desired, held = builder.source.desired, rename_check.pending_hold(builder)
+    if held is None:
         return
-    name = min(guests)
-    held = Held(
-        reason=Hold.DEPENDENCY,
-        message=f"Not changed until it is known whether {name} is a new guest or a renamed one.",
-        remedy=f"See `qlop explain {name}`.",
-    )
-    new = {desired.guests[guest].service for guest in guests}
+    new = {desired.guests[guest].service for guest in builder.renamed}
+    new -= builder.guests_by_service.keys()
     filtered = {service for service in new if desired.services[service].access is not None}
     removed = builder.source.history.security_groups - desired.services.keys()
     subjects: set[str] = set()

@@ -7,7 +7,7 @@ afterwards. So a service is never renamed in part, even if qlop is killed or a n
 from collections.abc import Container, Iterable
 from dataclasses import replace
 
-from qlop.model.guest.guest_copy import Purpose, original_service, purpose_of
+from qlop.model.guest.guest_copy import original_service, purpose_of
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.history.records import History
 from qlop.model.ids import ReplicaId, ServiceName, VmId
@@ -17,19 +17,21 @@ from qlop.model.renames import former_names
 
 
 class Renames:
-    """The last rename of each guest's service, and of its cluster."""
+    """The renames of each guest's service, and of its cluster."""
 
     def __init__(self, orders: Iterable[Rename | RenameCluster]) -> None:
         """Take the orders, oldest first."""
         self._names: list[Rename] = []
-        self._services: dict[VmId, Rename] = {}
-        self._clusters: dict[VmId, RenameCluster] = {}
+        self._services: dict[VmId, list[Rename]] = {}
+        self._clusters: dict[VmId, list[RenameCluster]] = {}
         for order in orders:
             if isinstance(order, Rename):
                 self._names.append(order)
-                self._services |= dict.fromkeys(order.guests, order)
-            else:
-                self._clusters |= dict.fromkeys(order.guests, order)
+            for vmid in order.guests:
+                if isinstance(order, Rename):
+                    self._services.setdefault(vmid, []).append(order)
+                else:
+                    self._clusters.setdefault(vmid, []).append(order)
 
     def known(self, guest: KnownGuest, services: Container[ServiceName]) -> KnownGuest:
         """Return a guest of the journal with the name that its service has in the manifests.
@@ -45,10 +47,10 @@ class Renames:
         return replace(guest, replica=(service, index))
 
     def copy(self, mark: OwnerMark, history: History) -> ReplicaId:
-        """Return the replica of a copy. A test copy follows a rename, and keeps its owner mark."""
+        """Return the replica of a copy. A copy follows a rename, and keeps its owner mark."""
         for (service, index), run in history.copies.items():
             if (
-                purpose_of(service) is purpose_of(mark.service) is Purpose.TEST_COPY
+                purpose_of(service) is purpose_of(mark.service)
                 and (run.vmid, index, run.deleted_at) == (mark.vmid, mark.index, None)
                 and original_service(mark.service)
                 in former_names(self._names, original_service(service))
@@ -57,19 +59,14 @@ class Renames:
         return mark.service, mark.index
 
     def current(self, mark: OwnerMark) -> OwnerMark:
-        """Return an owner mark with the new names of its service and cluster."""
-        cluster = self._clusters.get(mark.vmid)
-        if (
-            cluster is not None
-            and cluster.old == mark.cluster
-            and cluster.guests[mark.vmid] == mark.hardware_id
-        ):
-            mark = replace(mark, cluster=cluster.new)
-        service = self._services.get(mark.vmid)
-        if (
-            service is not None
-            and service.old == mark.service
-            and service.guests[mark.vmid] == mark.hardware_id
-        ):
-            mark = replace(mark, service=service.new)
+        """Return an owner mark with the new names of its service and cluster.
+
+        The mark in a backup may be from before several renames.
+        """
+        for cluster in self._clusters.get(mark.vmid, ()):
+            if (cluster.old, cluster.guests[mark.vmid]) == (mark.cluster, mark.hardware_id):
+                mark = replace(mark, cluster=cluster.new)
+        for service in self._services.get(mark.vmid, ()):
+            if (service.old, service.guests[mark.vmid]) == (mark.service, mark.hardware_id):
+                mark = replace(mark, service=service.new)
         return mark

@@ -224,3 +224,17 @@ def _remedy(builder: PlanBuilder, rename: _Rename) -> str:
     if replica_of(rename.want) in builder.ownership.owned:
         return kept
     return f"{kept} To keep it with its new name: `{_command(builder, rename)}`."
+
+
+def pending_hold(builder: PlanBuilder) -> Held | None:
+    """Return the hold for all that waits while qlop asks whether a service was renamed."""
+    desired, existing = builder.source.desired, builder.guests_by_service
+    guests = [name for name in builder.renamed if desired.guests[name].service not in existing]
+    if not guests:
+        return None
+    name = min(guests)
+    return Held(
+        reason=Hold.DEPENDENCY,
+        message=f"Not changed until it is known whether {name} is a new guest or a renamed one.",
+        remedy=f"See `qlop explain {name}`.",
+    )

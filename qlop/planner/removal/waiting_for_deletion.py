@@ -34,7 +34,9 @@ def last_known_name(builder: PlanBuilder, guest: ObservedGuest, replica: Replica
     service, index = replica
     reserved = builder.source.history.reservations.get(replica)
     name = removed_guest_name(service, index)
-    if reserved is not None and reserved.vmid == guest.vmid and reserved.name:
+    if replica in builder.wanted:
+        name = builder.wanted[replica].name
+    elif reserved is not None and reserved.vmid == guest.vmid and reserved.name:
         name = reserved.name
     elif index == 1 and guest.name == service:
         name = GuestName(service)

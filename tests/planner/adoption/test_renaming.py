@@ -13,13 +13,23 @@ from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.line import Turn
 from qlop.model.guest.owner_mark import OwnerMark, parse_mark
 from qlop.model.history.records import GuestsSeen, History, JournalRecord
 from qlop.model.history.renamed_records import renamed_records
 from qlop.model.ids import ClusterName, GuestName, OrderId, ServiceName, VmId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import NO_END, Approve, DeleteCopy, Order, Recreate, Rename, RenameCluster
+from qlop.model.orders import (
+    NO_END,
+    Adopt,
+    Approve,
+    DeleteCopy,
+    Order,
+    Recreate,
+    Rename,
+    RenameCluster,
+)
 from qlop.model.plan.plan import Plan, ProposedAction
 from qlop.model.plan.verdict import Hold
 from qlop.planner.audit.orders import is_approved
@@ -127,6 +137,39 @@ def test_service_can_be_renamed_back() -> None:
     plan = planned(want, owned(replace(FIRST, service=NEW)), orders=[rename(), back])
 
     assert marks_written(plan) == {10000: FIRST}
+
+
+def test_guest_that_was_restored_by_hand_follows_both_renames() -> None:
+    orders: list[Order] = [rename(new="portal"), rename("portal", number="2")]
+
+    plan = planned(b.desired(b.desired_guest("shop")), owned(FIRST), orders=orders)
+
+    assert marks_written(plan) == {10000: replace(FIRST, service=NEW)}
+
+
+def test_guest_that_is_adopted_under_its_old_name_keeps_this_name() -> None:
+    adoption = Adopt(**planning.ORDER, service=OLD, index=1, vmid=FIRST.vmid)
+
+    plan = planned(b.desired(b.desired_guest("web")), owned(FIRST), orders=[rename(), adoption])
+
+    assert (plan.on_guests, list(plan.verdicts)) == ((), ["web"])
+
+
+def test_predecessor_is_named_after_the_renamed_guest() -> None:
+    line = (
+        Turn(generation=0, vmid=VmId(10000)),
+        Turn(generation=1, vmid=VmId(10001), since=b.NOW),
+    )
+    older = replace(b.mark("shop"), line=line)
+    newer = replace(b.mark("shop", vmid=10001, generation=1), line=line)
+    guests = replace(owned(older), power=Power.STOPPED), owned(newer)
+
+    plan = planned(b.desired(b.desired_guest("shop")), *guests, orders=[])
+
+    assert {name: one.vmid for name, one in plan.verdicts.items()} == {
+        "shop": 10001,
+        "shop@10000": 10000,
+    }
 
 
 def test_all_guests_of_a_renamed_cluster_get_new_owner_marks() -> None:

@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 from datetime import timedelta
+from itertools import pairwise
+from typing import Any
 
 import pytest
 
@@ -69,6 +71,23 @@ def test_backup_from_before_a_rename_belongs_to_the_renamed_guest() -> None:
 
     assert [one.replica for one in deleted_guests.archived(plan_input)] == [("db", 1)]
     assert deleted_guests.unnamed(plan_input) == ()
+
+
+@pytest.mark.parametrize(
+    "names", ["database sql db", "database db database db", "x database a db"]
+)
+def test_backup_follows_all_later_renames(names: str) -> None:
+    head: dict[str, Any] = {**ORDER, "id": "1", "guests": HARDWARE}
+    services = pairwise(map(ServiceName, names.split()))
+    clusters = pairwise((OLD_CLUSTER, ClusterName("second"), b.CLUSTER))
+    renames: tuple[Rename | RenameCluster, ...] = (
+        *(Rename(**head, old=old, new=new) for old, new in services),
+        *(RenameCluster(**head, old=old, new=new) for old, new in clusters),
+    )
+    plan_input = source(replace(BACKUP, mark=replace(MARK, cluster=OLD_CLUSTER)))
+    plan_input = replace(plan_input, orders=replace(plan_input.orders, renames=renames))
+
+    assert [one.replica for one in deleted_guests.archived(plan_input)] == [("db", 1)]
 
 
 def test_backup_of_another_cluster_belongs_to_no_guest_of_the_manifests() -> None:
