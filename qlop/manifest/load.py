@@ -44,6 +44,8 @@ class CheckedFile:
     digest: bytes
     entries: tuple[Entry, ...]
     findings: tuple[Finding, ...]
+    is_whole: bool = True
+    """False if an error may hide a document."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
@@ -92,6 +94,7 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
     findings.extend(crosscheck.check_names(entries))
     clusters = [entry for entry in entries if entry.kind == "Cluster"]
     was_read = all(finding.severity is not Severity.ERROR for finding in tree.findings)
+    was_read = was_read and all(file.is_whole for file in files.values())
     findings.extend(crosscheck.check_one_cluster(clusters, needed=was_read))
     cluster = clusters[0] if clusters and clusters[0].valid else None
     spec = None if cluster is None else Cluster.model_validate(cluster.document.data).spec
@@ -180,12 +183,17 @@ def _check_documents(file: SourceFile) -> CheckedFile:
     parsed = parse_file(file)
     entries: list[Entry] = []
     findings = list(parsed.findings)
+    is_whole = not findings
     for document in parsed.documents:
         entry, found = check_document(document)
         findings.extend(found)
         if entry is not None:
             entries.append(entry)
-    return CheckedFile(digest=parsed.digest, entries=tuple(entries), findings=tuple(findings))
+        elif any(finding.severity is Severity.ERROR for finding in found):
+            is_whole = False
+    return CheckedFile(
+        digest=parsed.digest, entries=tuple(entries), findings=tuple(findings), is_whole=is_whole
+    )
 
 
 def _secrets(tree: SourceTree, memory: Memory) -> Mapping[str, bytes]:

@@ -42,6 +42,11 @@ def test_commands_do_the_work_if_no_daemon_runs(site: Site) -> None:
     assert "vzdump-lxc-10000" in site.qlop("backups", "app").stdout
     assert sum("vzdump" in route for route in site.cluster.routes()) == 1
 
+    site.do("guest 10001 delete")
+    served.wait_until(lambda: 10001 not in site.cluster.world.guests)
+    site.qlop("apply")
+    assert "Guest 10000 will be app again" in site.qlop("recreate", "app").stderr
+
 
 def test_terminal_waits_for_the_daemon_and_ctrl_c_keeps_the_order(site: Site) -> None:
     environment = served.clean_environment(site.environment)

@@ -2,9 +2,11 @@
 
 from dataclasses import replace
 from datetime import UTC, datetime
+from pathlib import Path
 
 import pytest
 
+from qlop.cli.commands.traffic.vpn import new_peer
 from qlop.guest_programs import vpn as program
 from qlop.manifest.load import load
 from qlop.model.guest.guest_file import DesiredFile, with_mark
@@ -155,3 +157,17 @@ def test_audit_refuses_lost_routes_without_an_approval(routes: str) -> None:
     source = site(read(with_mark(list_of(vpn_with(1), RULES_PATH))), new)
 
     assert planning.refusals(source, planning.audited(planning.approved(source))) == ["consent"]
+
+
+@pytest.mark.slow  # starts the reader of manifests
+@pytest.mark.real
+def test_first_peer_is_valid_if_it_is_added_as_the_command_says(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "all.yaml").write_text(f"{trees.CLUSTER}\n---\n{vpn_with(0)}")
+
+    new_peer("sari", tmp_path, public_key=key_of(2))
+
+    lines, advice = capsys.readouterr()
+    assert "change `peers: []` to `peers:`, and add these lines below it" in advice
+    assert key_of(2) in str(list_of(vpn_with(0).replace("peers: []", f"peers:\n{lines}")).content)

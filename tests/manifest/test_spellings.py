@@ -134,3 +134,18 @@ def test_pointer_of_git_lfs_is_not_sent_to_a_guest() -> None:
 
     assert result.desired is None
     assert only(result).message.startswith("provision/a/b is a pointer of Git LFS")
+
+
+@pytest.mark.parametrize(
+    ("typed", "cause"),
+    [
+        (f"```yaml\n{CLUSTER}", "a code fence of Markdown"),
+        (f"{CLUSTER}\n```\n", "a code fence of Markdown"),
+        (CLUSTER.replace("kind: Cluster", "kind: CLUSTER"), "CLUSTER is not a valid kind"),
+        (f"# é\n{CLUSTER}".encode("cp1252"), "byte 0xe9 is not UTF-8 text"),
+    ],
+)
+def test_unreadable_cluster_document_has_its_cause_and_is_not_missing(
+    typed: str | bytes, cause: str
+) -> None:
+    assert cause in only(load(SourceTree(root="", files=(file(typed),)))).message

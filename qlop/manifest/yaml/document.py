@@ -255,6 +255,9 @@ def _syntax_error(file: str, text: str, error: yaml.MarkedYAMLError, line: int) 
         message = "tabs are not allowed; YAML is indented with spaces"
         hint = "replace the tab with two spaces for each level"
         return _error(file, "tab", message, hint, pack(at + line, stopped.index("\t")))
+    if stopped.startswith("```"):
+        message = "a code fence of Markdown (```) is not part of YAML"
+        return _error(file, "yaml-syntax", message, "remove this line", pack(at + line, 0))
     hints = _HINTS if began is None else {**_HINTS, **_HINTS_IF_OPEN}
     hint = next((hint for sample, hint in hints.items() if sample in problem), "")
     if began is not None:

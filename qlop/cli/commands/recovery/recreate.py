@@ -17,7 +17,9 @@ from qlop.model.orders import Recreate
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import Held, Hold, held_in
 from qlop.planner.builder.plan_builder import PlanBuilder
+from qlop.planner.builder.proposal import replica_of
 from qlop.planner.existence import missing_under_old_name
+from qlop.planner.ownership import ownership
 from qlop.render.formats.line import Span, Tone, line
 
 ORDERED_FOR = timedelta(hours=1)
@@ -66,10 +68,17 @@ def recreate(
             f"the journal has not recorded the disappearance of {name} yet",
             "start the daemon, or run `qlop apply`, then try again",
         )
-    warning = Span(f"The new {name} will have none of the old data.", Tone.WARN)
-    terminal.show_on_stderr([line(held.message), line(held.remedy), line(warning)])
+    warning, question = f"The new {name} will have none of the old data.", "create it empty"
+    if older := ownership.previous(PlanBuilder(result.source).ownership, replica_of(want)):
+        warning = (
+            f"Guest {older.vmid} will be {name} again, with the data from before its replacement."
+        )
+        question = f"continue with guest {older.vmid}"
+    terminal.show_on_stderr(
+        [line(held.message), line(held.remedy), line(Span(warning, Tone.WARN))]
+    )
     if not build_empty and not terminal.is_confirmed(
-        name, f"Type {name} to create it empty", flag="--yes-build-empty"
+        name, f"Type {name} to {question}", flag="--yes-build-empty"
     ):
         raise CommandError("Nothing was changed.")
     order = Recreate(
