@@ -186,9 +186,9 @@ def test_second_daemon_takes_over_when_the_first_one_is_killed(site: Site) -> No
     with run_daemon(site) as first:
         wait_until(first.is_converged, why=first.log)
         with run_daemon(site) as second:
-            wait_until(second.answers, why=second.log)
-            wait(3)
             waiting = (503, "standby: waiting for the lease, which another qlop holds\n")
+            wait_until(lambda: second.get("/readyz") == waiting, why=second.log)
+            wait(3)
             assert second.get("/readyz") == waiting
             assert second.get("/healthz") == (200, "ok\n")
             assert second.get("/status")[0] == 503

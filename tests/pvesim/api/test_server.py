@@ -2,6 +2,7 @@
 
 import socket
 import ssl
+import threading
 import zlib
 from collections.abc import Iterator
 from email.utils import parsedate_to_datetime
@@ -13,6 +14,7 @@ import orjson
 import pytest
 
 from pvesim import cluster_spec
+from pvesim.accidents import commands
 from pvesim.cluster import Cluster
 from pvesim.http.server import SimServer
 from pvesim.lab import AUTHORIZATION, START
@@ -204,3 +206,12 @@ def test_date_header_shows_the_clock_of_the_cluster(server: SimServer) -> None:
 
     first, second = (parsedate_to_datetime(one.headers["Date"]) for one in (before, after))
     assert (second - first).days == 8
+
+
+def test_command_from_another_thread_runs_between_requests(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(commands, "do", lambda *_: threading.current_thread().name)
+
+    with SimServer(Cluster(cluster_spec.hospital(), now=START)).in_background() as server:
+        assert server.do("quorum lose") == "pvesim"

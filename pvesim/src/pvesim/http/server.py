@@ -80,6 +80,7 @@ class SimServer:
         self._updating = asyncio.Lock()
         self._guest_ports = GuestPorts(cluster, speed=speed)
         self._control: Listener | None = None
+        self._background: tuple[threading.Thread, asyncio.AbstractEventLoop] | None = None
 
     @property
     def ports(self) -> dict[str, int]:
@@ -223,15 +224,23 @@ class SimServer:
         ready.wait(_START_LIMIT_S)
         if failure:
             raise failure[0]
+        self._background = thread, loop
         try:
             yield self
         finally:
+            self._background = None
             loop.call_soon_threadsafe(done.set)
             thread.join(_START_LIMIT_S)
 
     def do(self, command: str) -> str:
-        """Run a command of ``pvesim do`` now. Call this from the serving thread."""
-        return commands.do(self.cluster, command, self.now())
+        """Run a command of ``pvesim do`` now, between two requests."""
+        if self._background is None or self._background[0] is threading.current_thread():
+            return commands.do(self.cluster, command, self.now())
+
+        async def in_loop() -> str:
+            return self.do(command)
+
+        return asyncio.run_coroutine_threadsafe(in_loop(), self._background[1]).result()
 
 
 class _ScaledClock(Clock):
