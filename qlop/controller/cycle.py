@@ -228,6 +228,8 @@ class CycleRunner:
         executor: Executor | None,
     ) -> PlanInput:
         """Return all data for a plan, including the answers to ``questions``."""
+        for vmid in self.order_watch.newly_named():
+            self.observer.touch(vmid)
         asked = questions.joined(self.also_read).joined(self.for_previews)
         wanted = replace(self._wanted_reads(desired, now), questions=asked)
         observed = await self.observer.observe(wanted)

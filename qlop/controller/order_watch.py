@@ -8,6 +8,7 @@ from collections.abc import Callable
 from datetime import timedelta
 
 from qlop.model.active_orders import Orders
+from qlop.model.ids import OrderId, VmId
 from qlop.model.renames import Renamings
 from qlop.ports import Clock, PortError
 
@@ -30,6 +31,7 @@ class OrderWatch:
         self.read_orders = read_orders
         self._follow = follow
         self._known = Orders()
+        self._named: set[tuple[OrderId, VmId]] = set()
         self.error = ""
         """Why the orders can't be read, empty if they can."""
 
@@ -42,6 +44,16 @@ class OrderWatch:
         except PortError as error:
             self.error = str(error)
         return self._known
+
+    def newly_named(self) -> set[VmId]:
+        """Return the guests whose owner was named since the last call. Their notes may be new."""
+        orders, before = self.read(), self._named
+        self._named = {
+            (order.id, vmid)
+            for kind in (orders.claims, orders.adoptions, orders.releases)
+            for vmid, order in kind.items()
+        }
+        return {vmid for _, vmid in self._named - before}
 
     async def watch(self, request_cycle: Callable[[], None], clock: Clock) -> None:
         """Request a cycle whenever the orders change, or can no longer be read. Never returns."""

@@ -6,6 +6,7 @@ from datetime import timedelta
 import pytest
 
 from qlop.model.action.action import Verb
+from qlop.model.active_orders import Orders
 from qlop.model.desired.state import Snapshots
 from qlop.model.event import EventKind
 from qlop.model.finding import Finding, Severity
@@ -17,9 +18,10 @@ from qlop.model.history.records import (
     JournalRecord,
     Outcome,
 )
-from qlop.model.ids import ActionId, Upid, VmId
+from qlop.model.ids import ActionId, OrderId, ServiceName, Upid, VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedTask
+from qlop.model.orders import Claim
 from qlop.model.plan.questions import FIRST, Questions
 from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.observer.limits import WantedReads
@@ -357,3 +359,25 @@ async def test_guest_is_not_changed_while_qlop_works_in_it() -> None:
     assert verdict.message == (
         "qlop started work with database dumps on the guest at 08:00:00 UTC. It is still running."
     )
+
+
+async def test_claimed_guest_is_read_again_once() -> None:
+    """The person has seen that its mark is gone. PVE logs nothing for an edit of the file."""
+    setup, vmid = Setup(WANT, [ON]), VmId(500)
+    claim = Claim(
+        id=OrderId("o1"),
+        at=b.NOW,
+        by="ana",
+        reason="",
+        until=b.NOW + timedelta(hours=1),
+        vmid=vmid,
+        hardware_id="uuid",
+        service=ServiceName("web"),
+        index=1,
+    )
+    setup.cycle_runner.order_watch.read_orders = lambda: Orders(claims={vmid: claim})
+
+    for _ in range(2):
+        await setup.cycle_runner.cycle(read_manifests=True, act=False)
+
+    assert setup.observer.touched == [vmid]

@@ -41,7 +41,7 @@ def access(
     if status is None:
         for one in result.status.objects:
             if one.name == access_of(ServiceName(name)).object_id:
-                raise _not_shown(name, held_in(one.verdict))
+                raise not_shown(name, held_in(one.verdict))
         known = ", ".join(
             one.name for one in result.source.desired.services.values() if one.access
         )
@@ -59,7 +59,8 @@ def access(
     return options.ERROR if undeclared.unread else 0
 
 
-def _not_shown(name: str, held: "Held | None") -> CommandError:
+def not_shown(name: str, held: "Held | None") -> CommandError:
+    """Return why the rules of a service can't be shown."""
     from qlop.model.plan.verdict import Hold
 
     if held is not None and held.reason is not Hold.IN_FLIGHT:
