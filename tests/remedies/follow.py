@@ -9,8 +9,10 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any
 
+import typer
 from typing_extensions import override
 
+from qlop.cli import main
 from qlop.cli.commands.recovery import recreate
 from qlop.cli.support.recovery import restore_orders
 from qlop.controller.cycle import CycleResult
@@ -160,7 +162,10 @@ class _Following(stage.StoryRun):
         for word, value in {"NAME": subject.partition("@")[0], **self._case.fill}.items():
             command = command.replace(word, value)
         if command.startswith("qlop "):
-            await self._run_qlop(shlex.split(command)[1:])
+            name, *arguments = shlex.split(command)[1:]
+            commands: Any = typer.main.get_command(main.application([name]))
+            commands.commands[name].make_context(name, [*arguments])  # It raises for wrong usage.
+            await self._run_qlop([name, *arguments])
             return
         self._script.line("> root", command)
         if mode := re.fullmatch(r"ha-manager crm-command node-maintenance (\w+) (\w+)", command):
