@@ -12,8 +12,8 @@ from typing import Any
 
 from pvesim.real.network import Network, closed_network
 from qlop.model.guest.balancer_server import Server
-from tests.balancer.machines import WEB, RealBalancer
-from tests.balancer.manifests import SINGLE, desired
+from tests.features.balancer.machines import WEB, RealBalancer
+from tests.features.balancer.manifests import SINGLE, desired
 
 USERS, ROUNDS, ROUND_S = 50, 20, 0.4
 OURS, BY_HAND, PORT = "10.0.20.21", "10.0.20.22", 8080

@@ -8,7 +8,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from tests.balancer.published_site import published_site
+from tests.features.balancer.published_site import published_site
 
 ROLLOUTS = 4
 

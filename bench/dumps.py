@@ -9,8 +9,8 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-from tests.dumps import servers
-from tests.dumps.site import RECIPIENTS, Guest, Pair
+from tests.features.dumps import servers
+from tests.features.dumps.site import RECIPIENTS, Guest, Pair
 from tests.remote import sshd
 
 FILL = """

@@ -14,9 +14,9 @@ from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import History
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.observer.limits import WantedReads
 from qlop.observer.observer import Observer
 from qlop.planner import planner
+from qlop.pve.reads.limits import WantedReads
 from qlop.telemetry.clock import SystemClock
 from tests.simulated.api import InProcessApi
 

@@ -47,6 +47,7 @@ from qlop.model.ids import (
     StorageId,
     VmId,
 )
+from qlop.model.observed.backup_verification import Verification
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.reading import Known, Reading
 from qlop.model.observed.state import (
@@ -59,7 +60,6 @@ from qlop.model.observed.state import (
     ObservedTask,
 )
 from qlop.model.observed.unmanaged import Unmanaged
-from qlop.model.observed.verification import Verification
 from qlop.model.observed.vmid_uses import VmidUses
 from qlop.model.orders import Order, Undelete
 from qlop.model.plan.plan import PlanInput

@@ -5,15 +5,15 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta
 
+from qlop.controller import firewall_probes
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.lease.cluster_lease import ClusterLease
-from qlop.controller.load_tests.runner import LoadTestRunner, Measure
 from qlop.controller.loop import Loop
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
-from qlop.controller.traffic import access_proofs
 from qlop.controller.triggers import Triggers
 from qlop.executor.executor import Executor
+from qlop.features.load_tests.run.runner import LoadTestRunner, Measure
 from qlop.journal.ledger import Ledger
 from qlop.model.event import Event
 from qlop.model.history.records import AnyIntended, Finished
@@ -131,7 +131,9 @@ class WholeDaemon:
                 group.create_task(self._observer.refresh_forever())
                 group.create_task(self._monitor.run())
                 group.create_task(
-                    access_proofs.run(self.cycle_runner, self._paths, self.triggers.request_cycle)
+                    firewall_probes.run(
+                        self.cycle_runner, self._paths, self.triggers.request_cycle
+                    )
                 )
                 if self.cycle_runner.load_tests is not None:
                     group.create_task(self.cycle_runner.load_tests.run())

@@ -1,1 +1,1 @@
-"""The audit trail: who decided what and why. The safety check of plans is ``planner.audit``."""
+"""The audit trail: who decided what and why. The safety check of plans is ``safety``."""

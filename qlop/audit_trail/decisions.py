@@ -7,13 +7,13 @@ from qlop.model import active_orders, orders
 from qlop.model.action.action import nodes_of
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.commit import Commit
-from qlop.model.guest.guest_copy import original_service
+from qlop.model.guest.restore_test_copy import original_service
 from qlop.model.history.records import AnyIntended, Finished, History
 from qlop.model.ids import ActionId, Revision
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
-from qlop.render.formats.json_value import Document, Plain, json_value
 from qlop.render.order import what_text
 from qlop.render.plan import action_document
+from qlop.text.json_value import Document, Plain, json_value
 
 _SHOWN = ("verb", "subject", "vmid", "node", "summary", "reason", "impact", "changes")
 

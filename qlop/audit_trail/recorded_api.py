@@ -7,7 +7,7 @@ from typing_extensions import override
 
 from qlop.audit_trail.writer import Trail
 from qlop.ports import Json, PortError, PveApi, PveCall
-from qlop.render.formats.json_value import Document, json_value
+from qlop.text.json_value import Document, json_value
 
 _CONTENT = "input-data"
 """The input of a program in a guest, such as a file. It is not recorded."""

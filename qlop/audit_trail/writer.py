@@ -20,8 +20,8 @@ from qlop.model.dump_status import DumpRequest, TakeRequest
 from qlop.model.event import Event, EventKind
 from qlop.model.masking import MASK, Masker, is_secret_name
 from qlop.model.orders import Order
-from qlop.render.formats.json_value import Document, Plain, json_value
 from qlop.render.order import order_document
+from qlop.text.json_value import Document, Plain, json_value
 
 IDENTIFIER: Final = "qlop-audit"
 BYTES_MAX: Final = 7000

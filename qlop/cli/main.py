@@ -14,7 +14,7 @@ from qlop.cli.support import options, terminal
 from qlop.cli.support.find_zone import with_site_zone
 from qlop.cli.support.site_zone import SITE_ZONE
 from qlop.cli.support.terminal import CommandError
-from qlop.render.formats.line import line
+from qlop.text.line import line
 
 DEBUG = "--debug"
 COMMANDS: Final[Mapping[str, str]] = {
@@ -62,7 +62,7 @@ COMMANDS: Final[Mapping[str, str]] = {
     "maintain": "nodes.maintain.maintain",
     "rebalance": "nodes.rebalance.rebalance",
     "vpn": "traffic.vpn.application",
-    "access": "traffic.access.access",
+    "access": "traffic.firewall.access",
     "waf": "traffic.waf.waf",
     "backup": "recovery.backup.backup",
     "backups": "recovery.backups.backups",

@@ -8,13 +8,16 @@ from typing import Protocol
 from qlop.audit_trail.decisions import DecisionTrail
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.git import commit_progress
-from qlop.controller.load_tests.runner import LoadTestRunner, failed_tests
 from qlop.controller.manifests.active import ActiveManifests, ManifestSource
 from qlop.controller.order_times import with_true_ends
 from qlop.controller.order_watch import OrderWatch
-from qlop.controller.status import backup_status, status, status_events
-from qlop.controller.status.failure_check import FailureCheck
+from qlop.controller.status import status, status_events
 from qlop.executor.executor import Executor
+from qlop.features.backups.run import backup_status
+from qlop.features.drain.run.failure_check import FailureCheck
+from qlop.features.load_tests.run.runner import LoadTestRunner, failed_tests
+from qlop.guests.lost_answers import FollowTask, Settled, settle, settle_object
+from qlop.guests.removal import backup_check
 from qlop.model.backup_status import BackupStatus
 from qlop.model.desired.rollout import RollbackMode
 from qlop.model.desired.state import Desired
@@ -35,13 +38,11 @@ from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.secret import SecretRef
 from qlop.model.status import NodeStatus, Status
 from qlop.observer.health.monitor import HealthMonitor
-from qlop.observer.limits import WantedReads
 from qlop.planner import planner
-from qlop.planner.audit.audit import checked
-from qlop.planner.lost_answers import FollowTask, Settled, settle, settle_object
-from qlop.planner.removal import backup_check
 from qlop.planner.unchanged import is_unchanged
 from qlop.ports import Clock, Ids
+from qlop.pve.reads.limits import WantedReads
+from qlop.safety.audit import checked
 
 QUESTION_ROUNDS = 3
 """How often a cycle observes again because its plan needs more data. Data that is still missing

@@ -5,13 +5,13 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from functools import partial
 
-from qlop.controller.dumps import reachable_guest
+from qlop.features.dumps.run import reachable_guest
+from qlop.features.software.run.run_records import read_through_agent
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.run import RunPlace
+from qlop.model.guest.software_run import RunPlace
 from qlop.model.ids import GuestName
 from qlop.model.plan.plan import PlanInput
 from qlop.ports import ErrorKind, GuestLogins, GuestShell, PortError, PveApi
-from qlop.pve.software.run_records import read_through_agent
 from qlop.remote.guest_identity import check_guest
 from qlop.remote.guest_shell import SshGuestShell
 from qlop.remote.login import Login, login_to

@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import assert_never
 
-from qlop.executor import live_guest
 from qlop.executor.intent import EXPECTS_SIZE
 from qlop.model.action.action import Verb
 from qlop.model.guest.guest import Power
@@ -29,6 +28,7 @@ from qlop.pve.parsers.parse_config import parse_snapshots
 from qlop.pve.parsers.parse_resources import vmid_in
 from qlop.pve.parsers.payload import FormatError, rows_of
 from qlop.pve.parsers.upid import parse_upid
+from qlop.pve.reads import live_guest
 
 TIMEOUT = timedelta(seconds=60)
 """An effect that is not visible a minute after its task will not appear later. A configuration is

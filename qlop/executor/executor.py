@@ -14,12 +14,13 @@ from pathlib import Path
 import structlog
 
 from qlop.executor import intent, ready_actions
-from qlop.executor.access.trial import AccessTrials
 from qlop.executor.action_records import ActionRecords
 from qlop.executor.quorum import QuorumCheck
 from qlop.executor.sender import GuestShells, RunningAction, Sender
-from qlop.executor.software.guest_runs import GuestRunner
 from qlop.executor.tasks import TaskWatch
+from qlop.features.firewall.run.trial import AccessTrials
+from qlop.features.software.run.guest_runs import GuestRunner
+from qlop.features.software.run.run_records import RunReader
 from qlop.journal.ledger import Ledger
 from qlop.model.desired.site_policy import Limits
 from qlop.model.event import Event, EventKind
@@ -44,7 +45,6 @@ from qlop.ports import (
     PveApi,
     RemoteShell,
 )
-from qlop.pve.software.run_records import RunReader
 from qlop.render.action import outcome_text
 from qlop.secrets.store import SecretStore
 

@@ -5,8 +5,7 @@ stopped, migrated or replaced the guest. PVE's ``digest`` protects configuration
 check protects all others.
 """
 
-from qlop.executor import live_guest
-from qlop.executor.access import trial
+from qlop.features.firewall.run import trial
 from qlop.model.action.action import (
     ConfigureGuest,
     Creation,
@@ -19,13 +18,14 @@ from qlop.model.action.action import (
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import EXPECTS_HEALING, EXPECTS_OWNER
 from qlop.model.ids import VmId
+from qlop.model.observed.backup_verification import Verification
 from qlop.model.observed.state import GuestConfig, ObservedBackup
-from qlop.model.observed.verification import Verification
 from qlop.model.plan.plan import OtherGuest, Planned, PlannedAction, PlannedObject, Precondition
 from qlop.model.subject import SubjectKind
 from qlop.ports import ErrorKind, PortError, PveApi
 from qlop.pve.calls import object_calls, read_calls
 from qlop.pve.parsers import parse, parse_objects
+from qlop.pve.reads import live_guest
 
 PRESSURE_MAX = 50
 """If an unhealthy guest has to wait for its node half of the time, it is not healed."""

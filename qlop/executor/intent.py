@@ -25,7 +25,7 @@ from qlop.model.action.action import (
     verb_of,
 )
 from qlop.model.action.action_id import approval_key
-from qlop.model.history.folds import run_fold
+from qlop.model.history.folds import software_fold
 from qlop.model.history.records import (
     EXPECTS_HOLDER,
     EXPECTS_PROTECTED,
@@ -91,9 +91,9 @@ def _expected_effect(action: GuestAction) -> Mapping[str, str]:
     match action:
         case ProvisionGuest() | UpdatePackages() | CheckSoftware():
             return {
-                run_fold.EXPECTS_RUN: action.run.value,
-                run_fold.EXPECTS_BASIS: action.basis,
-                run_fold.EXPECTS_TIMEOUT: str(action.timeout_s),
+                software_fold.EXPECTS_RUN: action.run.value,
+                software_fold.EXPECTS_BASIS: action.basis,
+                software_fold.EXPECTS_TIMEOUT: str(action.timeout_s),
             }
         case ResizeDisk():
             return {EXPECTS_SLOT: action.slot, EXPECTS_SIZE: str(action.size_bytes)}

@@ -9,12 +9,12 @@ shows it as online.
 import asyncio
 from datetime import datetime, timedelta
 
-from qlop.executor import live_guest
 from qlop.model.ids import NodeName
 from qlop.ports import Clock, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_resources
 from qlop.pve.parsers.parse_resources import ClusterStatus
+from qlop.pve.reads import live_guest
 
 VALID_FOR = timedelta(seconds=1)
 """Actions that start together share one answer. Corosync notices a failure after seconds."""

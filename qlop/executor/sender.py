@@ -7,16 +7,16 @@ from dataclasses import dataclass, replace
 
 import structlog
 
-from qlop.executor import confirm_effect, guard, ha_mode
-from qlop.executor.access.trial import AccessTrials, ShutPathError
+from qlop.executor import confirm_effect, guard
 from qlop.executor.action_records import ActionRecords
-from qlop.executor.guest_agent import CommandRunner, GuestAgent
 from qlop.executor.quorum import QuorumCheck
-from qlop.executor.restart_unit import restart_unit
-from qlop.executor.set_servers import set_servers
-from qlop.executor.software.guest_runs import GuestRunner
 from qlop.executor.tasks import TaskWatch
-from qlop.executor.write_file import write_file
+from qlop.features.balancer.run.set_servers import set_servers
+from qlop.features.drain.run import ha_mode
+from qlop.features.files.run.write_file import write_file
+from qlop.features.firewall.run.trial import AccessTrials, ShutPathError
+from qlop.features.healing.run.restart_unit import restart_unit
+from qlop.features.software.run.guest_runs import GuestRunner
 from qlop.model.action.action import (
     Action,
     EditObject,
@@ -28,7 +28,7 @@ from qlop.model.action.action import (
 )
 from qlop.model.action.traits import TRAITS, Channel, Effect, traits_of
 from qlop.model.event import EventKind
-from qlop.model.history.drains import HA_MODE
+from qlop.model.history.drain import HA_MODE
 from qlop.model.history.records import (
     AnyIntended,
     Finished,
@@ -38,7 +38,7 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.ids import GuestName, Upid
-from qlop.model.plan.access import AccessChange
+from qlop.model.plan.firewall import AccessChange
 from qlop.model.plan.plan import Planned, PlannedObject
 from qlop.ports import (
     Clock,
@@ -51,6 +51,7 @@ from qlop.ports import (
 )
 from qlop.pve.calls import action_calls
 from qlop.pve.parsers.parse import parse_dispatched
+from qlop.pve.reads.guest_agent import CommandRunner, GuestAgent
 from qlop.render.action import started_text
 from qlop.secrets.store import SecretStore
 

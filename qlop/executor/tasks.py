@@ -6,13 +6,13 @@ from datetime import timedelta
 
 import structlog
 
-from qlop.executor import live_guest
 from qlop.model.ids import NodeName, Upid
 from qlop.model.observed.reading import Known
 from qlop.ports import Clock, ErrorKind, Method, PortError, PveApi, PveCall, port_error
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse import UNEXPECTED_STATUS, is_success, parse_exit_status, parse_task_log
 from qlop.pve.parsers.upid import parse_upid
+from qlop.pve.reads import live_guest
 
 POLL_FIRST_S = 0.1
 """Most starts and configuration tasks take less than a second."""

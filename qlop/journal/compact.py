@@ -13,11 +13,12 @@ import structlog
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
-from qlop.model.history.access_proof import AccessProbed
-from qlop.model.history.drains import HA_MODE, Home
+from qlop.model.history.backup_retention import RetentionApproved
+from qlop.model.history.drain import HA_MODE, Home
+from qlop.model.history.firewall import AccessProbed
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.folds.outcomes import FAILS_BY_TARGET
-from qlop.model.history.folds.run_fold import CHANGING_RUNS, fingerprint_of
+from qlop.model.history.folds.software_fold import CHANGING_RUNS, fingerprint_of
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.records import (
     EXPECTS_CLOUD_INIT,
@@ -39,7 +40,6 @@ from qlop.model.history.records import (
     Tombstone,
     TombstoneCleared,
 )
-from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.trial import TrialRole, is_visible
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, ServiceName, VmId

@@ -18,9 +18,10 @@ from qlop.journal.json_values import (
 )
 from qlop.model.action.action import Verb
 from qlop.model.guest.impact import Impact
-from qlop.model.history.access_proof import AccessProbed
+from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.commits import CommitActive, CommitDone
-from qlop.model.history.drains import Home
+from qlop.model.history.drain import Home
+from qlop.model.history.firewall import AccessProbed
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.records import (
@@ -34,7 +35,6 @@ from qlop.model.history.records import (
     TombstoneCleared,
 )
 from qlop.model.history.restore_tests import CopyChecked, RestoreTested
-from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat
 

@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from qlop.manifest.load_tests.check import check_runner
-from qlop.manifest.lower_service import Lowered, UniqueValue
+from qlop.manifest.checks.load_tests import check_runner
+from qlop.manifest.convert_service import Converted, UniqueValue
 from qlop.manifest.schema import suggestions
 from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.validate import Entry, error
@@ -62,7 +62,7 @@ def check_pruned_services(
             yield replace(found, severity=Severity.WARNING)
 
 
-def check_services(services: Sequence[Lowered], known: frozenset[str]) -> Iterator[Finding]:
+def check_services(services: Sequence[Converted], known: frozenset[str]) -> Iterator[Finding]:
     """Yield contradictions between services.
 
     ``known`` are the names of all services. Some are not in ``services``, because they have
@@ -79,25 +79,25 @@ def check_services(services: Sequence[Lowered], known: frozenset[str]) -> Iterat
     yield from _check_dependencies(services)
 
 
-def _check_guest_names(services: Sequence[Lowered]) -> Iterator[Finding]:
-    first: dict[str, Lowered] = {}
-    for lowered in services:
-        for name in lowered.service.guests:
-            other = first.setdefault(name, lowered)
-            if other is not lowered:
+def _check_guest_names(services: Sequence[Converted]) -> Iterator[Finding]:
+    first: dict[str, Converted] = {}
+    for converted in services:
+        for name in converted.service.guests:
+            other = first.setdefault(name, converted)
+            if other is not converted:
                 message = f"guest name {name} is already used by service {other.service.name}"
                 hint = "rename one of the services"
-                yield lowered.origins.error((), "duplicate-guest", message, hint)
+                yield converted.origins.error((), "duplicate-guest", message, hint)
 
 
 _WORDS = {"vmid": "VMID", "mac": "MAC address", "address": "address"}
 
 
-def _check_unique_values(services: Sequence[Lowered]) -> Iterator[Finding]:
-    first: dict[tuple[str, str], tuple[UniqueValue, Lowered]] = {}
-    for lowered in services:
-        for value in lowered.unique_values:
-            other, owner = first.setdefault((value.kind, value.value), (value, lowered))
+def _check_unique_values(services: Sequence[Converted]) -> Iterator[Finding]:
+    first: dict[tuple[str, str], tuple[UniqueValue, Converted]] = {}
+    for converted in services:
+        for value in converted.unique_values:
+            other, owner = first.setdefault((value.kind, value.value), (value, converted))
             if other is value:
                 continue
             message = (
@@ -105,77 +105,81 @@ def _check_unique_values(services: Sequence[Lowered]) -> Iterator[Finding]:
                 " already has it"
             )
             hint = f"it is used in {owner.origins.origin(other.path)}"
-            if owner is lowered:
+            if owner is converted:
                 hint = "write {index} in it, or a list with one value for each guest"
-            yield lowered.origins.error(value.path, f"duplicate-{value.kind}", message, hint)
+            yield converted.origins.error(value.path, f"duplicate-{value.kind}", message, hint)
 
 
-def _check_templates(services: Sequence[Lowered]) -> Iterator[Finding]:
-    templates = {lowered.template for lowered in services if isinstance(lowered.template, int)}
-    for lowered in services:
-        for value in lowered.unique_values:
+def _check_templates(services: Sequence[Converted]) -> Iterator[Finding]:
+    templates = {
+        converted.template for converted in services if isinstance(converted.template, int)
+    }
+    for converted in services:
+        for value in converted.unique_values:
             if value.kind == "vmid" and int(value.value) in templates:
                 message = (
                     f"{value.guest} can't have VMID {value.value}: it is the VMID of a template"
                 )
                 hint = "use another VMID"
-                yield lowered.origins.error(value.path, "duplicate-vmid", message, hint)
+                yield converted.origins.error(value.path, "duplicate-vmid", message, hint)
 
 
-def _check_references(services: Sequence[Lowered], known: frozenset[str]) -> Iterator[Finding]:
-    for lowered in services:
+def _check_references(services: Sequence[Converted], known: frozenset[str]) -> Iterator[Finding]:
+    for converted in services:
         paths: tuple[tuple[Path, frozenset[ServiceName]], ...] = (
-            (("placement", "apartFrom"), lowered.placement.apart_from),
-            (("placement", "togetherWith"), lowered.placement.together_with),
-            (("dependsOn",), lowered.service.depends_on),
+            (("placement", "apartFrom"), converted.placement.apart_from),
+            (("placement", "togetherWith"), converted.placement.together_with),
+            (("dependsOn",), converted.service.depends_on),
         )
         for path, names in paths:
             for name in sorted(names - known):
-                hint = suggestions.did_you_mean(name, known - {lowered.service.name})
+                hint = suggestions.did_you_mean(name, known - {converted.service.name})
                 message = f"Service {name} not found"
-                yield lowered.origins.error(path, "unknown-service", message, hint)
+                yield converted.origins.error(path, "unknown-service", message, hint)
 
 
-def _check_placement(services: Sequence[Lowered]) -> Iterator[Finding]:
+def _check_placement(services: Sequence[Converted]) -> Iterator[Finding]:
     """Check ``togetherWith`` and ``apartFrom`` for contradictions."""
-    by_name = {lowered.service.name: lowered for lowered in services}
+    by_name = {converted.service.name: converted for converted in services}
     groups = _groups(by_name)
-    for name, lowered in by_name.items():
-        placement = lowered.placement
+    for name, converted in by_name.items():
+        placement = converted.placement
         for other in sorted(placement.apart_from):
             if other != name and groups.get(other, other) == groups[name]:
                 message = f"apartFrom and togetherWith contradict each other: {other}"
                 hint = "remove one of them"
                 path: Path = ("placement", "apartFrom")
-                yield lowered.origins.error(path, "contradiction", message, hint)
+                yield converted.origins.error(path, "contradiction", message, hint)
         for other in sorted(placement.together_with):
             other_service = by_name.get(other)
-            if other_service is not None and not _have_common_node(lowered, other_service):
+            if other_service is not None and not _have_common_node(converted, other_service):
                 message = f"togetherWith {other} is impossible: no node is allowed for both"
                 path = ("placement", "togetherWith")
                 hint = "add a common node to placement.nodes of both"
-                yield lowered.origins.error(path, "contradiction", message, hint)
+                yield converted.origins.error(path, "contradiction", message, hint)
 
 
-def _check_dependencies(services: Sequence[Lowered]) -> Iterator[Finding]:
+def _check_dependencies(services: Sequence[Converted]) -> Iterator[Finding]:
     """Yield a finding for each service that depends on itself through other services."""
-    by_name = {lowered.service.name: lowered for lowered in services}
-    for name, lowered in by_name.items():
+    by_name = {converted.service.name: converted for converted in services}
+    for name, converted in by_name.items():
         circle = _circle(by_name, name)
         if circle:
             message = f"dependsOn is circular: {' needs '.join((*circle, name))}"
             hint = "remove one of the dependencies"
-            yield lowered.origins.error(("dependsOn",), "contradiction", message, hint)
+            yield converted.origins.error(("dependsOn",), "contradiction", message, hint)
 
 
-def _circle(by_name: Mapping[ServiceName, Lowered], start: ServiceName) -> tuple[ServiceName, ...]:
+def _circle(
+    by_name: Mapping[ServiceName, Converted], start: ServiceName
+) -> tuple[ServiceName, ...]:
     """Return the shortest chain of dependencies from ``start`` back to it, or an empty one."""
     chains: list[tuple[ServiceName, ...]] = [(start,)]
     seen = {start}
     while chains:
         chain = chains.pop(0)
-        lowered = by_name.get(chain[-1])
-        for other in sorted(lowered.service.depends_on) if lowered is not None else ():
+        converted = by_name.get(chain[-1])
+        for other in sorted(converted.service.depends_on) if converted is not None else ():
             if other == start and len(chain) > 1:
                 return chain
             if other not in seen:
@@ -184,7 +188,7 @@ def _circle(by_name: Mapping[ServiceName, Lowered], start: ServiceName) -> tuple
     return ()
 
 
-def _groups(by_name: Mapping[ServiceName, Lowered]) -> dict[ServiceName, ServiceName]:
+def _groups(by_name: Mapping[ServiceName, Converted]) -> dict[ServiceName, ServiceName]:
     """Return the group of each service. ``togetherWith`` puts services into the same group."""
     group = {name: name for name in by_name}
 
@@ -193,13 +197,13 @@ def _groups(by_name: Mapping[ServiceName, Lowered]) -> dict[ServiceName, Service
             name = group[name]
         return name
 
-    for name, lowered in by_name.items():
-        for other in lowered.placement.together_with:
+    for name, converted in by_name.items():
+        for other in converted.placement.together_with:
             if other in group:
                 group[top(name)] = top(other)
     return {name: top(name) for name in group}
 
 
-def _have_common_node(one: Lowered, other: Lowered) -> bool:
+def _have_common_node(one: Converted, other: Converted) -> bool:
     first, second = one.placement.allowed, other.placement.allowed
     return first is None or second is None or bool(first & second)

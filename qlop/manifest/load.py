@@ -4,18 +4,18 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from hashlib import sha256
 
-from qlop.manifest import crosscheck
+from qlop.manifest import crosscheck, firewall_sources
+from qlop.manifest.convert.cluster import check_cluster, convert_cluster
+from qlop.manifest.convert.restore_tests import ConvertedTests, convert_restore_tests
+from qlop.manifest.convert.software import is_for_guests
+from qlop.manifest.convert_dumps import ConvertedDumps, convert_dumps
+from qlop.manifest.convert_service import Converted, convert_service
+from qlop.manifest.generated import kinds
+from qlop.manifest.generated.balancer.checks import check_references
+from qlop.manifest.generated.service_files import Site
 from qlop.manifest.inherit.resolve import Resolver
-from qlop.manifest.lower.cluster import check_cluster, lower_cluster
-from qlop.manifest.lower.restore_tests import LoweredTests, lower_restore_tests
-from qlop.manifest.lower.software.provision import is_for_guests
-from qlop.manifest.lower_dumps import LoweredDumps, lower_dumps
-from qlop.manifest.lower_service import Lowered, lower_service
 from qlop.manifest.schema.documents import Cluster, ClusterSpec, zone_of
 from qlop.manifest.schema.validate import Entry, check_document
-from qlop.manifest.traffic import access, kinds
-from qlop.manifest.traffic.balancer_checks import check_references
-from qlop.manifest.traffic.service_files import Site
 from qlop.manifest.yaml import spaces
 from qlop.manifest.yaml.document import digest_of, parse_file
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
@@ -53,7 +53,7 @@ class Memory:
     """The results for single files and services, to load unchanged ones faster the next time."""
 
     files: Mapping[str, CheckedFile] = field(default_factory=dict)
-    services: Mapping[str, Lowered] = field(default_factory=dict)
+    services: Mapping[str, Converted] = field(default_factory=dict)
     secrets: Mapping[str, bytes] = field(default_factory=dict)
     for_guests: Mapping[str, SourceFile] = field(default_factory=dict)
     """Playbooks, scripts and their files, by path."""
@@ -106,24 +106,26 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
     memory = _with_files_for_guests(tree, memory)
     plain = _services(entries, cluster, spec, memory, secrets)
     site = Site(cluster=spec, entries=entries, services=plain, secrets=secrets)
-    services = access.with_addresses(replace(site, services=kinds.add_generated_files(site)))
-    findings.extend(access.check_probes(site))
-    if sum(len(lowered.guests) for lowered in services.values()) > MAX_GUESTS:
+    services = firewall_sources.with_addresses(
+        replace(site, services=kinds.add_generated_files(site))
+    )
+    findings.extend(firewall_sources.check_probes(site))
+    if sum(len(converted.guests) for converted in services.values()) > MAX_GUESTS:
         findings.append(_too_much(f"more than {MAX_GUESTS} guests in all manifests"))
-    for lowered in services.values():
-        findings.extend(lowered.findings)
+    for converted in services.values():
+        findings.extend(converted.findings)
     findings.extend(crosscheck.check_services(list(services.values()), known))
     findings.extend(check_references(entries, services.values()))
-    tests = lower_restore_tests(entries, spec, known, zone_of(spec))
+    tests = convert_restore_tests(entries, spec, known, zone_of(spec))
     findings.extend(tests.findings)
-    dumps = lower_dumps(entries, services, known, zone_of(spec))
+    dumps = convert_dumps(entries, services, known, zone_of(spec))
     findings.extend(dumps.findings)
     ordered = _shortened(sorted(findings, key=_sort_key))
     is_valid = all(finding.severity is not Severity.ERROR for finding in ordered)
     desired = None
     if is_valid and cluster is not None and spec is not None:
         desired = _desired(
-            lower_cluster(cluster, spec), spec, services, tests, dumps, secrets=secrets
+            convert_cluster(cluster, spec), spec, services, tests, dumps, secrets=secrets
         )
     memory = replace(
         memory, files=files, services=plain, secrets=secrets, tree_findings=tree.findings
@@ -213,7 +215,7 @@ def _services(
     spec: ClusterSpec | None,
     memory: Memory,
     secrets: Mapping[str, bytes],
-) -> dict[str, Lowered]:
+) -> dict[str, Converted]:
     """Return the valid services by name. If a name is there twice, the first one counts."""
     profiles: dict[str, Entry] = {}
     candidates: dict[str, Entry] = {}
@@ -223,7 +225,7 @@ def _services(
         elif entry.kind == "Service":
             candidates.setdefault(entry.name, entry)
     resolver = Resolver(cluster, profiles)
-    found: dict[str, Lowered] = {}
+    found: dict[str, Converted] = {}
     guests = 0
     for name in sorted(candidates):
         entry = candidates[name]
@@ -234,7 +236,7 @@ def _services(
         if known is not None and _are_same_objects(known.inputs, inputs):
             found[name] = known
         else:
-            found[name] = lower_service(
+            found[name] = convert_service(
                 resolver.resolve(entry), spec, inputs, secrets, memory.for_guests
             )
         guests += len(found[name].guests)
@@ -255,16 +257,16 @@ def _sort_key(finding: Finding) -> tuple[Origin, str, str, str]:
 def _desired(
     cluster: DesiredCluster,
     spec: ClusterSpec,
-    services: Mapping[str, Lowered],
-    tests: LoweredTests,
-    dumps: LoweredDumps,
+    services: Mapping[str, Converted],
+    tests: ConvertedTests,
+    dumps: ConvertedDumps,
     *,
     secrets: Mapping[str, bytes],
 ) -> Desired:
     digest = sha256(cluster.name.encode())
     digest.update(spec.model_dump_json(exclude_none=True, exclude={"defaults"}).encode())
-    for lowered in services.values():
-        digest.update(lowered.digest)
+    for converted in services.values():
+        digest.update(converted.digest)
     digest.update(tests.digest)
     digest.update(dumps.digest)
     for secret in sorted(secrets.items()):
@@ -272,8 +274,10 @@ def _desired(
     return Desired(
         revision=Revision(digest.hexdigest()[:_REVISION_DIGITS]),
         cluster=cluster,
-        services={lowered.service.name: lowered.service for lowered in services.values()},
-        guests={guest.name: guest for lowered in services.values() for guest in lowered.guests},
+        services={converted.service.name: converted.service for converted in services.values()},
+        guests={
+            guest.name: guest for converted in services.values() for guest in converted.guests
+        },
         restore_tests=tests.tests,
         dumps=dumps.dumps,
         secrets=secrets,

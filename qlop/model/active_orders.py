@@ -9,7 +9,7 @@ from datetime import datetime
 from itertools import chain
 
 from qlop.model.action.action import Action
-from qlop.model.guest.guest_copy import Purpose
+from qlop.model.guest.restore_test_copy import Purpose
 from qlop.model.ids import ActionId, OrderId, ServiceName, VmId
 from qlop.model.orders import (
     Acknowledge,

@@ -199,7 +199,7 @@ GRANTS: Final = (
         privileges=("Sys.Modify",),
         path="/",
         role="QlopSysModify",
-        use="write security groups and IP sets, for [`allowFrom`](access.md)",
+        use="write security groups and IP sets, for [`allowFrom`](firewall.md)",
         propagates=False,
     ),
     Grant(
@@ -207,7 +207,7 @@ GRANTS: Final = (
         privileges=("VM.GuestAgent.Unrestricted",),
         path="/vms",
         role="QlopAgents",
-        use="run [probes](access.md#probes) in VMs",
+        use="run [probes](firewall.md#probes) in VMs",
     ),
     Grant(
         feature=Feature.TEST_NETWORK,

@@ -17,9 +17,9 @@ from qlop.model.observed.gateway import GatewayStatus
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.usage import Usage
 from qlop.model.orders import Order
-from qlop.model.plan.access import AccessStatus
 from qlop.model.plan.drain import NodeDrain
-from qlop.model.plan.node_failure import NodeFailure
+from qlop.model.plan.drain_node_failure import NodeFailure
+from qlop.model.plan.firewall import AccessStatus
 from qlop.model.plan.plan import Planned, TrippedFuse
 from qlop.model.plan.verdict import Converged, Verdict
 

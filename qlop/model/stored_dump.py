@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from qlop.model.desired.database_dump import DatabaseEngine
+from qlop.model.desired.features.dumps import DatabaseEngine
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,8 +7,8 @@ from typing import Final, Literal
 from qlop.model.local_time import local_text, with_local_times
 from qlop.model.units import counted
 from qlop.notify.outbox import Notice
-from qlop.render.formats.duration import age_text
 from qlop.settings.reporting import Topic
+from qlop.text.duration import age_text
 
 DETAILED_MAX: Final = 5
 LISTED_MAX: Final = 200

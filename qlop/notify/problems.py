@@ -9,6 +9,8 @@ from datetime import datetime, timedelta
 from enum import Enum
 from typing import Final, assert_never
 
+from qlop.features.backups.show.backups import HARMLESS
+from qlop.features.gateways.show.gateways import findings_of
 from qlop.model import outage
 from qlop.model.action.action_id import approval_key
 from qlop.model.backup_status import BackupState
@@ -25,8 +27,6 @@ from qlop.model.status import STANDBY_NOT_READY, Status, SubjectStatus
 from qlop.model.text import sentence
 from qlop.render.action import action_text
 from qlop.render.order import order_text
-from qlop.render.recovery.backups import HARMLESS
-from qlop.render.traffic.gateways import findings_of
 from qlop.settings.reporting import Topic
 
 SLOW: Final = 10

@@ -20,18 +20,12 @@ from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import UsageSeries
 from qlop.model.units import counted
-from qlop.observer import assemble
-from qlop.observer.assemble import Overview
-from qlop.observer.cluster import api_reads
-from qlop.observer.cluster.api_reads import Listings
 from qlop.observer.cluster.change_log import ChangeLog
 from qlop.observer.cluster.guest_cache import GuestCache
 from qlop.observer.cluster.guest_reader import GuestReader
 from qlop.observer.cluster.ha_modes import HaModeReader
 from qlop.observer.cluster.silence import SilenceWatch
-from qlop.observer.limits import ObserverLimits, WantedReads
 from qlop.observer.plan_questions.answer import AnswerReader
-from qlop.observer.plan_questions.backups import BackupReader
 from qlop.observer.usage.reader import UsageReader
 from qlop.ports import Clock, GuestLogins, Json, PveApi, RemoteShell
 from qlop.pve import versions
@@ -39,6 +33,11 @@ from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse, parse_resources, parse_usage
 from qlop.pve.parsers.parse_resources import ClusterStatus
 from qlop.pve.parsers.payload import FormatError, objects_of
+from qlop.pve.reads import api_reads, assemble
+from qlop.pve.reads.api_reads import Listings
+from qlop.pve.reads.assemble import Overview
+from qlop.pve.reads.backups import BackupReader
+from qlop.pve.reads.limits import ObserverLimits, WantedReads
 
 _UNLISTED_PAUSE = timedelta(seconds=1)
 """The pause of ``refresh_forever`` before the first list of guests."""
@@ -178,7 +177,7 @@ class Observer:
     async def refresh_forever(self) -> NoReturn:
         """Slowly read all configurations again, beginning with the oldest. Never returns."""
         while True:
-            await self._clock.sleep(self._audit_pause())
+            await self._clock.sleep(self._refresh_pause())
             if self._privileges_due is not None and self._privileges_due <= self._clock.now():
                 await self._read_privileges()
             seen = self._reader.stalest()
@@ -223,20 +222,20 @@ class Observer:
         )
         return self._answers.added_to(observed) if listed else observed
 
-    def _audit_pause(self) -> timedelta:
+    def _refresh_pause(self) -> timedelta:
         """Return the pause with which every guest is read once in a period."""
         if self._reader.suspects:
-            return self._options.audit_pause
+            return self._options.refresh_pause
         if not self._reader.memory.guests:
             return _UNLISTED_PAUSE
-        period = self._options.audit_period
+        period = self._options.refresh_period
         if self._shell is not None:
-            period *= self._options.audit_factor_with_ssh
-        return max(self._options.audit_pause, period / len(self._reader.memory.guests))
+            period *= self._options.refresh_factor_with_ssh
+        return max(self._options.refresh_pause, period / len(self._reader.memory.guests))
 
     async def _read_privileges(self) -> None:
         """Check the version of PVE, and the API token. PVE hides guests that it may not see."""
-        self._privileges_due = self._clock.now() + self._options.audit_period
+        self._privileges_due = self._clock.now() + self._options.refresh_period
         given = await api_reads.ask(self._api, read_calls.permissions(), parse.parse_permissions)
         if isinstance(given, Known):
             self._missing_privilege = assemble.lacks_privilege(given.value)

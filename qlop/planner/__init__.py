@@ -1,1 +1,1 @@
-"""Make a plan: which actions change the observed cluster to the desired one."""
+"""Make a plan: the order in which the rules of ``guests`` and ``features`` apply."""

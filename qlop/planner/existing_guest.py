@@ -2,6 +2,21 @@
 
 from dataclasses import replace
 
+from qlop.features.backups.plan import ordered_backups, routine_copies
+from qlop.features.software.plan import run_trial
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, precondition_of, replica_of
+from qlop.guests.changes import migration, power, reboot, snapshots, snippets
+from qlop.guests.config import allowed_changes, config_actions, config_diff, root_only
+from qlop.guests.creation import vmid_owner
+from qlop.guests.existence import interrupted_creation
+from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.guests.ownership.ownership import generations
+from qlop.guests.placement import choose_node, find_template
+from qlop.guests.preconditions import availability
+from qlop.guests.replacement import handover, predecessor, replace_guest
+from qlop.guests.restore import swap, undo
+from qlop.guests.rollback import replication_base, rollback_snapshot, trial
 from qlop.model.action.action import RegenerateCloudInit, ShutdownGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import POWER, UNUSED_GUEST_POLICY, ChangeMode
@@ -14,33 +29,6 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import Restore
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
-from qlop.planner import ordered_backups
-from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, precondition_of, replica_of
-from qlop.planner.config import (
-    allowed_changes,
-    config_actions,
-    config_diff,
-    root_only,
-)
-from qlop.planner.creation import vmid_owner
-from qlop.planner.existence import interrupted_creation
-from qlop.planner.facets import (
-    migration,
-    power,
-    reboot,
-    routine_copies,
-    snapshots,
-    snippets,
-)
-from qlop.planner.ownership.marks import config_of, mark_of
-from qlop.planner.ownership.ownership import generations
-from qlop.planner.placement import choose_node, find_template
-from qlop.planner.preconditions import availability
-from qlop.planner.replacement import handover, predecessor, replace_guest
-from qlop.planner.restore import swap, undo
-from qlop.planner.rollback import replication_base, rollback_snapshot, trial
-from qlop.planner.software import run_trial
 
 
 def plan_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> None:

@@ -5,18 +5,18 @@ The planner checks this only for changes. This check also covers existing settin
 
 from collections.abc import Iterator
 
+from qlop.guests.builder.capacity import Capacity, storage_on
+from qlop.guests.builder.missing_privilege import VNET
+from qlop.guests.builder.proposal import replica_of
+from qlop.guests.config import node_check
+from qlop.guests.ownership import ownership
+from qlop.guests.placement import find_template
+from qlop.guests.placement.choose_node import is_allowed
 from qlop.model.desired.state import CloneSource, Desired, DesiredGuest
 from qlop.model.finding import Finding, Severity
 from qlop.model.history.records import History
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.planner.builder.capacity import Capacity, storage_on
-from qlop.planner.builder.missing_privilege import VNET
-from qlop.planner.builder.proposal import replica_of
-from qlop.planner.config import node_check
-from qlop.planner.ownership import ownership
-from qlop.planner.placement import find_template
-from qlop.planner.placement.choose_node import is_allowed
 
 
 def check(desired: Desired, observed: Observed) -> tuple[Finding, ...]:

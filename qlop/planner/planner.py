@@ -24,53 +24,47 @@
 
 from dataclasses import replace
 
-from qlop.model.observed.reading import Known
-from qlop.model.plan.load_tests import LoadTests
-from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.verdict import Held, Hold
-from qlop.planner import existing_guest, removed_guest, unmanaged_guests
-from qlop.planner.access import first_start, plan_access
-from qlop.planner.adoption import adopt_guest, claim, cluster_rename, hint, release, renaming
-from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import replica_of
-from qlop.planner.copies import plan_copies, restore_warnings
-from qlop.planner.creation import create_guest
-from qlop.planner.drain import move_order, plan_moves, progress
-from qlop.planner.existence import (
+from qlop.features.backups.plan import last_backup
+from qlop.features.balancer.plan import balancers
+from qlop.features.drain.plan import move_order, plan_moves, progress, rebalance
+from qlop.features.files.plan import guest_files
+from qlop.features.firewall.plan import first_start, plan_firewall
+from qlop.features.healing.plan import heal_guests, ordered_restarts
+from qlop.features.load_tests.plan import gate as load_tests
+from qlop.features.objects.plan import cluster_objects
+from qlop.features.restore_tests.plan import plan_copies, restore_proof, restore_warnings
+from qlop.features.software.plan.plan_software import SoftwarePlan
+from qlop.guests import unmanaged_guests
+from qlop.guests.adoption import claim, cluster_rename, release, renaming
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import replica_of
+from qlop.guests.creation import create_guest
+from qlop.guests.existence import (
     journal_gap,
     last_seen,
     missing_under_old_name,
     own_backups,
     unreadable_guest,
 )
-from qlop.planner.facets import cluster_objects, guest_files, last_backup
-from qlop.planner.gates import (
-    address_conflicts,
-    budgets,
-    dependency,
-    fuse,
-    pending_rename,
-    restore_proof,
-    rollout,
-)
-from qlop.planner.healing import heal_guests, ordered_restarts
-from qlop.planner.load_tests import gate as load_tests
-from qlop.planner.node_balance import rebalance
-from qlop.planner.placement import spread
-from qlop.planner.preconditions import (
+from qlop.guests.gates import address_conflicts, budgets, dependency, fuse, pending_rename, rollout
+from qlop.guests.placement import spread
+from qlop.guests.preconditions import (
     guest_running_qlop,
     in_flight,
     node_tasks,
     suspend,
     wrong_clock,
 )
-from qlop.planner.removal import rename_check
-from qlop.planner.replacement import duties, failed_start, predecessor
-from qlop.planner.restore import missing as restore_missing
-from qlop.planner.restore import undo
-from qlop.planner.rollback import bad_revision
-from qlop.planner.software.plan_software import SoftwarePlan
-from qlop.planner.traffic import balancers
+from qlop.guests.removal import rename_check
+from qlop.guests.replacement import duties, failed_start, predecessor
+from qlop.guests.restore import missing as restore_missing
+from qlop.guests.restore import undo
+from qlop.guests.rollback import bad_revision
+from qlop.model.observed.reading import Known
+from qlop.model.plan.load_tests import LoadTests
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.verdict import Held, Hold
+from qlop.planner import adopt_guest, adoption_hint, existing_guest, removed_guest
 
 
 def plan(source: PlanInput) -> Plan:
@@ -85,7 +79,7 @@ def plan(source: PlanInput) -> Plan:
     if held is not None:
         return _all_held(builder, held)
     cluster_objects.plan_objects(builder)
-    plan_access.plan_access(builder)
+    plan_firewall.plan_access(builder)
     _plan_guests(builder)
     ordered_restarts.plan_restarts(builder)
     software = SoftwarePlan(builder)
@@ -153,7 +147,7 @@ def _plan_guests(builder: PlanBuilder) -> None:
         }
     for want in sorted(missing, key=lambda want: (-want.memory_bytes, want.service, want.index)):
         create_guest.plan_guest(builder, want)
-    hint.suggest_adoption(builder, missing)
+    adoption_hint.suggest_adoption(builder, missing)
     bad_revision.hold_same_revision(builder)
     removed_guest.plan_removed_guests(builder)
     rename_check.hold_renamed(builder)

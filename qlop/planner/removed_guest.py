@@ -8,6 +8,16 @@ destroyed, if it has a backup. Every step except the last one can be undone.
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
+from qlop.guests.adoption import release, renaming
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.changes import power
+from qlop.guests.ownership import ownership
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.ownership.ownership import needs_hardware_id
+from qlop.guests.preconditions import availability, in_flight
+from qlop.guests.removal import backup_check, removal_delay, waiting_for_deletion
+from qlop.guests.replacement import predecessor
 from qlop.model.action.action import DestroyGuest, StartGuest
 from qlop.model.desired.site_policy import BackupNeed, Prune
 from qlop.model.desired.state import DesiredGuest
@@ -20,16 +30,6 @@ from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.orders import Undelete
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
-from qlop.planner.adoption import release, renaming
-from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import Proposal, precondition_of
-from qlop.planner.facets import power
-from qlop.planner.ownership import ownership
-from qlop.planner.ownership.marks import config_of
-from qlop.planner.ownership.ownership import needs_hardware_id
-from qlop.planner.preconditions import availability, in_flight
-from qlop.planner.removal import backup_check, removal_delay, waiting_for_deletion
-from qlop.planner.replacement import predecessor
 
 SHUTDOWN_TIMEOUT = timedelta(seconds=180)
 """How long an orphaned guest may take to shut down: PVE's default. Its own timeout was in its

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 
 from qlop.model import privileges
 from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.healing import StepKind
+from qlop.model.desired.features.healing import StepKind
 from qlop.model.desired.state import Desired, DesiredGuest, ExistingSource
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import AgentCheck, HttpCheck, TcpCheck

@@ -47,11 +47,11 @@ from qlop.model.action.action import (
 )
 from qlop.model.desired.source_name import source_text
 from qlop.model.guest.guest import GuestKind
-from qlop.model.history.drains import HA_MODE
+from qlop.model.history.drain import HA_MODE
 from qlop.model.history.records import AnyIntended, Finished, Intended, Outcome
 from qlop.model.observed.firewall import service_of
 from qlop.model.units import format_size
-from qlop.render.formats.duration import duration_text
+from qlop.text.duration import duration_text
 
 _KINDS = {GuestKind.VM: "VM", GuestKind.CONTAINER: "container"}
 _MODES = {

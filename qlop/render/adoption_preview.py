@@ -3,9 +3,9 @@
 from collections.abc import Iterable
 
 from qlop.model.plan.adoption_preview import AdoptionPreview
-from qlop.render.formats.json_value import Document, json_value
-from qlop.render.formats.line import Line, Span, Tone, line
 from qlop.render.plan import change_lines
+from qlop.text.json_value import Document, json_value
+from qlop.text.line import Line, Span, Tone, line
 
 
 def adoption_lines(previews: Iterable[AdoptionPreview]) -> list[Line]:

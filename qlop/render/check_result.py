@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from qlop.model.check_result import CheckedArea, CheckResult, Outcome
-from qlop.render.formats.json_value import Document
-from qlop.render.formats.line import Line, Span, Tone, line
+from qlop.text.json_value import Document
+from qlop.text.line import Line, Span, Tone, line
 
 _TONES: Final = {
     Outcome.PASS: Tone.GOOD,

@@ -20,13 +20,13 @@ from qlop.model.plan.verdict import held_in
 from qlop.model.status import Status, SubjectStatus
 from qlop.render import history
 from qlop.render.commit import commit_text
-from qlop.render.formats.duration import duration_text
-from qlop.render.formats.json_value import Document, json_value
-from qlop.render.formats.line import Line, Span, Tone, line, plain, table
-from qlop.render.formats.markdown import escaped, folded
-from qlop.render.formats.markdown import table as markdown_table
 from qlop.render.history import Attempt
 from qlop.render.status import power_text
+from qlop.text.duration import duration_text
+from qlop.text.json_value import Document, json_value
+from qlop.text.line import Line, Span, Tone, line, plain, table
+from qlop.text.markdown import escaped, folded
+from qlop.text.markdown import table as markdown_table
 
 DETAILS_LENGTH_MAX = 30_000
 """Git servers refuse comments with more than 64 KiB."""

@@ -4,9 +4,9 @@ from collections.abc import Mapping
 
 from qlop.model.event import Event, EventKind
 from qlop.model.local_time import utc_clock_text
-from qlop.render.formats.json_value import Document, json_value
-from qlop.render.formats.line import Line, Span, Tone, line
 from qlop.render.plan import short
+from qlop.text.json_value import Document, json_value
+from qlop.text.line import Line, Span, Tone, line
 
 _TONES: Mapping[EventKind, Tone] = {
     EventKind.REVISION_LOADED: Tone.GOOD,

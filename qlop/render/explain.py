@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import assert_never
 
-from qlop.model.desired.declared_job import declared_job
-from qlop.model.desired.healing import HealingRule
+from qlop.model.desired.backup_job import declared_job
+from qlop.model.desired.features.healing import HealingRule
 from qlop.model.desired.state import DesiredDisk, DesiredGuest, DesiredService, Placement
 from qlop.model.guest.guest import OptionValue, Power, Properties
 from qlop.model.guest.health import Condition, Health, check_text
@@ -23,12 +23,12 @@ from qlop.model.subject import IN_GUEST_KINDS, OBJECT_KINDS, Subject, SubjectKin
 from qlop.model.units import MIB, format_size, format_span
 from qlop.render.action import action_text
 from qlop.render.change_policy import change_policy_text, window_text
-from qlop.render.formats.duration import age_text
-from qlop.render.formats.json_value import MASK, SECRET_KEYS, Document, json_value
-from qlop.render.formats.line import Line, Span, Tone, line, table
 from qlop.render.history import Entry, entries, entry_lines, history_document
 from qlop.render.plan import action_lines, short, verdict_document
 from qlop.render.status import CONDITION_WORDS
+from qlop.text.duration import age_text
+from qlop.text.json_value import MASK, SECRET_KEYS, Document, json_value
+from qlop.text.line import Line, Span, Tone, line, table
 
 ENTRIES_SHOWN = 10
 """The newest entries of the history. ``qlop history NAME`` shows all of them."""

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 from qlop.model.finding import Finding, Severity
 from qlop.model.units import counted
-from qlop.render.formats.json_value import Document
-from qlop.render.formats.line import Line, Span, Tone, line
+from qlop.text.json_value import Document
+from qlop.text.line import Line, Span, Tone, line
 
 SEVERITY_TONES = {Severity.ERROR: Tone.BAD, Severity.WARNING: Tone.WARN, Severity.INFO: Tone.DIM}
 

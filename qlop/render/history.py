@@ -6,9 +6,11 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import assert_never
 
-from qlop.model.history.access_proof import AccessProbed
+from qlop.features.load_tests.show.report import record_text
+from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.commits import CommitActive, CommitDone
-from qlop.model.history.drains import Home
+from qlop.model.history.drain import Home
+from qlop.model.history.firewall import AccessProbed
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.records import (
@@ -26,7 +28,6 @@ from qlop.model.history.records import (
     TombstoneCleared,
 )
 from qlop.model.history.restore_tests import CopyChecked, RestoreTested
-from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, ServiceName, Upid
@@ -35,12 +36,11 @@ from qlop.model.observed.firewall import access_of
 from qlop.model.orders import Order
 from qlop.model.renames import with_new_names
 from qlop.render.commit import commit_text
-from qlop.render.formats.duration import age_text, duration_text
-from qlop.render.formats.json_value import Document, json_value
-from qlop.render.formats.line import Line, Span, Tone, line
-from qlop.render.load_tests.report import record_text
 from qlop.render.lost_guests import LostGuest, lost_guests
 from qlop.render.order import names_of, order_document, order_text
+from qlop.text.duration import age_text, duration_text
+from qlop.text.json_value import Document, json_value
+from qlop.text.line import Line, Span, Tone, line
 
 _NOTICE_NAMES: Mapping[type[Notice], str] = {
     Tombstone: "tombstone",

@@ -16,8 +16,8 @@ from qlop.model.action.action import (
 )
 from qlop.model.plan.plan import Plan, Planned
 from qlop.render.action import action_text
-from qlop.render.formats.line import Line, Span, Tone, line
 from qlop.render.plan import change_lines, impact_span
+from qlop.text.line import Line, Span, Tone, line
 
 _IDENTITY_FIELDS = frozenset({"smbios1", "owner mark"})
 """qlop writes these to every new guest. So they are not listed as changes."""

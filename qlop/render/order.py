@@ -39,9 +39,9 @@ from qlop.model.orders import (
     kind_of,
 )
 from qlop.model.units import counted
-from qlop.render.formats.duration import age_text
-from qlop.render.formats.json_value import Document, json_value
-from qlop.render.formats.line import Line, Span, Tone, table
+from qlop.text.duration import age_text
+from qlop.text.json_value import Document, json_value
+from qlop.text.line import Line, Span, Tone, table
 
 
 def subject_of(order: Order) -> str:

@@ -5,6 +5,7 @@ import json
 from collections.abc import Iterable, Mapping, Sequence
 from typing import assert_never
 
+from qlop.features.drain.show.drain import drain_lines
 from qlop.model.action.action import (
     AddObject,
     Creation,
@@ -23,18 +24,16 @@ from qlop.model.local_time import outside_times
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Change, Plan, Planned, PlannedAction, TrippedFuse
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict, held_in
+from qlop.model.text import names_text
 from qlop.model.units import counted
 from qlop.render.action import action_text
-from qlop.render.drain import drain_lines
 from qlop.render.finding import finding_document, findings_lines
-from qlop.render.formats.json_value import Document, json_value
-from qlop.render.formats.line import Line, Span, Tone, line, table
+from qlop.text.json_value import Document, json_value
+from qlop.text.line import Line, Span, Tone, line, table
 
 EMPTY = "(not set)"
 VALUE_LENGTH_MAX = 60
 """Longer values, such as keys and notes, are shortened in the middle. JSON has the full value."""
-NAMES_SHOWN_MAX = 4
-"""If a line has more guests than this, the rest is only counted."""
 IMPACT_WORDS: Mapping[Impact, str] = {
     Impact.NONE: "no impact",
     Impact.HOT: "hot",
@@ -218,13 +217,6 @@ def approval_document(planned: Planned) -> Document:
         "changes": json_value(planned.changes),
         **({"hints": [*hints]} if (hints := _hints(planned)) else {}),
     }
-
-
-def names_text(names: Sequence[str]) -> str:
-    """Return the names in one line. If there are many, only the first ones and a count."""
-    if len(names) <= NAMES_SHOWN_MAX:
-        return ", ".join(names)
-    return f"{', '.join(names[: NAMES_SHOWN_MAX - 1])} and {len(names) - NAMES_SHOWN_MAX + 1} more"
 
 
 def change_lines(changes: Sequence[Change], indent: str) -> list[Line]:

@@ -1,15 +1,15 @@
 """Show a preview: the findings, the plan, and the actions that follow it."""
 
+from qlop.features.drain.show.node_failure import failure_warnings
 from qlop.model.finding import Severity
 from qlop.model.plan.preview import Preview
 from qlop.render.finding import finding_document, findings_lines
-from qlop.render.formats.json_value import Document, json_value
-from qlop.render.formats.line import Line, line
-from qlop.render.formats.time_zone import in_zone
 from qlop.render.lookahead import lookahead_lines
-from qlop.render.node_failure import failure_warnings
 from qlop.render.plan import action_document, plan_document, plan_lines, summary_line
 from qlop.render.preview_markdown import preview_markdown
+from qlop.text.json_value import Document, json_value
+from qlop.text.line import Line, line
+from qlop.text.time_zone import in_zone
 
 
 def preview_lines(preview: Preview) -> list[Line]:

@@ -12,11 +12,11 @@ from qlop.model.plan.plan import Plan, Planned
 from qlop.model.plan.preview import Preview
 from qlop.model.plan.verdict import held_in
 from qlop.render.action import action_text
-from qlop.render.formats.duration import duration_text
-from qlop.render.formats.line import plain
-from qlop.render.formats.markdown import escaped, folded, table
 from qlop.render.lookahead import new_actions
 from qlop.render.plan import IMPACT_WORDS, plan_lines
+from qlop.text.duration import duration_text
+from qlop.text.line import plain
+from qlop.text.markdown import escaped, folded, table
 
 ROWS_MAX = 40
 """A comment with more rows is not read. The details have all actions."""

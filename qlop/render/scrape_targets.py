@@ -2,7 +2,7 @@
 
 from qlop.model.desired.exporter import Exporter
 from qlop.model.status import Status, SubjectStatus
-from qlop.render.formats.json_value import Plain
+from qlop.text.json_value import Plain
 
 
 def targets_document(status: Status) -> list[Plain]:

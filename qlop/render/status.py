@@ -4,6 +4,11 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import assert_never
 
+from qlop.features.backups.show.backups import backup_document, dependent_rows, problem_rows
+from qlop.features.drain.show.drain import drain_lines
+from qlop.features.drain.show.node_failure import failure_lines
+from qlop.features.dumps.show.dumps import summary_document, summary_rows
+from qlop.features.gateways.show import gateways
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Condition
 from qlop.model.ids import NodeName, VmId
@@ -12,28 +17,17 @@ from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.outage import CLUSTER, Outage, outages, with_guests
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict, held_in
 from qlop.model.status import NodeStatus, ObjectStatus, Status, SubjectStatus
+from qlop.model.text import names_text
 from qlop.model.units import counted
 from qlop.render.commit import commit_text
-from qlop.render.drain import drain_lines
 from qlop.render.finding import finding_document, findings_lines
-from qlop.render.formats.duration import age_text
-from qlop.render.formats.folded_files import fold_files
-from qlop.render.formats.json_value import Document, Plain, json_value
-from qlop.render.formats.line import Line, Span, Tone, line, table
-from qlop.render.formats.time_zone import in_zone
-from qlop.render.node_failure import failure_lines
 from qlop.render.order import order_document, order_lines, with_end
-from qlop.render.plan import (
-    approval_document,
-    approval_lines,
-    fuse_lines,
-    names_text,
-    short,
-    verdict_document,
-)
-from qlop.render.recovery.backups import backup_document, dependent_rows, problem_rows
-from qlop.render.recovery.dumps import summary_document, summary_rows
-from qlop.render.traffic import gateways
+from qlop.render.plan import approval_document, approval_lines, fuse_lines, short, verdict_document
+from qlop.text.duration import age_text
+from qlop.text.folded_files import fold_files
+from qlop.text.json_value import Document, Plain, json_value
+from qlop.text.line import Line, Span, Tone, line, table
+from qlop.text.time_zone import in_zone
 
 GIB = 1024**3
 CONDITION_WORDS = {

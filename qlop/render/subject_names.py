@@ -4,7 +4,7 @@ from difflib import get_close_matches
 
 from qlop.model.guest_names import Named
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.render.formats.line import Line, Span, Tone, line
+from qlop.text.line import Line, Span, Tone, line
 
 NAMES_MAX = 10
 """More names than this are not listed."""

@@ -11,6 +11,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
+from qlop.model.desired.features.software import FOLDER
 from qlop.model.desired.manifest_files import (
     MAX_FILE_BYTES,
     MAX_FILES,
@@ -18,7 +19,6 @@ from qlop.model.desired.manifest_files import (
     SourceTree,
     has_yaml_ending,
 )
-from qlop.model.desired.software.provision import FOLDER
 from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.secret import name_of_file
 from qlop.sources import git, lookalikes

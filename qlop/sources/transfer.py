@@ -8,7 +8,7 @@ import base64
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.finding import Finding, Origin, Severity
 from qlop.render.finding import finding_document
-from qlop.render.formats.json_value import Document
+from qlop.text.json_value import Document
 
 
 def tree_document(tree: SourceTree) -> Document:

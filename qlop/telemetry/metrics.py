@@ -21,21 +21,15 @@ from prometheus_client import (
     generate_latest,
 )
 
+from qlop.features.drain.show import gauges as maintenance
+from qlop.features.firewall.show import gauges
+from qlop.features.gateways.show import gauges as gateways
 from qlop.model.action.action import Verb
 from qlop.model.event import EventKind
 from qlop.model.history.records import Outcome
 from qlop.model.status import BEFORE_FIRST_CYCLE, Status
-from qlop.telemetry.gauges import (
-    access,
-    cluster,
-    gateways,
-    gauge,
-    guests,
-    maintenance,
-    operation,
-    recovery,
-    usage,
-)
+from qlop.telemetry.gauges import cluster, guests, operation, recovery, usage
+from qlop.text import gauge
 
 M = TypeVar("M", Counter, Gauge, Histogram)
 
@@ -46,7 +40,7 @@ GAUGES = (
     *usage.GAUGES,
     *gateways.GAUGES,
     *recovery.GAUGES,
-    *access.GAUGES,
+    *gauges.GAUGES,
     *maintenance.GAUGES,
 )
 

@@ -12,9 +12,9 @@ from aiohttp import web
 from qlop.model.plan.plan import NOTES, Plan, Planned
 from qlop.ports import PortError
 from qlop.render import explain, history, plan, status, subject_names
-from qlop.render.formats.line import Line, line, plain, printable
+from qlop.text.line import Line, line, plain, printable
 from qlop.web import health
-from qlop.web.access import Caller, Refusal, Right
+from qlop.web.authorization import Caller, Refusal, Right
 from qlop.web.view import Control, View
 
 ENTRIES_MAX = 50

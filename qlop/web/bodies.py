@@ -10,10 +10,10 @@ from qlop.model.orders import Order
 from qlop.render import (
     order,
 )
-from qlop.render.formats import line
-from qlop.render.formats.json_value import Plain
-from qlop.render.formats.line import Line
-from qlop.render.formats.time_zone import in_zone
+from qlop.text import line
+from qlop.text.json_value import Plain
+from qlop.text.line import Line
+from qlop.text.time_zone import in_zone
 from qlop.web.view import Control
 
 CONTROL: web.AppKey[Control] = web.AppKey("control")

@@ -4,7 +4,7 @@ from datetime import datetime
 
 from qlop.model.dump_status import DumpRequest, RestoreRequest, TakeRequest, VerifyRequest
 from qlop.model.ids import GuestName
-from qlop.render.formats.json_value import Document, json_value
+from qlop.text.json_value import Document, json_value
 
 
 def document(request: DumpRequest) -> Document:

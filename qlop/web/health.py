@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 from qlop.model.outage import outages
 from qlop.model.units import format_span
 from qlop.ports import PortError
-from qlop.render.formats.line import printable
+from qlop.text.line import printable
 from qlop.web.view import View
 
 MISSED_INTERVALS_MAX = 3

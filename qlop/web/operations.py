@@ -23,7 +23,7 @@ from qlop.web import (
     page,
     webhook,
 )
-from qlop.web.access import Caller
+from qlop.web.authorization import Caller
 from qlop.web.bodies import document_answer, orders_answer, sent_json, text_answer
 from qlop.web.view import Control
 

@@ -15,12 +15,12 @@ from qlop.model.observed.usage import PERIODS
 from qlop.model.status import SubjectStatus
 from qlop.ports import PortError
 from qlop.render import event, history, plan
-from qlop.render.formats import line
-from qlop.render.formats.json_value import Plain, json_value
 from qlop.render.page import decisions, fleet, guests, overview
 from qlop.render.page.situation import Fields, Situation, first_rows, situation_of
+from qlop.text import line
+from qlop.text.json_value import Plain, json_value
 from qlop.web import health, page_orders
-from qlop.web.access import Caller, Refusal, Right
+from qlop.web.authorization import Caller, Refusal, Right
 from qlop.web.view import Control, View
 
 STATIC = Path(__file__).parent / "static"

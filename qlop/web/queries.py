@@ -5,6 +5,12 @@ from dataclasses import dataclass
 
 from aiohttp import web
 
+from qlop.features.backups.show import backups
+from qlop.features.dumps.show import dumps
+from qlop.features.gateways.show import vpn, waf
+from qlop.features.healing.show import healing
+from qlop.features.load_tests.show import report as load_report
+from qlop.features.restore_tests.show import restore_report
 from qlop.model.active_orders import fold, in_force
 from qlop.model.guest_names import AmbiguousNameError
 from qlop.model.ids import ServiceName
@@ -15,17 +21,15 @@ from qlop.render import (
     event,
     explain,
     history,
+    order_progress,
     plan,
     status,
     subject_names,
 )
-from qlop.render.formats import line
-from qlop.render.formats.json_value import Plain, json_value
-from qlop.render.formats.time_zone import in_zone
-from qlop.render.load_tests import report as load_report
 from qlop.render.page import fleet
-from qlop.render.recovery import backups, dumps, healing, order_progress, restore_report
-from qlop.render.traffic import vpn, waf
+from qlop.text import line
+from qlop.text.json_value import Plain, json_value
+from qlop.text.time_zone import in_zone
 from qlop.web import (
     health,
 )

@@ -10,17 +10,11 @@ from pydantic import SecretStr
 
 from qlop.model.guest_names import AmbiguousNameError
 from qlop.ports import PortError
-from qlop.render.formats import line
-from qlop.render.formats.line import printable
 from qlop.settings.values import Address
-from qlop.web import (
-    access,
-    assistant,
-    local_socket,
-    monitoring,
-    page,
-)
-from qlop.web.access import Caller, Refusal, Right
+from qlop.text import line
+from qlop.text.line import printable
+from qlop.web import assistant, authorization, local_socket, monitoring, page
+from qlop.web.authorization import Caller, Refusal, Right
 from qlop.web.bodies import CONTROL, document_answer, sent_json, text_answer
 from qlop.web.operations import Operations
 from qlop.web.queries import Queries
@@ -53,7 +47,7 @@ def network_application(
     """
 
     async def caller(request: web.Request) -> Caller | Refusal:
-        return access.decide(
+        return authorization.decide(
             method=request.method,
             path=request.path,
             peer=request.remote or "",

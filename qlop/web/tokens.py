@@ -13,7 +13,7 @@ from typing import Final
 import structlog
 from pydantic import SecretStr
 
-from qlop.web.access import Right, Token, digest_of
+from qlop.web.authorization import Right, Token, digest_of
 
 NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 """Valid names of token files. Other files are ignored, for example backups of an editor.

@@ -10,18 +10,19 @@ from qlop.audit_trail.recorded_api import RecordedApi
 from qlop.audit_trail.writer import Trail
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.cycle import CycleRunner
-from qlop.controller.dumps.runner import DumpAccess, DumpRunner
 from qlop.controller.guest_shells import GuestShellOpener, logins_for_runs
 from qlop.controller.lease.cluster_lease import ClusterLease, LeaseState
-from qlop.controller.load_tests.k6 import K6
-from qlop.controller.load_tests.runner import LoadTestRunner
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
-from qlop.controller.traffic.gateway_trail import GatewayTrail
-from qlop.controller.traffic.gateway_watch import GatewayWatch
 from qlop.controller.triggers import Triggers
 from qlop.executor.executor import Executor
 from qlop.executor.sender import GuestShells
+from qlop.features.dumps.run.runner import DumpAccess, DumpRunner
+from qlop.features.firewall.run.path_prober import SiteProber
+from qlop.features.gateways.run.gateway_trail import GatewayTrail
+from qlop.features.gateways.run.gateway_watch import GatewayWatch
+from qlop.features.load_tests.run.k6 import K6
+from qlop.features.load_tests.run.runner import LoadTestRunner
 from qlop.journal import run_output, sqlite
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
@@ -34,17 +35,16 @@ from qlop.model.history.renamed_records import renamed_records
 from qlop.model.plan.questions import Questions
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.health.network import NetworkProber
-from qlop.observer.health.path_prober import SiteProber
 from qlop.observer.observer import Observer
 from qlop.ports import PveApi
 from qlop.pve.http.client import ProxmoxerApi
-from qlop.render.formats.json_value import json_value
 from qlop.secrets.store import SecretStore
 from qlop.settings.connections import GuestSshSettings
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.telemetry.machine import own_machine
 from qlop.telemetry.metrics import Metrics
+from qlop.text.json_value import json_value
 from qlop.wiring.cluster_access import api_for_changes, node_shell, open_api, read_only_shell
 from qlop.wiring.components import Components
 
@@ -92,7 +92,9 @@ def read_write_components(
             parts.tidy = tidy
             trail = trail or Trail(settings.log.audit_socket)
             parts.cycle_runner.trail = DecisionTrail(trail, ledger.history)
-            parts.gateways.trail = GatewayTrail(trail, settings.journal.with_name("gateways.json"))
+            parts.gateways.trail = GatewayTrail(
+                trail.write, settings.journal.with_name("gateways.json")
+            )
             recorded = RecordedApi(api=acting, trail=trail, token_id=settings.api.token_id)
             _add_executor(parts, recorded, ledger, metrics, lease, settings=settings)
             parts.cycle_runner.load_tests = _load_tests(parts, api, recorded)

@@ -6,21 +6,21 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
+from qlop.controller import firewall_probes
 from qlop.controller.cycle import CycleResult, CycleRunner
-from qlop.controller.dumps.runner import DumpRunner
 from qlop.controller.git.git_watch import GitWatch
 from qlop.controller.git.pull_requests import PullRequestComments
 from qlop.controller.loop import Loop
-from qlop.controller.traffic import access_proofs
-from qlop.controller.traffic.gateway_watch import GatewayWatch
 from qlop.controller.triggers import Triggers
 from qlop.executor.executor import Executor
+from qlop.features.dumps.run.runner import DumpRunner
+from qlop.features.firewall.run.path_prober import SiteProber
+from qlop.features.gateways.run.gateway_watch import GatewayWatch
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.finding import Finding
 from qlop.model.history.records import JournalRecord
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.health.network import NetworkProber
-from qlop.observer.health.path_prober import SiteProber
 from qlop.observer.observer import Observer
 from qlop.remote.ssh import SshShell
 from qlop.secrets.store import SecretStore
@@ -94,7 +94,7 @@ class Components:
             async with asyncio.TaskGroup() as group:
                 if self.executor is not None:
                     self.executor.resume(group)
-                group.create_task(self.observer.refresh_forever(), name="audit")
+                group.create_task(self.observer.refresh_forever(), name="refresh")
                 group.create_task(self.observer.usage.run(), name="usage")
                 group.create_task(self.gateways.run(), name="gateways")
                 group.create_task(self.health_monitor.run(), name="rounds")
@@ -103,7 +103,7 @@ class Components:
                 )
                 group.create_task(watching, name="orders")
                 if self.path_prober is not None:
-                    proofs = access_proofs.run(
+                    proofs = firewall_probes.run(
                         self.cycle_runner, self.path_prober, self.triggers.request_cycle
                     )
                     group.create_task(proofs, name="probes")

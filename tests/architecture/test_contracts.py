@@ -7,7 +7,6 @@ from typing import get_args
 
 import pytest
 
-from qlop import planner
 from qlop.executor import intent
 from qlop.model.action.action import Action, AddObject, EditObject, RemoveObject, Verb, verb_of
 from qlop.model.history.records import Outcome
@@ -105,8 +104,8 @@ def test_import_rules_hold() -> None:
     assert found.returncode == 0, found.stdout
 
 
-def test_planner_modules_start_with_a_summary() -> None:
-    for path in sorted(Path(str(planner.__file__)).parent.rglob("*.py")):
+def test_modules_start_with_a_summary() -> None:
+    for path in sorted((ROOT / "qlop").rglob("*.py")):
         first = path.read_text().splitlines()[0]
         assert first.startswith('"""'), path
         assert first.rstrip('"').endswith((".", ":", "?")), path

@@ -39,7 +39,9 @@ def test_every_hold_has_an_end_and_a_remedy() -> None:
 
 @pytest.fixture(scope="module")
 def sources() -> list[str]:
-    folders = (ROOT / "qlop" / "planner", ROOT / "qlop" / "controller")
+    folders = [
+        ROOT / "qlop" / one for one in ("guests", "features", "planner", "safety", "controller")
+    ]
     return [path.read_text() for folder in folders for path in folder.rglob("*.py")]
 
 

@@ -10,7 +10,7 @@ NOT_OF_CONTAINERS = frozenset({Verb.REGENERATE, Verb.RESUME, Verb.RESET})
 """Containers have no cloud-init drive, and PVE can't pause or reset them."""
 
 IN_GUESTS = frozenset(verb for verb in Verb if TRAITS[verb].channel is Channel.GUEST)
-"""These actions do not change PVE. ``tests/executor/test_restart_unit.py`` and the stories
+"""These actions do not change PVE. ``tests/features/healing/run/test_restart_unit.py`` and the stories
 ``file-written-once`` and ``playbook-runs-once`` test their faults."""
 
 

@@ -16,7 +16,7 @@ FOR_PROGRAMS = {
     "model/desired/scheduled_snapshot.py",
     "model/guest/owner_mark.py",
     "journal/run_output.py",
-    "controller/load_tests/k6_script.py",
+    "features/load_tests/run/k6_script.py",
     "cli/setup/files.py",
     "render/change_policy.py",
     "cli/commands/recovery/restore_dump.py",

@@ -21,7 +21,7 @@ from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, CycleId, Upid, VmId
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan
-from qlop.observer.limits import WantedReads
+from qlop.pve.reads.limits import WantedReads
 from tests import builders as b
 from tests.local_manifests import Manifests
 

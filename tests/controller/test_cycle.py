@@ -24,7 +24,7 @@ from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.orders import Claim
 from qlop.model.plan.questions import FIRST, Questions
 from qlop.model.plan.verdict import Converged, Held, Hold
-from qlop.observer.limits import WantedReads
+from qlop.pve.reads.limits import WantedReads
 from tests import builders as b
 from tests.controller.fake_parts import Setup
 

@@ -13,7 +13,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.ports import CommandResult, ErrorKind, Json, PortError
 from qlop.settings.connections import GuestSshSettings
 from tests import builders as b
-from tests.controller.dumps.test_reachable_guest import Agent
+from tests.features.dumps.run.test_reachable_guest import Agent
 from tests.remote.sshd import Node, guest
 
 pytestmark = [

@@ -16,8 +16,8 @@ from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import JournalRecord
 from qlop.model.observed.state import Observed
-from qlop.observer.limits import WantedReads
 from qlop.planner import planner
+from qlop.pve.reads.limits import WantedReads
 from tests import builders as b
 from tests.controller.fake_parts import FakeObserver, Setup
 

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.dumps import servers
-from tests.dumps.servers import Server
-from tests.dumps.site import OFFLINE_KEY, TEST_KEY, public
 from tests.e2e import served
 from tests.e2e.served import Daemon, Site, managed_vm, service, wait_until
+from tests.features.dumps import servers
+from tests.features.dumps.servers import Server
+from tests.features.dumps.site import OFFLINE_KEY, TEST_KEY, public
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell
 from tests.remote import sshd

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.dumps import servers
+from tests.features.dumps import servers
 from tests.guides import not_run
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell

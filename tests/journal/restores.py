@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from qlop.model.guest.guest_copy import Purpose
+from qlop.model.guest.restore_test_copy import Purpose
 from qlop.model.history.load_tests import Figures, LoadTested, Stage
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.restore_tests import CopyChecked, RestoreTested, TestResult

@@ -14,12 +14,12 @@ from qlop.journal import order_json, record_json
 from qlop.model.action.action import Verb
 from qlop.model.desired.commit import Commit
 from qlop.model.guest.impact import Impact
-from qlop.model.history.access_proof import AccessProbed
+from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.commits import CommitActive, CommitDone
-from qlop.model.history.drains import Home
+from qlop.model.history.drain import Home
+from qlop.model.history.firewall import AccessProbed
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.records import GuestsSeen, JournalRecord, Outcome
-from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName, VmId

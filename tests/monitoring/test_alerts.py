@@ -8,15 +8,15 @@ import pytest
 
 from pvesim.cluster_spec import Timing
 from qlop.model.backup_status import BackupState
-from qlop.model.history.access_proof import AccessProbed
+from qlop.model.history.firewall import AccessProbed
 from qlop.model.ids import NodeName, ObjectId, StorageId
 from qlop.model.plan.drain import DrainState, NodeDrain
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.status import ObjectStatus, Status
 from qlop.ports import Method, PveCall
 from qlop.telemetry.metrics import Metrics
-from tests.access.clinic import UNPROBED
-from tests.gateways.examples import FAILING, WITH_REMOVED_PEER
+from tests.features.firewall.clinic import UNPROBED
+from tests.features.gateways.examples import FAILING, WITH_REMOVED_PEER
 from tests.monitoring.promtool import EVER, EXPORTER, RULES, USED, case, check, expect
 from tests.monitoring.small_site import DB, LAB, WEB, Scrape, scrape, small_site
 from tests.render import worlds

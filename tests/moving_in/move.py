@@ -8,11 +8,11 @@ from pathlib import Path
 
 from pvesim.real.machine import Machine
 from pvesim.real.network import Network
-from qlop.controller.moving_in import server_checks
-from qlop.controller.moving_in.connections import Connections
-from qlop.controller.moving_in.failure import CopyError
-from qlop.controller.moving_in.server_copy import UNDO_STEPS, ServerCopy
-from qlop.controller.moving_in.server_record import Request, ServerRecord, Step, Target
+from qlop.moving_in import server_checks
+from qlop.moving_in.connections import Connections
+from qlop.moving_in.failure import CopyError
+from qlop.moving_in.server_copy import UNDO_STEPS, ServerCopy
+from qlop.moving_in.server_record import Request, ServerRecord, Step, Target
 from tests.moving_in import old_server
 from tests.moving_in.old_server import NEW, OLD, SPARE, Server, await_answer, is_active
 

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from qlop.cli.commands.moving_in.copy_server import CopyOptions, request_of
-from qlop.controller.moving_in import health, server_checks
-from qlop.controller.moving_in.failure import CopyError
-from qlop.controller.moving_in.machine import Address, Facts
-from qlop.controller.moving_in.server_record import Database, Engine, Request, ServerRecord, Target
 from qlop.model.guest.health import GOOD, Answer, Reply, TcpCheck
+from qlop.moving_in import health, server_checks
+from qlop.moving_in.failure import CopyError
+from qlop.moving_in.machine import Address, Facts
+from qlop.moving_in.server_record import Database, Engine, Request, ServerRecord, Target
 from tests.virtual_time import VirtualClock
 
 ADDRESS = Address(device="eno1", address=IPv4Interface("10.0.0.5/24"))

@@ -5,9 +5,9 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.controller.moving_in.failure import CopyError
-from qlop.controller.moving_in.server_copy import ServerCopy
-from qlop.controller.moving_in.server_record import Step
+from qlop.moving_in.failure import CopyError
+from qlop.moving_in.server_copy import ServerCopy
+from qlop.moving_in.server_record import Step
 from tests.moving_in import old_server, schemas
 from tests.moving_in.move import REQUEST, Move, forward, unhealthy
 from tests.moving_in.old_server import NEW, OLD, await_answer, is_active

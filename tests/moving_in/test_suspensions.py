@@ -9,9 +9,9 @@ import pytest
 from qlop.cli.commands.moving_in import new_guest
 from qlop.cli.support import order_options
 from qlop.cli.support.order_options import OrderOptions
-from qlop.controller.moving_in.server_record import Step
 from qlop.journal import order_json
 from qlop.model.orders import NO_END, Scope, ScopeKind, Suspend
+from qlop.moving_in.server_record import Step
 from tests.moving_in.test_checks import RECORD
 from tests.planner import planning
 

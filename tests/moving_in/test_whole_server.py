@@ -8,9 +8,9 @@ import pytest
 from pydantic import TypeAdapter
 
 from pvesim.real.machine import Machine
-from qlop.controller.moving_in.failure import CopyError
-from qlop.controller.moving_in.server_copy import ServerCopy
-from qlop.controller.moving_in.server_record import ServerRecord, Step
+from qlop.moving_in.failure import CopyError
+from qlop.moving_in.server_copy import ServerCopy
+from qlop.moving_in.server_record import ServerRecord, Step
 from tests.moving_in import old_server, schemas
 from tests.moving_in.move import REQUEST, Move, forward
 from tests.moving_in.old_server import OLD, SAME_ON_BOTH, await_answer, is_active

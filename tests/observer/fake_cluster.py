@@ -13,9 +13,9 @@ from qlop.model.guest.owner_mark import OwnerMark, mark_text
 from qlop.model.ids import ClusterName, NodeName, ServiceName, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed
-from qlop.observer.limits import ObserverLimits, WantedReads
 from qlop.observer.observer import Observer
 from qlop.ports import ErrorKind, Json, PortError, PveApi, PveCall, RemoteShell
+from qlop.pve.reads.limits import ObserverLimits, WantedReads
 
 EPOCH = datetime(2026, 11, 24, 4, 0, tzinfo=UTC)
 LAB = ClusterName("lab")

@@ -6,8 +6,8 @@ import pytest
 
 from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
-from qlop.observer.limits import ObserverLimits
 from qlop.ports import Json
+from qlop.pve.reads.limits import ObserverLimits
 from tests.observer.fake_cluster import (
     DOWN,
     IDLE,

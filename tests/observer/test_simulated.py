@@ -13,10 +13,10 @@ from qlop.model.guest.owner_mark import OwnerMark, mark_text
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig, Observed
-from qlop.observer.limits import WantedReads
 from qlop.observer.observer import Observer
 from qlop.ports import RemoteShell
 from qlop.pve.calls.action_calls import call_for
+from qlop.pve.reads.limits import WantedReads
 from tests.observer.fake_cluster import EPOCH, LAB, NO_EXTRAS, VirtualClock
 from tests.simulated.api import InProcessApi
 

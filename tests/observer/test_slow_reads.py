@@ -9,8 +9,8 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import GuestConfig, Observed
-from qlop.observer.limits import ObserverLimits
 from qlop.ports import Json, PveCall
+from qlop.pve.reads.limits import ObserverLimits
 from tests.observer.fake_cluster import (
     NO_EXTRAS,
     PVE1,

@@ -9,10 +9,10 @@ from qlop.model.guest.owner_mark import parse_mark, signed_description
 from qlop.model.ids import ClusterName, VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedSnapshot
-from qlop.observer.limits import ObserverLimits, WantedReads
 from qlop.observer.observer import Observer
 from qlop.ports import ErrorKind, Json, PortError
 from qlop.pve.calls.read_calls import LOG_LINES
+from qlop.pve.reads.limits import ObserverLimits, WantedReads
 from tests.observer.fake_cluster import (
     IDLE,
     LAB,

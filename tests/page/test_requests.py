@@ -13,7 +13,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.ids import VmId
 from qlop.model.observed.usage import FileSystem, Load, Usage
 from qlop.ports import ErrorKind, PortError
-from qlop.web.access import Right
+from qlop.web.authorization import Right
 from qlop.web.tokens import line_of
 from tests.page.fixed_daemon import QUIET, serving
 from tests.render import worlds

@@ -8,22 +8,22 @@ from functools import partial
 import orjson
 
 from qlop.controller.lease import etcd_store, peer_link
-from qlop.controller.load_tests import k6_script
-from qlop.controller.moving_in import databases, machine, rsync
-from qlop.controller.moving_in.failure import CopyError
-from qlop.dumps import archive, limit, mariadb_scripts, postgresql_scripts
-from qlop.dumps.database_server import Purpose
+from qlop.features.dumps.run import archive, limit, mariadb_scripts, postgresql_scripts
+from qlop.features.dumps.run.database_server import Purpose
+from qlop.features.load_tests.run import k6_script
 from qlop.guest_programs import vpn, waf
 from qlop.model import local_time
 from qlop.model.ids import VmId
 from qlop.model.plan.load_tests import Measurement
 from qlop.model.privileges import LEASE_HELD
+from qlop.moving_in import databases, machine, rsync
+from qlop.moving_in.failure import CopyError
 from qlop.ports import CommandResult, PortError
 from qlop.remote.guest_shell import ERRORS_BYTES_MAX, OUTPUT_BYTES_MAX
 from qlop.sources import forge, git_command, git_reports
 from qlop.web import uptime_kuma
 from tests import builders as b
-from tests.load_tests.declared import BEGUN, TEST
+from tests.features.load_tests.declared import BEGUN, TEST
 from tests.parsers.parser import Parser, as_bytes
 
 NOW = datetime(2026, 11, 24, tzinfo=UTC)

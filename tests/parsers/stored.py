@@ -9,12 +9,12 @@ from pydantic import TypeAdapter
 from qlop.cli.commands.moving_in import records
 from qlop.cli.support.applying import plan_file
 from qlop.cli.support.terminal import CommandError
-from qlop.controller.moving_in.server_record import ServerRecord
-from qlop.controller.moving_in.vm_record import VmRecord
-from qlop.controller.traffic import gateway_trail
-from qlop.dumps import postgresql
-from qlop.dumps.failure import DumpError
+from qlop.features.dumps.run import postgresql
+from qlop.features.dumps.run.failure import DumpError
+from qlop.features.gateways.run import gateway_trail
 from qlop.guest_programs import report, waf
+from qlop.moving_in.server_record import ServerRecord
+from qlop.moving_in.vm_record import VmRecord
 from qlop.notify.outbox import Outbox
 from qlop.ports import Json
 from tests.parsers.parser import Parser, as_bytes

@@ -9,27 +9,31 @@ from zoneinfo import ZoneInfo
 
 from qlop.cli.settings import settings_yaml
 from qlop.cli.setup import pasted
-from qlop.dumps import failure
 from qlop.executor import tasks
+from qlop.features.balancer.run import haproxy_clients
+from qlop.features.dumps.run import failure
+from qlop.features.firewall.run import read_firewall
+from qlop.features.gateways.run import parse_gateway
+from qlop.features.software.run import run_records
+from qlop.guests.builder import missing_privilege
 from qlop.journal import order_json, record_json
 from qlop.journal.json_values import RecordError
 from qlop.manifest.load import load
 from qlop.model import local_time, masking, units
-from qlop.model.desired import maintenance_window, retention, schedule
+from qlop.model.desired import backup_retention, maintenance_window, schedule
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, SourceTree
 from qlop.model.guest import balancer_settings, damaged_mark, guest_file, owner_mark
+from qlop.model.guest.balancer_request import RouteRequest
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.route_request import RouteRequest
 from qlop.model.history.records import Failure
 from qlop.model.ids import NodeName, ServiceName, StorageId, VmId
 from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.model.privileges import LEASE_MAP
 from qlop.model.subject import Subject, SubjectKind, parse_subject
-from qlop.planner.builder import missing_privilege
 from qlop.ports import CommandResult, Json, PortError
 from qlop.pve import migration
-from qlop.pve.calls import lease_calls
+from qlop.pve.calls import balancer_socket, lease_calls
 from qlop.pve.http import answer
 from qlop.pve.parsers import (
     parse_accounts,
@@ -44,14 +48,12 @@ from qlop.pve.parsers import (
     upid,
     vmlist,
 )
-from qlop.pve.software import run_records
-from qlop.pve.traffic import haproxy_clients, haproxy_socket, parse_gateway, read_firewall
-from qlop.render.formats import markdown
 from qlop.secrets import secret_file
 from qlop.settings.settings import Settings
 from qlop.sources import git_tree, lookalikes, transfer
 from qlop.telemetry.repeats import Repeats
-from qlop.web import access, dump_requests, webhook
+from qlop.text import markdown
+from qlop.web import authorization, dump_requests, webhook
 from tests.manifest import trees
 from tests.parsers.parser import Parser, as_bytes, of_json
 from tests.parsers.programs import PROGRAMS
@@ -104,7 +106,9 @@ def _log_line(text: str) -> object:
 
 def _request(text: str) -> object:
     headers = {"Authorization": text, "Host": text}
-    return access.decide(method="GET", path="/", peer="", listen="", headers=headers, tokens=())
+    return authorization.decide(
+        method="GET", path="/", peer="", listen="", headers=headers, tokens=()
+    )
 
 
 def _answer(status: int, text: str) -> object:
@@ -269,7 +273,7 @@ GUESTS: Mapping[str, Parser] = {
         (ValueError,),
     ),
     "servers": Parser(
-        lambda t: haproxy_socket.parse_balancer(
+        lambda t: balancer_socket.parse_balancer(
             CommandResult(status=0, output=t, errors=""),
             [RouteRequest(service=ServiceName("a"), protocol="http", listen=80, host="a")],
         ),
@@ -306,7 +310,7 @@ CLUSTER: Mapping[str, Parser] = {
     "Date": Parser(answer.date_of, "Tue, 24 Nov 2026 00:00:00 GMT", limit=64 * 1024),
     "size in PVE": Parser(units.parse_pve_size, "1.5G", (ValueError,)),
     "schedule in PVE": Parser(schedule.cron_line, "mon..fri 2,3:00"),
-    "retention": Parser(retention.parse_retention, "keep-last=1,keep-daily=2"),
+    "retention": Parser(backup_retention.parse_retention, "keep-last=1,keep-daily=2"),
     "UPID": Parser(upid.find_upid, f"a {test_invalid_answers.UPID}"),
     "head of versions": Parser(vmlist.parse_head, '{"starttime": [1]} {"version": 1}'),
     "firewall log": Parser(

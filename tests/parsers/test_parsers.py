@@ -8,11 +8,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from qlop.controller.moving_in import file_rules
-from qlop.controller.moving_in.failure import CopyError
 from qlop.guest_programs import report
-from qlop.model.desired.retention import Retention
+from qlop.model.desired.backup_retention import Retention
 from qlop.model.observed.reading import Known, Unknown
+from qlop.moving_in import file_rules
+from qlop.moving_in.failure import CopyError
 from tests.parsers.table import ODD, PARSERS
 
 pytestmark = pytest.mark.slow  # megabytes of text

@@ -18,7 +18,7 @@ from qlop.model.orders import NO_END, Approve, Order
 from qlop.model.plan.plan import Plan, PlanInput, Precondition
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.planner import planner
-from qlop.planner.audit.audit import audit
+from qlop.safety.audit import audit
 from tests import builders as b
 
 Answer = tuple[str, ...] | Hold | None

@@ -12,15 +12,15 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import JournalRecord, TombstoneCleared
 from qlop.model.ids import GuestName, NodeName, VmId
+from qlop.model.observed.backup_verification import Verification
 from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
-from qlop.model.observed.verification import Verification
 from qlop.model.orders import Order
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.verdict import Hold
 from tests import builders as b
+from tests.guests.ownership.test_ownership import journal_of_clone
 from tests.planner import planning
-from tests.planner.ownership.test_ownership import journal_of_clone
 from tests.planner.test_existing_guest import task
 
 NAME = GuestName("web")

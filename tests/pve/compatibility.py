@@ -19,20 +19,20 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from qlop.features.firewall.plan.security_group import PASSING_OPTIONS
+from qlop.features.firewall.run import firewall_calls
 from qlop.model.action.action import BackUpGuest, StartGuest, StopCopy
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.option_table import RULES
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
-from qlop.model.observed.archive import PruneRequest
+from qlop.model.observed.backups import PruneRequest
 from qlop.model.observed.firewall import GuestPlace
 from qlop.model.observed.migration import MigrationQuestion
-from qlop.model.plan.access import group_rule
+from qlop.model.plan.firewall import group_rule
 from qlop.model.subject import SubjectKind
-from qlop.planner.access_rules.security_group import PASSING_OPTIONS
 from qlop.ports import PveCall, Scalar
 from qlop.pve import migration
 from qlop.pve.calls import action_calls, lease_calls, object_calls, read_calls
-from qlop.pve.traffic import firewall_calls
 from qlop.pve.versions import remark_on
 from tests.pve.test_calls import ACTIONS
 

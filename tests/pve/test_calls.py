@@ -43,17 +43,16 @@ from qlop.model.action.action import (
     UpdatePackages,
     WriteFile,
 )
-from qlop.model.desired.backup import BackupMode
+from qlop.model.desired.features.backups import BackupMode
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.guest_file import DesiredFile
-from qlop.model.guest.run import RunKind
+from qlop.model.guest.software_run import RunKind
 from qlop.model.ids import GuestName, NodeName, PoolId, StorageId, VmId
 from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import Scalar
-from qlop.pve.calls import file_script
+from qlop.pve.calls import balancer_socket, file_script
 from qlop.pve.calls.action_calls import call_for
-from qlop.pve.calls.run_scripts import upload_command
-from qlop.pve.traffic import haproxy_socket
+from qlop.pve.calls.software_scripts import upload_command
 
 GIB = 1024**3
 VM = GuestKind.VM
@@ -219,7 +218,7 @@ ACTIONS: list[tuple[str, Action, str, str, dict[str, Scalar | tuple[str, ...]]]]
     ("restart-unit", RestartUnit(subject=NAME, vmid=VMID, kind=VM, node=NODE, unit="a.service"),
      "POST", "/nodes/pve1/qemu/110/agent/exec", {"command": ("systemctl", "restart", "a.service")}),
     ("set-servers", SERVERS, "POST", "/nodes/pve1/qemu/110/agent/exec",
-     {"command": haproxy_socket.write_command(SERVERS)}),
+     {"command": balancer_socket.write_command(SERVERS)}),
     ("write-file", WRITE, "POST", "/nodes/pve1/qemu/110/agent/exec",
      {"command": file_script.command_for(WRITE)}),
     ("provision", ProvisionGuest(subject=NAME, vmid=VMID, kind=VM, node=NODE, run=RunKind.PROVISION,

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from pvesim.cluster_spec import Timing
-from tests.balancer.published_site import ADDRESS, BALANCER
 from tests.e2e.served import ROOT, Daemon, run_daemon, spec, wait, wait_until
+from tests.features.balancer.published_site import ADDRESS, BALANCER
 from tests.real_guests.real_site import RealSite, real_site, vm
 
 USERS = 50

@@ -17,7 +17,7 @@ from qlop.cli.commands.recovery import recreate
 from qlop.cli.support.recovery import restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.model.action.action_id import approval_key
-from qlop.model.guest.guest_copy import Purpose
+from qlop.model.guest.restore_test_copy import Purpose
 from qlop.model.ids import GuestName, NodeName, OrderId
 from qlop.model.order_head import Head
 from qlop.model.orders import CancelReturn, Recreate, Revoke, approval_id

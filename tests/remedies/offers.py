@@ -6,7 +6,8 @@ import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-PLANNER = Path(__file__).parents[2] / "qlop" / "planner"
+QLOP = Path(__file__).parents[2] / "qlop"
+RULES = ("planner/**/*.py", "guests/**/*.py", "features/*/plan/**/*.py")
 ASSEMBLED = "commands"
 """Stands for commands that the planner puts together from parts."""
 _VALUE = "\0"
@@ -22,8 +23,8 @@ _ONLY_SHOW = re.compile(
 def offers() -> Mapping[str, re.Pattern[str]]:
     """Return the texts with a command that changes something, by ``MODULE: COMMAND``."""
     found: dict[str, list[str]] = {}
-    for file in sorted(PLANNER.rglob("*.py")):
-        module = str(file.relative_to(PLANNER).with_suffix(""))
+    for file in sorted(file for pattern in RULES for file in QLOP.glob(pattern)):
+        module = "/".join(file.relative_to(QLOP).with_suffix("").parts[1:]).replace("/plan/", "/")
         source = file.read_text()
         for text in _texts(ast.parse(source)) if _may_have_command(source) else ():
             for match in _COMMAND.finditer(text):

@@ -77,27 +77,27 @@ INTERRUPTED = (
 )
 
 CASES = {
-    "access/evidence: pvesh set": Case(
+    "firewall/evidence: pvesh set": Case(
         "firewall-rule-would-lock-qlop-out", ((100, "order", "approve access/web 1h"),)
     ),
-    "access/plan_access: qlop approve": Case(
+    "firewall/plan_firewall: qlop approve": Case(
         "firewall-rule-would-lock-qlop-out",
         (
             (60, "replace", {"cluster.yaml": ["networks:", OWN_NETWORK]}),
             (100, "hand", "PUT /cluster/firewall/options enable=1"),
         ),
     ),
-    "adoption/adopt_guest: qlop adopt": Case("existing-guests-adopted"),
-    "adoption/adopt_guest: qlop claim": replace(
+    "adopt_guest: qlop adopt": Case("existing-guests-adopted"),
+    "adopt_guest: qlop claim": replace(
         web(*ADOPTS_THE_MISSING), first=("delete", "portal.yaml"), after_s=30
     ),
-    "adoption/adopt_guest: qlop not-ours": web(*ADOPTS_THE_MISSING),
-    "adoption/adopt_guest: qlop release": web(FIXED, (80, "order", "adopt portal 1h")),
+    "adopt_guest: qlop not-ours": web(*ADOPTS_THE_MISSING),
+    "adopt_guest: qlop release": web(FIXED, (80, "order", "adopt portal 1h")),
     "adoption/cluster_rename: qlop not-ours": Case(
         "cluster-renamed", fill={"--cluster clinic": "10000 10001 10002"}
     ),
     "adoption/cluster_rename: qlop rename-cluster": Case("cluster-renamed"),
-    "adoption/hint: commands": Case("vmid-used-by-an-unmanaged-guest"),
+    "adoption_hint: commands": Case("vmid-used-by-an-unmanaged-guest"),
     "builder/approvals: qlop approve": Case("drain-vm-cannot-move-live"),
     "builder/approvals: qlop revoke": web(
         (10, "replace", {"web.yaml": ["2GiB", "4GiB"]}),
@@ -109,7 +109,7 @@ CASES = {
     "config/disk_growth: pct rescan": Case("container-disk-rescanned"),
     "config/node_check: pvesh create": web(add("pool: wards")),
     "config/root_only: qm set": web(add("hookScript: local:snippets/vendor.yaml")),
-    "copies/closed: qm set": Case(
+    "restore_tests/closed: qm set": Case(
         "test-copy-for-an-hour",
         (
             (1, "sim", "guest 10000 set args=-no-hpet"),
@@ -117,16 +117,16 @@ CASES = {
             COPY,
         ),
     ),
-    "copies/existing_copy: qlop test-copy": Case(
+    "restore_tests/existing_copy: qlop test-copy": Case(
         "test-copy-for-an-hour", (COPY, (200, "replace", LOAD_TESTED))
     ),
-    "copies/plan_copies: qlop load-test": Case(
+    "restore_tests/plan_copies: qlop load-test": Case(
         "test-copy-for-an-hour",
         ((90, "sim", "archive 10000 damage"), (100, "replace", LOAD_TESTED)),
         first=("hand", BACKUP[2].replace("pve1", "pve2")),
         after_s=90,
     ),
-    "copies/plan_copies: qlop test-copy": Case(
+    "restore_tests/plan_copies: qlop test-copy": Case(
         "test-copy-for-an-hour", (COPY, (300, "sim", "guest 9900 delete"))
     ),
     "creation/backup_content: qlop restore": replace(
@@ -202,15 +202,15 @@ CASES = {
     "existence/possible_duplicate: qlop not-ours": web(WIPED),
     "existence/possible_duplicate: qlop rename-cluster": Case("cluster-renamed"),
     "existing_guest: qlop recreate": Case("made-a-template", first=("hand", WIPED[2]), after_s=90),
-    "facets/backup_jobs: pvesm set": Case(
+    "backups/backup_jobs: pvesm set": Case(
         "retention-mistyped", (add("backup: {schedule: hourly, storage: local-lvm}"),)
     ),
-    "facets/snapshots: qlop approve": web(
+    "changes/snapshots: qlop approve": web(
         add("snapshots: {schedule: '1,2 8 * * *', retain: {last: 5}, prune: true}"),
         (300, "replace", {"web.yaml": ["schedule: '1,2 8 * * *', retain: {last: 5}, ", ""]}),
     ),
     "gates/fuse: qlop acknowledge": Case("fuse-acknowledged"),
-    "gates/restore_proof: qlop restore-test": Case(
+    "restore_tests/restore_proof: qlop restore-test": Case(
         "test-copy-for-an-hour",
         (
             (
@@ -293,7 +293,7 @@ CASES = {
             (293, "qlop", "start"),
         ),
     ),
-    "retention/consent: qlop approve": Case("retention-mistyped"),
+    "backups/retention/consent: qlop approve": Case("retention-mistyped"),
     "rollback/rollback_snapshot: qm snapshot": replace(
         web(
             (1, "hand", "PUT /nodes/pve1/qemu/10000/config tpmstate0=nas:1,format=qcow2"),
@@ -311,15 +311,15 @@ CASES = {
 }
 
 NOT_HOLDS = (
-    "copies/restore_warnings: commands",
-    "copies/restore_warnings: qlop restore",
+    "restore_tests/restore_warnings: commands",
+    "restore_tests/restore_warnings: qlop restore",
     "existing_guest: qm set",
-    "facets/scheduled_snapshots: qm delsnapshot",
-    "facets/snapshots: qm delsnapshot",
-    "node_balance/ha_replicas: ha-manager groupadd",
-    "node_balance/ha_replicas: ha-manager rules",
-    "node_balance/maintenance_step: qlop drain",
-    "node_balance/maintenance_step: qlop undrain",
+    "backups/scheduled_snapshots: qm delsnapshot",
+    "changes/snapshots: qm delsnapshot",
+    "drain/ha_replicas: ha-manager groupadd",
+    "drain/ha_replicas: ha-manager rules",
+    "drain/maintenance_step: qlop drain",
+    "drain/maintenance_step: qlop undrain",
     "unmanaged_guests: qlop not-ours",
 )
 """Commands in texts that are not those of a hold."""

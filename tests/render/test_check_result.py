@@ -2,7 +2,7 @@
 
 from qlop.model.check_result import CheckedArea, failure, passed, skipped, warning
 from qlop.render.check_result import area_lines, results_document, summary_lines
-from qlop.render.formats.line import plain
+from qlop.text.line import plain
 
 AREA = CheckedArea(
     name="the cluster",

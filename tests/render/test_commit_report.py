@@ -15,7 +15,7 @@ from qlop.model.history.records import (
 )
 from qlop.model.ids import GuestName, ServiceName
 from qlop.render.commit_report import CommitReport, report, report_lines, report_markdown
-from qlop.render.formats import line
+from qlop.text import line
 from tests.journal.records import at, finished, intended
 from tests.render import golden, worlds
 

@@ -6,8 +6,8 @@ from datetime import timedelta
 import pytest
 
 from qlop.model.fleet.report import ClusterReport, FleetStatus, Reports
-from qlop.render.formats.line import plain
 from qlop.render.page import fleet
+from qlop.text.line import plain
 from tests.builders import NOW
 
 GOOD = ClusterReport(at=NOW, guests=2, ready=2)

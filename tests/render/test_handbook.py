@@ -7,13 +7,13 @@ from datetime import timedelta
 import pytest
 
 from qlop.model.backup_status import BackupState, BackupStatus
-from qlop.model.desired.backup import BackupPolicy
-from qlop.model.desired.restore_test import DesiredRestoreTest
+from qlop.model.desired.features.backups import BackupPolicy
+from qlop.model.desired.features.restore_tests import DesiredRestoreTest
 from qlop.model.desired.schedule import parse_schedule
 from qlop.model.history.records import History
 from qlop.model.history.restore_tests import RestoreTested, TestResult
 from qlop.model.ids import ServiceName, StorageId
-from qlop.model.observed.archive import Archives
+from qlop.model.observed.backups import Archives
 from qlop.model.observed.reading import Known, Unknown
 from qlop.render.handbook import book
 from qlop.render.handbook.facts import Facts

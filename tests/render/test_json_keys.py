@@ -12,13 +12,13 @@ from typing import get_args, get_origin, get_type_hints
 from qlop.model.action.action import Action
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.health import Health
-from qlop.model.history.access_proof import AccessProbed
+from qlop.model.history.firewall import AccessProbed
 from qlop.model.history.load_tests import LoadTested
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Order
 from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.model.status import Status
-from qlop.render.formats.json_value import fields_by_key, json_value
+from qlop.text.json_value import fields_by_key, json_value
 from tests import builders as b
 from tests.render import golden
 

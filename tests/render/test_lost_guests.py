@@ -7,7 +7,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import GuestsSeen
 from qlop.model.observed.last_known import Deletion, KnownGuest
 from qlop.render import history
-from qlop.render.formats.line import plain
+from qlop.text.line import plain
 from tests import builders as b
 
 

@@ -9,8 +9,8 @@ import pytest
 from qlop.model.action.action import Verb
 from qlop.model.active_orders import fold
 from qlop.model.guest.guest import Power
-from qlop.model.guest.guest_copy import Purpose
 from qlop.model.guest.health import AgentCheck, Condition, Health
+from qlop.model.guest.restore_test_copy import Purpose
 from qlop.model.history.records import (
     EXPECTS_ORDER,
     Failure,
@@ -25,7 +25,7 @@ from qlop.model.order_head import Head
 from qlop.model.orders import BackUp, MakeCopy, Restore
 from qlop.model.plan.verdict import Act, Converged, Held, Hold
 from qlop.model.status import BEFORE_FIRST_CYCLE, SubjectStatus
-from qlop.render.recovery.order_progress import Followed, OrderProgress, Stage, progress
+from qlop.render.order_progress import Followed, OrderProgress, Stage, progress
 from tests import builders as b
 from tests.render.worlds import INTENDED
 

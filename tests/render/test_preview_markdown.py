@@ -6,10 +6,10 @@ from datetime import timedelta
 from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.ids import GuestName
 from qlop.model.plan.preview import Preview
-from qlop.render.formats.line import plain
-from qlop.render.formats.markdown import escaped, folded
 from qlop.render.preview import preview_lines
 from qlop.render.preview_markdown import preview_markdown
+from qlop.text.line import plain
+from qlop.text.markdown import escaped, folded
 from tests.render import golden, worlds
 
 PREVIEW = Preview(

@@ -10,7 +10,7 @@ import pytest
 from qlop.model.action.action import AddObject, DestroyGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import ChangePolicy
-from qlop.model.desired.healing import HealingMode
+from qlop.model.desired.features.healing import HealingMode
 from qlop.model.desired.state import Placement
 from qlop.model.event import EventKind
 from qlop.model.finding import Finding, Origin, Severity
@@ -25,11 +25,11 @@ from qlop.model.plan.plan import PlannedObject
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict
 from qlop.model.subject import Subject, SubjectKind
 from qlop.render import event, explain, finding, history, plan, status, subject_names
-from qlop.render.formats import line
-from qlop.render.formats.json_value import json_value
+from qlop.text import line
+from qlop.text.json_value import json_value
 from tests import builders as b
-from tests.planner.healing.site import UNIT, Site, rule
-from tests.planner.healing.test_heal_guests import due
+from tests.features.healing.plan.site import UNIT, Site, rule
+from tests.features.healing.plan.test_heal_guests import due
 from tests.render import golden, worlds
 
 STALE = timedelta(seconds=90)

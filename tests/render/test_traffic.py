@@ -6,16 +6,17 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.features.firewall.show import firewall
+from qlop.features.gateways.show import gateways, vpn, waf
 from qlop.model.guest.vpn_peer import Peer
-from qlop.model.history.access_proof import AccessProbed
+from qlop.model.history.firewall import AccessProbed
 from qlop.model.observed.gateway import Cause, GatewayKind, GatewayReport, SeenPeer
-from qlop.render.formats.line import Line, plain
-from qlop.render.traffic import access, gateways, vpn, waf
-from tests.access.clinic import UNPROBED
+from qlop.text.line import Line, plain
 from tests.builders import NOW, WEB
-from tests.gateways.examples import UNREAD
+from tests.features.firewall.clinic import UNPROBED
+from tests.features.gateways.examples import UNREAD
 
-QUIET = access.Undeclared(days=1, clients=(), unread={})
+QUIET = firewall.Undeclared(days=1, clients=(), unread={})
 PEER = Peer(name="ani", public_key="a", address="10.0.90.2")
 SEEN = SeenPeer(name="ani", public_key="a", has_access=True, seen_at=NOW, client="192.0.2.1")
 WAF = replace(UNREAD, kind=GatewayKind.WAF, modes={"web": "block"})
@@ -28,15 +29,17 @@ def text_of(lines: Iterable[Line]) -> str:
 def test_access_report_has_wrong_paths_first_and_counts_hidden_clients() -> None:
     proof = AccessProbed(at=NOW, service=WEB, setup="", proved=("A",), wrong=("B",))
     status = replace(UNPROBED, is_enforced=False, proof=proof, gaps=("C",))
-    client = access.Client(address="10.0.0.7", known_as="", port="80/tcp", connections=3, last=NOW)
-    logged = replace(QUIET, clients=[client] * (access.CLIENTS_MAX + 2))
+    client = firewall.Client(
+        address="10.0.0.7", known_as="", port="80/tcp", connections=3, last=NOW
+    )
+    logged = replace(QUIET, clients=[client] * (firewall.CLIENTS_MAX + 2))
 
-    text = text_of(access.access_lines(status, logged))
+    text = text_of(firewall.access_lines(status, logged))
 
     assert "mode enforce. Undeclared connections are not dropped" in text
     assert "wrong B proved A not proven C Would be cut off" in text
-    assert (text.count("10.0.0.7 - 80/tcp 3"), "2 more" in text) == (access.CLIENTS_MAX, True)
-    assert access.access_document(status, logged)["enforced"] is False
+    assert (text.count("10.0.0.7 - 80/tcp 3"), "2 more" in text) == (firewall.CLIENTS_MAX, True)
+    assert firewall.access_document(status, logged)["enforced"] is False
 
 
 def test_only_complete_logs_show_that_nobody_is_cut_off() -> None:
@@ -45,7 +48,7 @@ def test_only_complete_logs_show_that_nobody_is_cut_off() -> None:
         replace(QUIET, unread={"pve2": "offline"}),
     )
     texts = [
-        text_of(access.access_lines(*one))
+        text_of(firewall.access_lines(*one))
         for one in ((UNPROBED, QUIET), (off, QUIET), (UNPROBED, unread))
     ]
 

@@ -13,7 +13,7 @@ from qlop.model.action.action import (
 )
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.commit import Commit
-from qlop.model.desired.database_dump import DatabaseEngine
+from qlop.model.desired.features.dumps import DatabaseEngine
 from qlop.model.desired.site_policy import Policy
 from qlop.model.desired.state import (
     CloneSource,

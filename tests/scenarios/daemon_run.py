@@ -12,13 +12,14 @@ from pathlib import Path
 import structlog
 
 from qlop.controller.cycle import CycleResult
-from qlop.controller.load_tests.runner import Measure
 from qlop.controller.triggers import Triggers
 from qlop.daemon import STANDBY_POLL
 from qlop.executor.executor import BUG
+from qlop.features.load_tests.run.runner import Measure
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event, EventKind
+from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.records import (
     ActionRecord,
     CommitRecord,
@@ -29,7 +30,6 @@ from qlop.model.history.records import (
     JournalRecord,
     Notice,
 )
-from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId
 from qlop.model.observed.own_machine import OwnMachine

@@ -5,7 +5,8 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from qlop.controller.cycle import CycleResult, wanted_reads
-from qlop.controller.maintain import DaemonView, DeviationError, Maintenance
+from qlop.features.drain.run.maintain import DaemonView, DeviationError, Maintenance
+from qlop.features.drain.show.drain import step_lines
 from qlop.model.action.action_id import approval_key
 from qlop.model.active_orders import orders_of
 from qlop.model.guest.guest import Power
@@ -14,7 +15,6 @@ from qlop.model.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.observer.observer import Observer
 from qlop.planner import planner
-from qlop.render.drain import step_lines
 from qlop.telemetry.clock import SystemIds
 from tests.scenarios.daemon_run import DaemonRun, Environment
 

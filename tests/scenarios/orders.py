@@ -11,8 +11,9 @@ from qlop.cli.commands.ownership import rename
 from qlop.cli.commands.recovery.confirm_missing import unconfirmed
 from qlop.cli.support.recovery import restore_orders
 from qlop.controller.cycle import CycleResult
+from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action_id import approval_key
-from qlop.model.guest.guest_copy import Purpose
+from qlop.model.guest.restore_test_copy import Purpose
 from qlop.model.ids import ClusterName, GuestName, NodeName, OrderId, ServiceName, VmId
 from qlop.model.order_head import Head
 from qlop.model.orders import (
@@ -40,7 +41,6 @@ from qlop.model.orders import (
     Undelete,
 )
 from qlop.model.units import parse_span
-from qlop.planner.builder.plan_builder import PlanBuilder
 from tests import builders as b
 
 Sign = Callable[[], Head]

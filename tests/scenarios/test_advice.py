@@ -12,11 +12,11 @@ from qlop.cli.doctor import connection
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction import preview
 from qlop.controller.prediction.unread import UnreadError
+from qlop.features.drain.plan.node_failures import node_failures
 from qlop.manifest.load import load
 from qlop.model.plan.drain import DrainState
 from qlop.model.plan.verdict import Converged, Held, Hold, held_in
 from qlop.planner import live_check
-from qlop.planner.node_balance.node_failures import node_failures
 from qlop.settings.values import Address
 from qlop.sources import files
 from tests.controller.fake_parts import FixedManifests, Ids

@@ -1,4 +1,4 @@
-"""Stand in for k6 in virtual time. ``tests/load_tests`` runs the real one."""
+"""Stand in for k6 in virtual time. ``tests/features/load_tests`` runs the real one."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace

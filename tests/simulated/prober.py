@@ -8,8 +8,8 @@ from typing_extensions import override
 from pvesim.cluster import Cluster
 from pvesim.firewall import incoming
 from pvesim.guests.applications import guest_at, is_unplugged, serves
+from qlop.features.firewall.run.path_prober import SiteProber
 from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply
-from qlop.observer.health.path_prober import SiteProber
 from qlop.ports import Clock, Prober, PveCall
 
 _CONNECT_S = 0.01

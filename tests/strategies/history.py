@@ -13,13 +13,13 @@ from qlop.model.desired.state import (
 from qlop.model.guest.owner_mark import derived_uuid
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import Upid, VmId
+from qlop.model.observed.backup_verification import Verification
 from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import (
     ObservedBackup,
     ObservedGuest,
     ObservedTask,
 )
-from qlop.model.observed.verification import Verification
 from qlop.model.orders import Order
 from tests import builders as b
 from tests.executor.planned import GUEST_VERBS

@@ -13,8 +13,8 @@ from pydantic import SecretStr
 from qlop.model.orders import Order
 from qlop.ports import ErrorKind, PortError
 from qlop.render import status
-from qlop.render.formats import line
 from qlop.settings.values import Address
+from qlop.text import line
 from qlop.web import health, queries, server
 from qlop.web.listening import Port, listening
 from qlop.web.tokens import Tokens

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from pydantic import SecretStr
 
-from qlop.web.access import Right, Token, digest_of
+from qlop.web.authorization import Right, Token, digest_of
 from qlop.web.tokens import KEPT_S, Tokens, line_of
 
 ANI = Token(name="ani", right=Right.OPERATE, digest=digest_of("act"))

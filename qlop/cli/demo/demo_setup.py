@@ -20,8 +20,8 @@ from qlop.cli.demo import demo_administrator, demo_monitoring, demo_network
 from qlop.cli.demo.demo_monitoring import Changes, Monitoring
 from qlop.cli.support import simulator, terminal
 from qlop.cli.support.terminal import CommandError
-from qlop.render.formats.line import line
 from qlop.settings.values import DEFAULT_LISTEN_PORT, Address
+from qlop.text.line import line
 
 if TYPE_CHECKING:
     from pvesim.serve.connection import Connection

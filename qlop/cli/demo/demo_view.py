@@ -15,8 +15,8 @@ from rich.text import Text
 from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.support import terminal
 from qlop.cli.support.daemon_client import DaemonReply
-from qlop.render.formats.json_value import Document, Plain, documents_in
-from qlop.render.formats.line import Line, Span, Tone, line
+from qlop.text.json_value import Document, Plain, documents_in
+from qlop.text.line import Line, Span, Tone, line
 
 EVENTS_SHOWN = 12
 EVENTS_SHOWN_MIN = 2

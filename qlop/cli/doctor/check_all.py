@@ -27,11 +27,11 @@ from qlop.model.check_result import CheckedArea, CheckResult, failure, passed, s
 from qlop.model.finding import Finding, Severity
 from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import Observed
-from qlop.observer.cluster import api_reads
 from qlop.ports import PortError
 from qlop.pve.calls import read_calls
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse
+from qlop.pve.reads import api_reads
 from qlop.settings.settings import Settings
 from qlop.sources import tree_process
 from qlop.wiring import manifest_sources

@@ -2,18 +2,18 @@
 
 import asyncio
 
-from qlop.controller.dumps import reachable_guest
-from qlop.dumps.failure import DumpError
-from qlop.dumps.restore import major_version
-from qlop.dumps.worker import database_server
+from qlop.features.dumps.run import reachable_guest
+from qlop.features.dumps.run.failure import DumpError
+from qlop.features.dumps.run.restore import major_version
+from qlop.features.dumps.run.worker import database_server
+from qlop.guests.ownership import ownership
 from qlop.model.check_result import CheckResult, failure, passed, skipped
-from qlop.model.desired.database_dump import DesiredDump
+from qlop.model.desired.features.dumps import DesiredDump
 from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import Observed
-from qlop.planner.ownership import ownership
 from qlop.ports import PortError, PveApi
 from qlop.settings.settings import Settings
 

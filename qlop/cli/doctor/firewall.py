@@ -2,13 +2,13 @@
 
 import asyncio
 
+from qlop.features.firewall.plan.evidence import CLUSTER_OFF
+from qlop.features.firewall.run import read_firewall
 from qlop.model.check_result import CheckResult, passed, skipped, warning
+from qlop.model.desired.features.firewall import Network
 from qlop.model.desired.state import Desired
-from qlop.model.desired.traffic.access import Network
 from qlop.model.guest.health import Reply
-from qlop.planner.access.evidence import CLUSTER_OFF
 from qlop.ports import PortError, PveApi
-from qlop.pve.traffic import read_firewall
 from qlop.remote import ssh_probe
 from qlop.settings.settings import Settings
 
@@ -37,6 +37,6 @@ async def _probe(settings: Settings, name: str, network: Network) -> CheckResult
     answer = await ssh_probe.probe(settings.probe_ssh, server, itself, TIMEOUT_S)
     if answer.reply is Reply.NOT_SENT:
         return warning(
-            f"The probe of network {name} can't run: {answer.text}", "See docs/access.md."
+            f"The probe of network {name} can't run: {answer.text}", "See docs/firewall.md."
         )
     return passed(f"The probe of network {name} works.")

@@ -2,8 +2,9 @@
 
 import asyncio
 
+from qlop.guests.ownership import ownership
 from qlop.model.check_result import CheckResult, failure, passed, skipped, warning
-from qlop.model.desired.healing import StepKind
+from qlop.model.desired.features.healing import StepKind
 from qlop.model.desired.state import Desired, DesiredService
 from qlop.model.guest import agent_limits
 from qlop.model.guest.agent_limits import READ_COMMANDS, RUN_COMMANDS
@@ -15,7 +16,6 @@ from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.units import counted
 from qlop.observer.health.checked_guest import checked_guests
-from qlop.planner.ownership import ownership
 from qlop.ports import PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_agent import parse_blocked_commands

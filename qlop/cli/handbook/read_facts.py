@@ -6,16 +6,16 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
 
-from qlop.cli.handbook import access
+from qlop.cli.handbook import who_may
 from qlop.cli.support import daemon_client, read_cluster
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
+from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.plan.questions import Questions
-from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.render.handbook.facts import Facts, Privileges
 from qlop.settings.settings import Settings
@@ -47,7 +47,7 @@ def read(settings: Settings) -> Facts:
             for dump in source.desired.dumps
         },
         privileges=Unknown("no guest with patient data was found"),
-        operators=access.operators(settings.web, settings.socket_group),
+        operators=who_may.operators(settings.web, settings.socket_group),
     )
     if vmids := [have.vmid for have in facts.patient_guests]:
         return replace(facts, privileges=asyncio.run(_privileges(settings, vmids)))
@@ -74,4 +74,4 @@ def _check(result: CycleResult) -> None:
 
 async def _privileges(settings: Settings, vmids: Sequence[VmId]) -> Known[Privileges] | Unknown:
     with contextlib.closing(ProxmoxerApi(settings.api)) as api:
-        return await access.privileges(api, vmids)
+        return await who_may.privileges(api, vmids)

@@ -19,10 +19,10 @@ from qlop.model.local_time import utc_text
 from qlop.ports import PortError
 from qlop.pve.http import certificate, no_answer
 from qlop.pve.http.certificate import ServerCertificate
-from qlop.render.formats.line import Span, Tone, line
 from qlop.secrets.secret_file import SecretFile, read
 from qlop.settings.connections import ApiSettings
 from qlop.settings.values import Address, Endpoint
+from qlop.text.line import Span, Tone, line
 
 ATTEMPTS = 3
 FORBIDDEN = 403

@@ -13,13 +13,13 @@ from qlop.cli.doctor.connection import REFUSED, UNAUTHORIZED
 from qlop.cli.support.terminal import CommandError
 from qlop.model.ids import NodeName
 from qlop.model.observed.reading import Known, Unknown
-from qlop.observer.cluster import api_reads
 from qlop.ports import PortError
 from qlop.pve.calls import read_calls
 from qlop.pve.http import certificate
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse_members
 from qlop.pve.parsers.parse_members import Members
+from qlop.pve.reads import api_reads
 from qlop.settings.connections import ApiSettings
 from qlop.settings.values import Address
 

@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import quote
 
-from qlop.render.formats import line
-from qlop.render.formats.json_value import Plain
-from qlop.render.formats.line import Line
+from qlop.text import line
+from qlop.text.json_value import Plain
+from qlop.text.line import Line
 from qlop.web import local_socket
 
 TIMEOUT_S = 10.0

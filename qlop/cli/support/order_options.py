@@ -24,10 +24,10 @@ from qlop.model.ids import OrderId
 from qlop.model.order_head import Head
 from qlop.model.orders import Order, with_proven_user
 from qlop.ports import ErrorKind, PortError
-from qlop.render.formats.json_value import Plain, documents_in
-from qlop.render.formats.line import Line, Span, Tone, line
 from qlop.render.order import order_document, order_text
 from qlop.telemetry.clock import SystemIds
+from qlop.text.json_value import Plain, documents_in
+from qlop.text.line import Line, Span, Tone, line
 from qlop.web import local_socket
 
 

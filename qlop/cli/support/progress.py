@@ -14,7 +14,7 @@ from qlop.controller.cycle import CycleResult
 from qlop.model.event import Event
 from qlop.model.local_time import utc_clock_text
 from qlop.render.event import event_line
-from qlop.render.formats.line import Span, Tone, line
+from qlop.text.line import Span, Tone, line
 
 
 def _bars(count: str, console: Console, *, disable: bool = False) -> RichProgress:

@@ -4,7 +4,7 @@ from qlop.model.desired.state import BackupSource, Desired
 from qlop.model.ids import ClusterName
 from qlop.model.observed.state import Observed
 from qlop.model.plan.questions import Questions
-from qlop.observer.limits import WantedReads
+from qlop.pve.reads.limits import WantedReads
 from qlop.settings.settings import Settings
 from qlop.wiring import for_commands
 

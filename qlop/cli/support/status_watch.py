@@ -7,7 +7,7 @@ from rich.text import Text
 
 from qlop.cli.support import terminal
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
-from qlop.render.formats.line import Line, Span, Tone, line
+from qlop.text.line import Line, Span, Tone, line
 
 PAUSE_S = 2.0
 NO_DAEMON = "No daemon answers. Run `systemctl status qlop`. Guests keep running without qlop."

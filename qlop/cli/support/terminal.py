@@ -13,8 +13,8 @@ from rich.console import Console
 from rich.text import Text
 
 from qlop.cli.support.site_zone import SITE_ZONE
-from qlop.render.formats.json_value import Plain
-from qlop.render.formats.line import Line, Span, Tone, line
+from qlop.text.json_value import Plain
+from qlop.text.line import Line, Span, Tone, line
 
 _STYLES: Final = {
     Tone.PLAIN: "",

@@ -9,10 +9,10 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Iterable
 
-from qlop.executor import live_guest
 from qlop.ports import ErrorKind, Json, PortError, PveApi, PveCall
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_resources
+from qlop.pve.reads import live_guest
 
 ENDPOINTS_MIN = 3
 """With fewer, the failure of one node would prevent changes on the other."""

@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 from itertools import islice
 
 from qlop.model.desired.commit import Commit
-from qlop.model.desired.database_dump import DesiredDump
-from qlop.model.desired.restore_test import DesiredRestoreTest
+from qlop.model.desired.features.dumps import DesiredDump
+from qlop.model.desired.features.restore_tests import DesiredRestoreTest
 from qlop.model.desired.state import Desired, DesiredCluster, DesiredGuest, DesiredService
 from qlop.model.finding import Finding
 from qlop.model.ids import Revision, ServiceName

@@ -20,7 +20,7 @@ from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput, Planned
 from qlop.model.plan.verdict import Act, Held, Hold
 from qlop.planner import planner
-from qlop.planner.audit.audit import audit
+from qlop.safety.audit import audit
 
 ROUNDS_MAX = 200
 """One guest needs about five rounds. Services that depend on each other need more."""

@@ -11,7 +11,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import assert_never
 
-from qlop.controller.traffic.predicted_rules import with_new_guest, with_rules
+from qlop.features.firewall.plan.predicted_rules import with_new_guest, with_rules
 from qlop.model.action.action import (
     AssignPool,
     BackUpGuest,
@@ -57,10 +57,10 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import base_of, render, render_properties
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.guest.owner_mark import derived_mac, derived_uuid, parse_mark
-from qlop.model.guest.run import GuestRun, RunState
-from qlop.model.history.folds.run_fold import EXPECTS_RUN
+from qlop.model.guest.software_run import GuestRun, RunState
+from qlop.model.history.folds.software_fold import EXPECTS_RUN
 from qlop.model.ids import ClusterName, NodeName, PoolId, ServiceName, StorageId, VmId
-from qlop.model.observed.archive import Archive
+from qlop.model.observed.backups import Archive
 from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest, ObservedSnapshot

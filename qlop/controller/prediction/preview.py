@@ -13,7 +13,8 @@ from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
 from qlop.controller.prediction import unread
 from qlop.controller.prediction.lookahead import Lookahead, look_ahead
-from qlop.controller.status.failure_check import FailureCheck
+from qlop.features.drain.plan.node_failures import node_failures
+from qlop.features.drain.run.failure_check import FailureCheck
 from qlop.model.active_orders import Orders
 from qlop.model.finding import Severity
 from qlop.model.history.downtime import usual_downtimes
@@ -23,9 +24,8 @@ from qlop.model.observed.state import Observed
 from qlop.model.observed.vmid_uses import VmidUses
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.preview import Preview
-from qlop.observer.limits import WantedReads
-from qlop.planner.node_balance.node_failures import node_failures
 from qlop.ports import ErrorKind, Ids, PortError
+from qlop.pve.reads.limits import WantedReads
 
 
 async def planned(

@@ -4,15 +4,18 @@ from collections import Counter
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from qlop.features.healing.plan.heal_guests import RESTARTING_TASKS
+from qlop.guests.builder.approvals import is_used
 from qlop.model.action.action import Verb
 from qlop.model.active_orders import in_force
+from qlop.model.desired.maintenance_times import next_opening
 from qlop.model.desired.maintenance_window import Opening
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
-from qlop.model.guest.guest_copy import Purpose, purpose_of, service_of_copy
 from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.owner_mark import OwnerMark
+from qlop.model.guest.restore_test_copy import Purpose, purpose_of, service_of_copy
 from qlop.model.history.records import OBSERVATION_TIME_MAX, History
 from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import CycleId, GuestName, NodeName, ServiceName, VmId
@@ -39,9 +42,6 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Act, SubjectVerdict
 from qlop.model.renames import former_names
 from qlop.model.status import BEFORE_FIRST_CYCLE, NodeStatus, ObjectStatus, Status, SubjectStatus
-from qlop.planner.builder.approvals import is_used
-from qlop.planner.builder.maintenance_windows import next_opening
-from qlop.planner.healing.heal_guests import RESTARTING_TASKS
 
 
 def subjects(

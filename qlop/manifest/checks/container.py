@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
+from qlop.manifest.convert import devices
 from qlop.manifest.inherit.resolve import ValueOrigins
-from qlop.manifest.lower import devices
 from qlop.manifest.schema.guest.hardware import MountPoint
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Iterator
 from ipaddress import IPv4Interface, IPv6Interface, ip_address, ip_interface
 from itertools import islice
 
+from qlop.manifest.convert import devices, options
 from qlop.manifest.inherit.resolve import ValueOrigins
-from qlop.manifest.lower import devices, options
 from qlop.manifest.schema.guest.hardware import Network
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import pve_limits

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 
 from qlop.manifest.inherit.resolve import ValueOrigins
-from qlop.manifest.schema.guest.guest_files import GuestFile
+from qlop.manifest.schema.features.guest_files import GuestFile
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding

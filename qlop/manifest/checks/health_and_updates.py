@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
+from qlop.manifest.convert import health_and_updates
 from qlop.manifest.inherit.resolve import ValueOrigins
-from qlop.manifest.lower import health_and_updates
 from qlop.manifest.schema.guest.health_and_updates import Check
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path

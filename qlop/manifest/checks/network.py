@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
+from qlop.manifest.convert import devices
 from qlop.manifest.inherit.resolve import ValueOrigins
-from qlop.manifest.lower import devices
 from qlop.manifest.schema.guest.hardware import Network
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import pve_limits

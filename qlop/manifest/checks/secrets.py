@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Mapping
 
 from qlop import age
+from qlop.manifest.convert import secrets
 from qlop.manifest.inherit.resolve import ValueOrigins
-from qlop.manifest.lower import secrets
 from qlop.manifest.schema.secrets import Header, SecretUse
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path

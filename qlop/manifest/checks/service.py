@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable, Iterator
 
+from qlop.manifest.checks.backups import check_copies
 from qlop.manifest.checks.changes import check_changes
 from qlop.manifest.checks.container import check_container
-from qlop.manifest.checks.copies import check_copies
 from qlop.manifest.checks.each_guest import check_each_guest
 from qlop.manifest.checks.guest_files import check_files
 from qlop.manifest.checks.healing import check_healing
@@ -12,8 +12,8 @@ from qlop.manifest.checks.health_and_updates import check_health_and_updates
 from qlop.manifest.checks.network import check_networks
 from qlop.manifest.checks.replacement import check_replacement
 from qlop.manifest.checks.vm import check_vm
+from qlop.manifest.convert import options
 from qlop.manifest.inherit.resolve import ValueOrigins
-from qlop.manifest.lower import options
 from qlop.manifest.schema import suggestions
 from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE as DEFAULT_RANGE
 from qlop.manifest.schema.documents import ClusterSpec

@@ -3,8 +3,8 @@
 from collections import Counter
 from collections.abc import Iterator
 
+from qlop.manifest.convert import devices, option_map, options
 from qlop.manifest.inherit.resolve import ValueOrigins
-from qlop.manifest.lower import devices, option_map, options
 from qlop.manifest.schema.guest.hardware import CloudInit, Disk
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import pve_limits

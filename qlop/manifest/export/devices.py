@@ -4,10 +4,10 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import TypeVar
 
+from qlop.manifest.convert import option_map
+from qlop.manifest.convert.devices import CLOUD_INIT_SLOT
+from qlop.manifest.convert.option_map import Table
 from qlop.manifest.export.option_reader import OptionReader
-from qlop.manifest.lower import option_map
-from qlop.manifest.lower.devices import CLOUD_INIT_SLOT
-from qlop.manifest.lower.option_map import Table
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue

@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Iterator, Mapping
 from typing import cast, get_args
 
+from qlop.manifest.convert import option_map
 from qlop.manifest.inherit import merge
 from qlop.manifest.inherit.merge import Base
-from qlop.manifest.lower import option_map
 from qlop.manifest.schema.base import NONE, ManifestModel, OptionsModel
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.paths import put, value_at

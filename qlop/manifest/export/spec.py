@@ -7,9 +7,9 @@ has is converted, or named, or has PVE's default.
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
+from qlop.manifest.convert import option_map
 from qlop.manifest.export import devices
 from qlop.manifest.export.option_reader import OptionReader
-from qlop.manifest.lower import option_map
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.guest.guest import GuestKind, OptionValue, Power

@@ -4,15 +4,15 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from qlop.manifest.schema import database_dump, maintenance_windows, restore_tests
+from qlop.manifest.schema import maintenance_windows
 from qlop.manifest.schema.base import ManifestModel
-from qlop.manifest.schema.cluster import cluster_objects
 from qlop.manifest.schema.cluster.inventory import NodeHardware
 from qlop.manifest.schema.cluster.policy import PolicyPart
+from qlop.manifest.schema.features import cluster_objects, dumps, restore_tests
+from qlop.manifest.schema.features.balancer import BalancerSettings
+from qlop.manifest.schema.features.firewall import NamedNetwork
+from qlop.manifest.schema.features.vpn import VpnSettings
 from qlop.manifest.schema.service import GuestSpec, ServiceSpec
-from qlop.manifest.schema.traffic.access import NamedNetwork
-from qlop.manifest.schema.traffic.balancer import BalancerSettings
-from qlop.manifest.schema.traffic.vpn import VpnSettings
 from qlop.manifest.schema.values import field_types
 
 API_VERSION = "qlop/v1"
@@ -50,7 +50,7 @@ class ClusterSpec(ManifestModel):
         " See [pools](pools.md).",
     )
     networks: list[NamedNetwork] | None = Field(
-        None, description="Networks with a name. See [access](access.md)."
+        None, description="Networks with a name. See [access](firewall.md)."
     )
     test_network: restore_tests.TestNetwork | None = Field(
         None,
@@ -146,7 +146,7 @@ class DatabaseDump(ManifestModel):
     api_version: Literal["qlop/v1"] = Field(description="Always `qlop/v1`.")
     kind: Literal["DatabaseDump"] = Field(description="`DatabaseDump`.")
     metadata: Metadata = Field(description="Name of the dumps, for commands and metrics.")
-    spec: database_dump.DatabaseDumpSpec = Field(description="What is dumped, when and where to.")
+    spec: dumps.DatabaseDumpSpec = Field(description="What is dumped, when and where to.")
 
 
 KINDS: dict[str, type[ManifestModel]] = {

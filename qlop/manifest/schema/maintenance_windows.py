@@ -92,7 +92,7 @@ def is_name(part: Window) -> bool:
     return part == Window.model_construct(name=part.name) and part.name is not None
 
 
-def lower_windows(parts: Iterable[Window], zone: str) -> tuple[maintenance_window.Window, ...]:
+def convert_windows(parts: Iterable[Window], zone: str) -> tuple[maintenance_window.Window, ...]:
     """Return all windows that are not just names and have no problem."""
     return tuple(
         _lowered(part, zone) for part in parts if not is_name(part) and problem(part) is None
@@ -106,13 +106,15 @@ def chosen_windows(
     found: list[maintenance_window.Window] = []
     for part in parts:
         if not is_name(part):
-            found += lower_windows([part], zone)
+            found += convert_windows([part], zone)
         elif part.name in known:
             found.append(known[str(part.name)])
     return tuple(found)
 
 
-def lower_blackouts(parts: Iterable[Blackout], zone: str) -> Iterator[maintenance_window.Blackout]:
+def convert_blackouts(
+    parts: Iterable[Blackout], zone: str
+) -> Iterator[maintenance_window.Blackout]:
     """Yield the black-outs."""
     for part in parts:
         yield maintenance_window.Blackout(

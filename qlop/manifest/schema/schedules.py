@@ -6,7 +6,7 @@ from pydantic import Field
 
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.values import field_types, value_formats
-from qlop.model.desired.retention import Retention
+from qlop.model.desired.backup_retention import Retention
 from qlop.model.desired.schedule import parse_schedule
 
 

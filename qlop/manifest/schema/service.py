@@ -5,19 +5,14 @@ from typing import Literal
 from pydantic import Field
 
 from qlop.manifest.schema.base import OptionsModel, keys
-from qlop.manifest.schema.guest import (
-    backups,
-    guest_files,
-    hardware,
-    health_and_updates,
-    lifecycle,
-)
+from qlop.manifest.schema.features import backups, guest_files
+from qlop.manifest.schema.features.balancer import Publish
+from qlop.manifest.schema.features.firewall import AccessPart, AllowFrom
+from qlop.manifest.schema.features.load_tests import LoadTest
+from qlop.manifest.schema.features.software import OsUpdates, Provision
+from qlop.manifest.schema.guest import hardware, health_and_updates, lifecycle
 from qlop.manifest.schema.guest.exporters import Exporter
-from qlop.manifest.schema.load_tests.load_test import LoadTest
 from qlop.manifest.schema.maintenance_windows import WindowOrName
-from qlop.manifest.schema.software.provision import OsUpdates, Provision
-from qlop.manifest.schema.traffic.access import AccessPart, AllowFrom
-from qlop.manifest.schema.traffic.balancer import Publish
 from qlop.manifest.schema.values import field_types, pve_limits
 
 MAX_REPLICAS = 1000
@@ -85,7 +80,7 @@ class GuestSpec(OptionsModel):
         " unchanged.",
     )
     allow_from: AllowFrom | None = Field(
-        None, description="Who may reach the guests. See [access](access.md)."
+        None, description="Who may reach the guests. See [access](firewall.md)."
     )
     access: AccessPart | None = Field(None, description="The mode and the probes of `allowFrom`.")
     dns: hardware.Dns | None = Field(None, description="Name resolution.")

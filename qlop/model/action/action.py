@@ -10,12 +10,12 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import get_args
 
-from qlop.model.desired.backup import BackupMode
-from qlop.model.desired.software.provision import DesiredProvision
+from qlop.model.desired.features.backups import BackupMode
+from qlop.model.desired.features.software import DesiredProvision
 from qlop.model.guest.balancer_server import Server
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.guest_file import DesiredFile
-from qlop.model.guest.run import RunKind
+from qlop.model.guest.software_run import RunKind
 from qlop.model.ids import (
     GuestName,
     NodeName,

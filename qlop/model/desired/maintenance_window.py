@@ -1,6 +1,6 @@
 """Describe maintenance windows and black-out dates.
 
-All times are local times of a time zone. ``planner.builder.maintenance_windows`` converts them.
+All times are local times of a time zone. ``model.desired.maintenance_times`` converts them.
 """
 
 import re

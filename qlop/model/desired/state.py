@@ -5,23 +5,23 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from enum import Enum
 
-from qlop.model.desired.backup import BackupPolicy
+from qlop.model.desired.backup_retention import Retention
 from qlop.model.desired.change_policy import ChangePolicy
-from qlop.model.desired.database_dump import DesiredDump
 from qlop.model.desired.exporter import Exporter
-from qlop.model.desired.healing import HealingRule
+from qlop.model.desired.features.backups import BackupPolicy
+from qlop.model.desired.features.balancer import Balancer
+from qlop.model.desired.features.dumps import DesiredDump
+from qlop.model.desired.features.firewall import Access, Network
+from qlop.model.desired.features.healing import HealingRule
+from qlop.model.desired.features.load_tests import DesiredLoadTest
+from qlop.model.desired.features.restore_tests import DesiredRestoreTest, TestNetwork
+from qlop.model.desired.features.software import DesiredProvision, OsUpdates
+from qlop.model.desired.features.vpn import Vpn
 from qlop.model.desired.inventory import NodeHardware
-from qlop.model.desired.load_tests.load_test import DesiredLoadTest
 from qlop.model.desired.maintenance_window import Window
-from qlop.model.desired.restore_test import DesiredRestoreTest, TestNetwork
-from qlop.model.desired.retention import Retention
 from qlop.model.desired.rollout import Rollback, Update
 from qlop.model.desired.schedule import Schedule
 from qlop.model.desired.site_policy import Policy
-from qlop.model.desired.software.provision import DesiredProvision, OsUpdates
-from qlop.model.desired.traffic.access import Access, Network
-from qlop.model.desired.traffic.balancer import Balancer
-from qlop.model.desired.traffic.vpn import Vpn
 from qlop.model.finding import Origin
 from qlop.model.guest.guest import GuestKind, OptionValue, Power, Properties
 from qlop.model.guest.guest_file import DesiredFile

@@ -34,7 +34,7 @@ class Endpoint:
 
 
 def parse_config(text: str) -> Iterator[Endpoint]:
-    """Yield the endpoints in a configuration that ``manifest.traffic.haproxy`` has written."""
+    """Yield the endpoints in a configuration that ``manifest.generated.balancer.haproxy`` has written."""
     redirected = {*_REDIRECT.findall(text)}
     for port, section in _FRONTEND.findall(text):
         protocol = "https" if f"bind :{port} ssl" in section else "http"

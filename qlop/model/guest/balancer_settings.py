@@ -58,7 +58,7 @@ _OF_BALANCER = {
 
 
 def parse_file(path: str, data: bytes) -> tuple[Setting, ...]:
-    """Return the settings in a file that ``manifest.traffic`` has generated."""
+    """Return the settings in a file that ``manifest.generated`` has generated."""
     found: Iterator[tuple[str, Key, str | None]]
     if path == "/etc/haproxy/haproxy.cfg":
         found = _of_routes(data.decode(errors="replace"))

@@ -9,7 +9,7 @@ other changes stay pending until the next start of the guest. Defaults and defau
 ``$confdesc``, ``$net_fmt``, ``%drivedesc_base``, ``$agent_fmt`` and similar tables.
 
 An option is removed with the parameter ``delete``, a property by writing its option without it.
-Rules about several options are in ``planner/config/combinations.py``.
+Rules about several options are in ``guests/config/combinations.py``.
 """
 
 from collections.abc import Mapping

@@ -14,14 +14,14 @@ from typing_extensions import TypeVar
 from qlop.model.action.action import Verb
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
-from qlop.model.history.access_proof import AccessProbed
+from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.commits import CommitActive, CommitDone
-from qlop.model.history.drains import DrainHistory, Home
+from qlop.model.history.drain import DrainHistory, Home
+from qlop.model.history.firewall import AccessProbed
 from qlop.model.history.healing import HealingCase, Recovered, StepDue
 from qlop.model.history.interrupted_creation import InterruptedCreation
 from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.restore_tests import CopyChecked, CopyRun, RestoreTested
-from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.trial import Changed, Trial, TrialJudged, TrialRole
 from qlop.model.history.uptime import Heartbeat, Run
 from qlop.model.ids import (
@@ -90,7 +90,7 @@ class Intended:
 
     ``vmid``, ``node`` and ``hardware_id`` reserve the identity of a new guest. ``source`` is the
     template of a clone. ``expects`` says how to recognise the effect (see
-    ``planner.lost_answers``). With ``EXPECTS_HARDWARE_ID`` or ``EXPECTS_CLOUD_INIT``, the action
+    ``guests.lost_answers``). With ``EXPECTS_HARDWARE_ID`` or ``EXPECTS_CLOUD_INIT``, the action
     sets the hardware id, or options of the cloud-init drive. ``queues`` are in use until the
     result is known. ``fingerprint`` is that of the service. ``role`` is the role in a trial.
     ``before`` has the previous values of the written options, as PVE accepts them (empty: not

@@ -7,10 +7,16 @@ groups: these objects have the old name in PVE until qlop has removed them.
 from collections.abc import Sequence
 from dataclasses import replace
 
-from qlop.model.guest.guest_copy import Purpose, original_service, purpose_of, service_of_copy
-from qlop.model.history.access_proof import AccessProbed
+from qlop.model.guest.restore_test_copy import (
+    Purpose,
+    original_service,
+    purpose_of,
+    service_of_copy,
+)
+from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.commits import CommitActive
-from qlop.model.history.drains import Home
+from qlop.model.history.drain import Home
+from qlop.model.history.firewall import AccessProbed
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.records import (
@@ -21,7 +27,6 @@ from qlop.model.history.records import (
     TombstoneCleared,
 )
 from qlop.model.history.restore_tests import EXPECTS_RUN, CopyChecked, RestoreTested
-from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.trial import TrialJudged
 from qlop.model.ids import ObjectId
 from qlop.model.observed.last_known import KnownGuest

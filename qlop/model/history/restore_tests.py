@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import Enum
 
-from qlop.model.guest.guest_copy import Recovery
+from qlop.model.guest.restore_test_copy import Recovery
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
 
 EXPECTS_RUN = "run"

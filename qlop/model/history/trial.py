@@ -12,7 +12,7 @@ from enum import Enum
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.run import RunKind
+from qlop.model.guest.software_run import RunKind
 from qlop.model.ids import GuestName, ReplicaId, ServiceName, VmId
 
 BAD_KEPT = 8

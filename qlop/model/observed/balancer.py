@@ -7,8 +7,8 @@ from datetime import datetime
 from enum import Enum, auto
 from hashlib import sha256
 
+from qlop.model.guest.balancer_request import RouteRequest
 from qlop.model.guest.balancer_server import REPLICA, RESERVE, SLOT_HOST, STATE_FILE, Server
-from qlop.model.guest.route_request import RouteRequest
 from qlop.model.ids import NodeName, ReplicaId, ServiceName, VmId
 
 

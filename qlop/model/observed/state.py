@@ -8,9 +8,10 @@ from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power
 from qlop.model.guest.guest_file import FileLocation, ObservedFile
 from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.guest.run import GuestRuns
+from qlop.model.guest.software_run import GuestRuns
 from qlop.model.ids import NodeName, PoolId, ServiceName, StorageId, Upid, VmId
-from qlop.model.observed.archive import Archives, PruneRequest
+from qlop.model.observed.backup_verification import Verification
+from qlop.model.observed.backups import Archives, PruneRequest
 from qlop.model.observed.balancer import ObservedBalancer
 from qlop.model.observed.cluster_object import ObservedObjects
 from qlop.model.observed.firewall import FirewallReading
@@ -22,7 +23,6 @@ from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.replication import ReplicationJobs
 from qlop.model.observed.token_rights import TokenRights
 from qlop.model.observed.usage import Usage
-from qlop.model.observed.verification import Verification
 from qlop.model.observed.vmid_uses import VmidUses
 from qlop.model.subject import SubjectKind
 

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from qlop.model.desired.load_tests.load_test import DesiredLoadTest
+from qlop.model.desired.features.load_tests import DesiredLoadTest
 from qlop.model.history.load_tests import LoadTested
 from qlop.model.ids import NodeName, ServiceName, VmId
 from qlop.model.plan.verdict import Held

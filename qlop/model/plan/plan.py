@@ -12,9 +12,9 @@ from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import Desired
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.guest.guest_copy import purpose_of
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark
+from qlop.model.guest.restore_test_copy import purpose_of
 from qlop.model.history.records import GuestsSeen, History, Notice
 from qlop.model.history.trial import TrialJudged, TrialRole
 from qlop.model.ids import (
@@ -32,8 +32,8 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.plan import questions
-from qlop.model.plan.access import AccessChange, AccessStatus
 from qlop.model.plan.drain import NodeDrain
+from qlop.model.plan.firewall import AccessChange, AccessStatus
 from qlop.model.plan.load_tests import LoadTests
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import SubjectVerdict

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from qlop.model.desired.commit import Commit
 from qlop.model.finding import Finding
 from qlop.model.ids import GuestName
-from qlop.model.plan.node_failure import NodeFailure
+from qlop.model.plan.drain_node_failure import NodeFailure
 from qlop.model.plan.plan import Plan, Planned
 
 

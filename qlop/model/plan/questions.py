@@ -3,9 +3,9 @@
 from dataclasses import dataclass
 
 from qlop.model.guest.guest_file import FileLocation
-from qlop.model.guest.run import RunPlace
+from qlop.model.guest.software_run import RunPlace
 from qlop.model.ids import VmId
-from qlop.model.observed.archive import PruneRequest
+from qlop.model.observed.backups import PruneRequest
 from qlop.model.observed.balancer import BalancerQuestion
 from qlop.model.observed.firewall import FirewallQuestion
 from qlop.model.observed.migration import MigrationQuestion

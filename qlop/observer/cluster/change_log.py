@@ -6,11 +6,11 @@ from dataclasses import dataclass, field
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedTask
-from qlop.observer.cluster.api_reads import Listings
 from qlop.ports import Json
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse, vmlist
 from qlop.pve.parsers.payload import FormatError, Row, objects_of
+from qlop.pve.reads.api_reads import Listings
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -13,7 +13,6 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Reading, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
-from qlop.observer.assemble import Override
 from qlop.ports import Json
 from qlop.pve.parsers.parse_resources import (
     GUEST_FIELDS,
@@ -25,6 +24,7 @@ from qlop.pve.parsers.parse_resources import (
 )
 from qlop.pve.parsers.parse_usage import ListedLoad, listed_load
 from qlop.pve.parsers.payload import Row
+from qlop.pve.reads.assemble import Override
 
 NOT_READ = Unknown("not read yet")
 NOT_ASKED = Unknown("not asked for")

@@ -11,9 +11,6 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.units import counted
-from qlop.observer import assemble
-from qlop.observer.assemble import Override
-from qlop.observer.cluster import api_reads
 from qlop.observer.cluster.guest_cache import (
     NOT_ASKED,
     NOT_READ,
@@ -22,10 +19,12 @@ from qlop.observer.cluster.guest_cache import (
     StalePower,
 )
 from qlop.observer.cluster.read_workers import ReadJob, ReadWorkers
-from qlop.observer.limits import ObserverLimits, WantedReads
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_config, parse_resources
+from qlop.pve.reads import api_reads, assemble
+from qlop.pve.reads.assemble import Override
+from qlop.pve.reads.limits import ObserverLimits, WantedReads
 
 T = TypeVar("T")
 REREADS_MAX = 16

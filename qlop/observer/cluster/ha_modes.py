@@ -6,12 +6,12 @@ from datetime import datetime, timedelta
 
 from qlop.model.ids import NodeName
 from qlop.model.observed.reading import Known
-from qlop.observer.assemble import Overview
-from qlop.observer.cluster import api_reads
-from qlop.observer.limits import WantedReads
 from qlop.ports import PveApi
 from qlop.pve import migration
 from qlop.pve.parsers.payload import Row
+from qlop.pve.reads import api_reads
+from qlop.pve.reads.assemble import Overview
+from qlop.pve.reads.limits import WantedReads
 
 TIMEOUT_S = 5.0
 

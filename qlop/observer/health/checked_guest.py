@@ -6,7 +6,6 @@ from datetime import UTC, datetime
 from qlop.model.desired.contact_address import gateway, static_address
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.guest.guest_copy import original_service, purpose_of
 from qlop.model.guest.health import (
     AgentCheck,
     Check,
@@ -21,6 +20,7 @@ from qlop.model.guest.health import (
     health_of,
 )
 from qlop.model.guest.owner_mark import is_ours
+from qlop.model.guest.restore_test_copy import original_service, purpose_of
 from qlop.model.ids import NodeName, ServiceName, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest

@@ -32,8 +32,8 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.renames import Renamings
 from qlop.observer.health import ask, check_state
 from qlop.observer.health.checked_guest import CheckedGuest, checked_guests
-from qlop.observer.health.guest_prober import GuestProber
 from qlop.ports import Clock, Prober, PveApi
+from qlop.pve.reads.guest_prober import GuestProber
 from qlop.secrets.store import SecretStore
 
 PROBES = 64

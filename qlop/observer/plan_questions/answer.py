@@ -3,27 +3,27 @@
 from dataclasses import replace
 from datetime import datetime
 
+from qlop.features.backups.run.read_archives import ArchiveReader
+from qlop.features.backups.run.read_contents import BackupContentReader
+from qlop.features.balancer.run.read_balancers import BalancerReader
+from qlop.features.drain.run.read_node_limits import NodeLimitReader
+from qlop.features.firewall.run.read_firewalls import FirewallReader
+from qlop.features.objects.run.read_objects import ObjectReader
+from qlop.features.software.run.read_guest_runs import GuestRunReader
+from qlop.features.software.run.run_records import RunReader
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed, ObservedTask
-from qlop.observer.assemble import Overview
-from qlop.observer.limits import WantedReads
-from qlop.observer.plan_questions.archives import ArchiveReader
-from qlop.observer.plan_questions.backup_contents import BackupContentReader
-from qlop.observer.plan_questions.balancers import BalancerReader
-from qlop.observer.plan_questions.cluster_objects import ObjectReader
 from qlop.observer.plan_questions.earlier_qlop import PastReader
-from qlop.observer.plan_questions.firewalls import FirewallReader
-from qlop.observer.plan_questions.guest_files import GuestFileReader
-from qlop.observer.plan_questions.guest_runs import GuestRunReader
 from qlop.observer.plan_questions.guest_tasks import GuestTaskReader
 from qlop.observer.plan_questions.migrations import MigrationReader
-from qlop.observer.plan_questions.node_limits import NodeLimitReader
-from qlop.observer.plan_questions.node_offers import SiteReader
-from qlop.observer.plan_questions.replication import ReplicationReader
 from qlop.observer.plan_questions.token_rights import TokenRightsReader
 from qlop.observer.plan_questions.vmid_uses import VmidUseReader
 from qlop.ports import GuestLogins, PveApi
-from qlop.pve.software.run_records import RunReader
+from qlop.pve.reads.assemble import Overview
+from qlop.pve.reads.guest_files import GuestFileReader
+from qlop.pve.reads.limits import WantedReads
+from qlop.pve.reads.node_offers import SiteReader
+from qlop.pve.reads.replication import ReplicationReader
 
 
 class AnswerReader:

@@ -11,11 +11,11 @@ from qlop.model.observed.last_known import ArchivedGuest
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedTask
 from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
-from qlop.observer.cluster import api_reads
 from qlop.observer.plan_questions.guest_tasks import tasks_in
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_backup_content
+from qlop.pve.reads import api_reads
 
 TIMEOUT_S = 30.0
 BACKUPS_MAX = 500

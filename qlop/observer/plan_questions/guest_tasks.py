@@ -9,10 +9,10 @@ from collections.abc import Iterable, Mapping
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import ObservedTask
-from qlop.observer.cluster import api_reads
 from qlop.ports import PveApi, PveCall
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse
+from qlop.pve.reads import api_reads
 
 TIMEOUT_S = 30.0
 

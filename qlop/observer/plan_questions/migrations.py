@@ -9,10 +9,9 @@ from http import HTTPStatus
 from qlop.model.ids import VmId
 from qlop.model.observed.migration import MigrationCheck, MigrationQuestion, NodeLimits
 from qlop.model.observed.reading import Known, Unknown
-from qlop.observer.cluster import api_reads
-from qlop.observer.plan_questions import ha_rules
 from qlop.ports import Json, PortError, PveApi, PveCall
 from qlop.pve import migration
+from qlop.pve.reads import api_reads, ha_rules
 
 TIMEOUT_S = 10.0
 """Answers that take longer are unknown. The next cycle asks for them again."""

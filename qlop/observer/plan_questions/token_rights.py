@@ -4,10 +4,10 @@ from datetime import datetime, timedelta
 
 from qlop.model.observed.reading import Known
 from qlop.model.observed.token_rights import TokenRights
-from qlop.observer.cluster import api_reads
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse
+from qlop.pve.reads import api_reads
 
 TIMEOUT_S = 10.0
 

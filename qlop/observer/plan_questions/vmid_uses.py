@@ -16,11 +16,11 @@ from qlop.model.ids import VmId
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
-from qlop.observer.assemble import Overview
-from qlop.observer.cluster import api_reads
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_site
+from qlop.pve.reads import api_reads
+from qlop.pve.reads.assemble import Overview
 
 TIMEOUT_S = 30.0
 """The timeout of pveproxy for requests to other nodes."""

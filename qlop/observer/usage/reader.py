@@ -6,19 +6,19 @@ from datetime import datetime, timedelta
 from typing import NoReturn, TypeVar
 
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.guest.guest_copy import purpose_of
 from qlop.model.guest.owner_mark import is_ours
+from qlop.model.guest.restore_test_copy import purpose_of
 from qlop.model.ids import ClusterName, VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import StorageUsage, Usage, VmDetails, daily_growth
-from qlop.observer.cluster import api_reads
 from qlop.observer.usage import listed
 from qlop.observer.usage.listed import GuestLoads, StorageKey
 from qlop.ports import Clock, Json, PveApi, PveCall
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_usage
 from qlop.pve.parsers.payload import Row
+from qlop.pve.reads import api_reads
 
 T = TypeVar("T")
 

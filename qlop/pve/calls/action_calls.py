@@ -51,8 +51,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed import backup_job
 from qlop.ports import Method, PveCall, Scalar
-from qlop.pve.calls import file_script, object_calls, run_scripts
-from qlop.pve.traffic import haproxy_socket
+from qlop.pve.calls import balancer_socket, file_script, object_calls, software_scripts
 
 _ALLOCATION = re.compile(r"(?:file=)?[^/:\s]+:(?:\d+(?:\.\d+)?|cloudinit)(?:,|$)")
 """``STORAGE:GIB`` allocates a new volume (``$NEW_DISK_RE``, PVE/QemuServer/Drive.pm)."""
@@ -117,13 +116,13 @@ def call_for(action: Action) -> PveCall:  # noqa: C901, PLR0912 - one case for e
         case ResetGuest():
             return _on_guest(action, Method.POST, "/status/reset", {})
         case SetServers():
-            return agent_exec(action.node, action.vmid, haproxy_socket.write_command(action))
+            return agent_exec(action.node, action.vmid, balancer_socket.write_command(action))
         case RestartUnit():
             return agent_exec(action.node, action.vmid, ("systemctl", "restart", action.unit))
         case WriteFile():
             return agent_exec(action.node, action.vmid, file_script.command_for(action))
         case ProvisionGuest() | UpdatePackages() | CheckSoftware():
-            command = run_scripts.upload_command(is_first=True, is_last=True)
+            command = software_scripts.upload_command(is_first=True, is_last=True)
             return agent_exec(action.node, action.vmid, command)
         case MigrateGuest():
             return _on_guest(action, Method.POST, "/migrate", _migration(action))

@@ -2,8 +2,8 @@
 
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, VmId
-from qlop.model.observed.archive import Archive
-from qlop.model.observed.verification import Verification
+from qlop.model.observed.backup_verification import Verification
+from qlop.model.observed.backups import Archive
 from qlop.ports import Json
 from qlop.pve.parsers.payload import (
     Row,

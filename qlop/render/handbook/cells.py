@@ -4,8 +4,8 @@ from collections.abc import Iterable, Sequence
 
 from qlop.model.ids import ServiceName
 from qlop.model.observed.state import ObservedGuest
-from qlop.render.formats import markdown
-from qlop.render.formats.line import printable
+from qlop.text import markdown
+from qlop.text.line import printable
 
 UNKNOWN = "*unknown*"
 NOT_DECLARED = "*not declared*"

@@ -5,16 +5,16 @@ from dataclasses import asdict
 from datetime import timedelta
 
 from qlop.model.backup_status import BackupState
-from qlop.model.desired.database_dump import DesiredDump, LocalFolder
-from qlop.model.desired.retention import Retention
+from qlop.model.desired.backup_retention import Retention
+from qlop.model.desired.features.dumps import DesiredDump, LocalFolder
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.history.restore_tests import RestoreTested, TestResult
 from qlop.model.ids import ServiceName
 from qlop.model.observed.reading import Known
 from qlop.model.units import format_span
-from qlop.render.formats.duration import duration_text
 from qlop.render.handbook import cells
 from qlop.render.handbook.facts import Facts
+from qlop.text.duration import duration_text
 
 
 def page(facts: Facts) -> Iterator[str]:

@@ -3,14 +3,15 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from qlop.features.backups.show.backups import problem_rows
+from qlop.features.drain.show.node_failure import failure_text
+from qlop.features.dumps.show.dumps import summary_rows
 from qlop.model.finding import Finding, Severity
 from qlop.model.plan.verdict import Hold
-from qlop.render.formats.line import Tone
-from qlop.render.node_failure import failure_text
+from qlop.model.text import names_text
 from qlop.render.page.situation import FULL_SHARE, Situation, lasting_hold
-from qlop.render.plan import held_by, names_text, short
-from qlop.render.recovery.backups import problem_rows
-from qlop.render.recovery.dumps import summary_rows
+from qlop.render.plan import held_by, short
+from qlop.text.line import Tone
 
 FUSE_LENGTH_MAX = 600
 """A fuse may hold thousands of guests. The plan lists all of them."""

@@ -5,10 +5,10 @@ from collections.abc import Sequence
 from qlop.model.guest.impact import Impact
 from qlop.model.orders import Order, kind_of
 from qlop.model.plan.plan import Planned
-from qlop.render.formats import line
 from qlop.render.order import what_text, with_end
 from qlop.render.page.situation import Fields, first_rows
 from qlop.render.plan import IMPACT_TONES, IMPACT_WORDS, approval_details, approval_document
+from qlop.text import line
 
 
 def approval_rows(waiting: Sequence[Planned]) -> Fields:

@@ -7,7 +7,7 @@ from typing import Final
 from qlop.model.fleet.report import ClusterReport, FleetStatus, Reports
 from qlop.model.text import sentence
 from qlop.model.units import counted
-from qlop.render.formats.line import Line, Span, Tone, line, table
+from qlop.text.line import Line, Span, Tone, line, table
 
 _TONES: Final = {"ok": Tone.GOOD, "down": Tone.BAD}
 

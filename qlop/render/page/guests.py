@@ -4,17 +4,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
+from qlop.features.backups.show.backups import HARMLESS
 from qlop.model.guest.guest import Power
 from qlop.model.orders import BreakGlass, Freeze, Order, Suspend
 from qlop.model.plan.verdict import Converged, Held, held_in
 from qlop.model.status import SubjectStatus
 from qlop.render import history
-from qlop.render.formats import line
 from qlop.render.order import subject_of
 from qlop.render.page.decisions import approval_rows, order_rows
 from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation
 from qlop.render.plan import short
-from qlop.render.recovery.backups import HARMLESS
+from qlop.text import line
 
 GUESTS_SHOWN = 50
 CHANGES_SHOWN = 12

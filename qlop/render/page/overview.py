@@ -4,6 +4,8 @@ from collections import defaultdict
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
+from qlop.features.dumps.show.dumps import summary_rows
+from qlop.features.gateways.show import gateways
 from qlop.model.backup_status import BackupState, BackupStatus
 from qlop.model.guest.guest import Power
 from qlop.model.observed.usage import StorageUsage
@@ -11,14 +13,12 @@ from qlop.model.outage import CLUSTER, Cause, Outage, with_guests
 from qlop.model.plan.drain import DrainState, MoveState, NodeDrain
 from qlop.model.status import NodeStatus
 from qlop.render.commit import commit_text
-from qlop.render.formats import line
 from qlop.render.page import attention
 from qlop.render.page.decisions import approval_rows, order_rows
 from qlop.render.page.guests import Filter, RatedGuest, by_urgency, guest_list
 from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation, first_rows
-from qlop.render.recovery.dumps import summary_rows
 from qlop.render.status import short_revision
-from qlop.render.traffic import gateways
+from qlop.text import line
 
 NAMES_ON_NODE_MAX = 24
 """A node with more guests only counts them."""

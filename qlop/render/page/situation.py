@@ -6,6 +6,7 @@ from datetime import datetime
 from enum import Enum
 from typing import TypeVar
 
+from qlop.features.backups.show.backups import HARMLESS
 from qlop.model.backup_status import BackupStatus
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
@@ -14,7 +15,6 @@ from qlop.model.observed.usage import Load
 from qlop.model.outage import CLUSTER, Cause, Outage, outages
 from qlop.model.plan.verdict import Converged, Held, Hold, held_in
 from qlop.model.status import BEFORE_FIRST_CYCLE, ObjectStatus, Status, SubjectStatus
-from qlop.render.recovery.backups import HARMLESS
 
 ROWS_MAX = 10
 """Lists have only their first rows, so that an update is small in a cluster of any size."""

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from qlop.model.plan.verdict import Act, Converged, Held, held_in
 from qlop.model.status import NodeStatus, Status
 from qlop.model.subject import IN_GUEST_KINDS, OBJECT_KINDS, Subject, SubjectKind
-from qlop.telemetry.gauges.gauge import Series, StatusGauge, single
 from qlop.telemetry.gauges.guests import subjects_down
+from qlop.text.gauge import Series, StatusGauge, single
 
 _STATES = {Converged: "converged", Act: "acting", Held: "held"}
 

@@ -7,7 +7,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.outage import HIDES_OTHERS, Cause, outages
 from qlop.model.plan.verdict import Act, Held, Hold, held_in
 from qlop.model.status import Status, SubjectStatus
-from qlop.telemetry.gauges.gauge import Series, StatusGauge, counting, single, timestamp
+from qlop.text.gauge import Series, StatusGauge, counting, single, timestamp
 
 GUEST = ("guest", "service")
 """The labels of a guest. Its node is not one of them, so a migration does not reset an alert."""

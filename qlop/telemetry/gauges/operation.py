@@ -4,7 +4,7 @@ from qlop.model.finding import Severity
 from qlop.model.fleet.report import COMMIT_WAITING, REPORTS_FAILED
 from qlop.model.orders import OrderKind, kind_of
 from qlop.model.status import NOTIFICATION_FAILED, STANDBY_NOT_READY, Status
-from qlop.telemetry.gauges.gauge import Series, StatusGauge, counting, single, timestamp
+from qlop.text.gauge import Series, StatusGauge, counting, single, timestamp
 
 
 def _seconds_left(status: Status) -> Series:

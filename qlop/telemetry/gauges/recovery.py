@@ -7,8 +7,8 @@ from qlop.model.dump_status import DumpStatus
 from qlop.model.history.load_tests import LOAD_TEST_FAILED
 from qlop.model.history.restore_tests import RESTORE_TEST_FAILED
 from qlop.model.status import Status
-from qlop.telemetry.gauges.gauge import StatusGauge, counting, single, timestamp
 from qlop.telemetry.gauges.guests import GUEST, of_guests
+from qlop.text.gauge import StatusGauge, counting, single, timestamp
 
 
 def _backups(status: Status) -> Iterator[tuple[tuple[str, str], BackupStatus]]:

@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterator
 
 from qlop.model.observed.usage import DAY_S, FileSystem, Load, StorageUsage, VmDetails
 from qlop.model.status import Status
-from qlop.telemetry.gauges.gauge import Series, StatusGauge
 from qlop.telemetry.gauges.guests import GUEST
+from qlop.text.gauge import Series, StatusGauge
 
 
 def _loads(status: Status) -> Iterator[tuple[tuple[str, str], Load]]:

@@ -16,7 +16,7 @@ from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.model.plan.plan import Change, Plan, PlannedAction, Precondition
 from qlop.model.plan.verdict import Held, Hold
 from qlop.render.adoption_preview import adoption_document, adoption_lines
-from qlop.render.formats.line import plain
+from qlop.text.line import plain
 from tests import builders as b
 from tests.cli.scripts import result, subject
 

@@ -17,8 +17,8 @@ from qlop.model.finding import Finding, Severity
 from qlop.model.history.records import Failure, History
 from qlop.model.ids import ActionId, GuestName
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict
-from qlop.render.formats import line
 from qlop.render.preview import preview_document
+from qlop.text import line
 from tests.cli.scripts import Script, result, subject
 from tests.render import worlds
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from qlop.cli import main
-from qlop.web.access import Right, Token, digest_of
+from qlop.web.authorization import Right, Token, digest_of
 from qlop.web.tokens import Tokens
 
 

@@ -15,8 +15,8 @@ from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.demo.demo_view import Dashboard, DemoStatus, EventLines
 from qlop.cli.support.daemon_client import DaemonReply
 from qlop.render import event, status
-from qlop.render.formats.json_value import Plain
 from qlop.settings.values import Address
+from qlop.text.json_value import Plain
 from tests.render import worlds
 
 

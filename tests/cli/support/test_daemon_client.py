@@ -9,7 +9,7 @@ import pytest
 from qlop.cli.support import daemon_client
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.render import plan
-from qlop.render.formats import line
+from qlop.text import line
 from qlop.web import local_socket
 from tests.cli.daemon import served
 from tests.render import worlds

@@ -7,17 +7,17 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
+from qlop.features.drain.plan.node_failures import node_failures
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.history.drains import NO_SERVICE, Home
+from qlop.model.history.drain import NO_SERVICE, Home
 from qlop.model.ids import VmId
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.plan.drain import DrainState, MoveState
 from qlop.model.plan.plan import Plan
-from qlop.planner.node_balance.node_failures import node_failures
 from tests import builders as b
+from tests.features.drain.plan.clusters import DRAIN, audited, cluster, ours, targets, theirs
 from tests.laws.support.busy_worlds import busy_worlds
 from tests.laws.support.world import after, limit_of
-from tests.planner.drain.clusters import DRAIN, audited, cluster, ours, targets, theirs
 from tests.strategies.worlds import World, worlds
 
 

@@ -8,15 +8,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit
-from qlop.model.desired.healing import HealingMode
+from qlop.model.desired.features.healing import HealingMode
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName
 from qlop.model.plan.plan import Plan
 from tests import builders as b
+from tests.features.healing.plan.site import RESET, RESTART, UNIT, VMIDS, Site, health, rule
+from tests.features.healing.plan.test_heal_guests import taken
 from tests.laws.support.reach import MORE_EXAMPLES, CaseCounter, requires_cases
-from tests.planner.healing.site import RESET, RESTART, UNIT, VMIDS, Site, health, rule
-from tests.planner.healing.test_heal_guests import taken
 
 MINUTES = st.integers(0, 200)
 MODES = st.sampled_from([HealingMode.ACT, HealingMode.ACT, HealingMode.OBSERVE])

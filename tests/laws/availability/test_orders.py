@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from qlop.model.action.action import MigrateGuest, RebootGuest, ShutdownGuest
 from qlop.model.action.action_id import approval_key
 from qlop.model.active_orders import in_force
+from qlop.model.desired import maintenance_times
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.maintenance_window import Blackout
 from qlop.model.desired.rollout import Update
@@ -34,7 +35,6 @@ from qlop.model.orders import (
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner import planner
-from qlop.planner.builder import maintenance_windows
 from tests import builders as b
 from tests.laws.support.busy_worlds import busy_worlds
 from tests.laws.support.owners import is_ours
@@ -215,7 +215,7 @@ def check_permissions(world: World) -> set[str]:
             case ChangeMode.DO:
                 met.add("done")
             case ChangeMode.WINDOW:
-                assert emergency or maintenance_windows.is_open(want.windows, dark, source.now)
+                assert emergency or maintenance_times.is_open(want.windows, dark, source.now)
                 met.add("emergency" if emergency else "in_its_window")
             case ChangeMode.ASK:
                 assert emergency or _approved(source, approval_key(planned.action))

@@ -6,6 +6,7 @@ from zoneinfo import ZoneInfo
 from hypothesis import assume, example, given
 from hypothesis import strategies as st
 
+from qlop.model.desired import maintenance_times
 from qlop.model.desired.maintenance_window import (
     Blackout,
     CalendarWindow,
@@ -13,7 +14,6 @@ from qlop.model.desired.maintenance_window import (
     Window,
     parse_cron,
 )
-from qlop.planner.builder import maintenance_windows
 
 ZONES = st.sampled_from(
     ["Europe/Berlin", "America/New_York", "Asia/Jakarta", "Australia/Lord_Howe", "UTC"]
@@ -91,18 +91,18 @@ GIVEN = st.tuples(st.lists(WINDOWS, max_size=3), st.lists(blackouts(), max_size=
 def test_window_changes_exactly_at_the_announced_time(
     calendar: tuple[list[Window], list[Blackout]], now: datetime, share: float
 ) -> None:
-    state = maintenance_windows.is_open(*calendar, now)
-    change = maintenance_windows.next_change(*calendar, now)
+    state = maintenance_times.is_open(*calendar, now)
+    change = maintenance_times.next_change(*calendar, now)
     assume(change is not None)
     assert change is not None
     between = now + (change - now) * share
 
     assert change > now
-    assert maintenance_windows.is_open(*calendar, between) is state
-    assert maintenance_windows.is_open(*calendar, change - timedelta(microseconds=1)) is state
+    assert maintenance_times.is_open(*calendar, between) is state
+    assert maintenance_times.is_open(*calendar, change - timedelta(microseconds=1)) is state
     # For windows that overlap without end, the result is a time far ahead at which to check again.
     # Three of these have at most 24 changes a day, and 500 changes are checked.
-    assert maintenance_windows.is_open(*calendar, change) is not state or change - now > timedelta(
+    assert maintenance_times.is_open(*calendar, change) is not state or change - now > timedelta(
         days=20
     )
 
@@ -126,7 +126,7 @@ def test_window_follows_local_time(window: Window, now: datetime) -> None:
         begun = today in window.weekdays and clock >= window.start
         expected = begun or (yesterday in window.weekdays and clock < window.end)
 
-    assert maintenance_windows.is_open([window], (), now) is expected
+    assert maintenance_times.is_open([window], (), now) is expected
 
 
 def _is_plain(wall: datetime) -> bool:
@@ -139,6 +139,6 @@ def _is_plain(wall: datetime) -> bool:
 
 @given(WINDOWS, blackouts(), INSTANTS)
 def test_blackout_never_opens_a_window(window: Window, dark: Blackout, now: datetime) -> None:
-    assert maintenance_windows.is_open([window], [dark], now) <= maintenance_windows.is_open(
+    assert maintenance_times.is_open([window], [dark], now) <= maintenance_times.is_open(
         [window], (), now
     )

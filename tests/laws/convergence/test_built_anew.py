@@ -15,9 +15,9 @@ import yaml
 from pvesim import cluster_spec
 from pvesim.cluster_spec import ClusterSpec, GuestSpec, VolumeSpec
 from pvesim.lab import Lab
+from qlop.manifest.convert import option_map
 from qlop.manifest.export.write_manifests import export
 from qlop.manifest.load import load
-from qlop.manifest.lower import option_map
 from qlop.model.finding import Severity
 from qlop.model.guest.guest import GuestKind
 from qlop.model.plan.verdict import Held, Hold, Verdict

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from qlop.model.observed.reading import Known
 from qlop.model.plan.verdict import Act, Converged, Held
 from qlop.planner import planner
-from qlop.planner.audit.audit import audit
+from qlop.safety.audit import audit
 from tests.laws.support.owners import is_ours
 from tests.strategies.worlds import World, worlds
 

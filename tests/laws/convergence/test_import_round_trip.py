@@ -28,12 +28,11 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders import Adopt
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Converged
-from qlop.observer.limits import WantedReads
 from qlop.observer.observer import Observer
-from qlop.planner import planner
-from qlop.planner.adoption import adopt_guest
-from qlop.planner.audit.audit import audit
+from qlop.planner import adopt_guest, planner
 from qlop.pve.calls import action_calls
+from qlop.pve.reads.limits import WantedReads
+from qlop.safety.audit import audit
 from tests import virtual_time
 from tests.contract import schema_table
 from tests.contract.recordings import SCHEMAS

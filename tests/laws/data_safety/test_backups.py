@@ -8,18 +8,18 @@ from hypothesis import strategies as st
 
 from qlop.controller.prediction import predicted_effect
 from qlop.model.action.action import DeleteBackup, EditObject, RemoveObject
-from qlop.model.desired.retention import Retention
+from qlop.model.desired.backup_retention import Retention
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
 from qlop.model.observed import backup_job
-from qlop.model.observed.archive import Archive
+from qlop.model.observed.backups import Archive
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.plan.plan import PlanInput
 from qlop.model.subject import SubjectKind
 from qlop.planner import planner
-from qlop.planner.audit.audit import audit
+from qlop.safety.audit import audit
 from tests import builders as b
-from tests.planner.facets.test_backup_jobs import DAILY, FOREIGN, KEEPS_ALL, OPTIONS, source
+from tests.features.backups.plan.test_backup_jobs import DAILY, FOREIGN, KEEPS_ALL, OPTIONS, source
 
 MARK = "web [qlop/v1 testland]"
 

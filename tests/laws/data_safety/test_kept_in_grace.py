@@ -8,8 +8,8 @@ from qlop.model.action.action import DestroyGuest
 from qlop.model.desired.site_policy import BackupNeed, Prune
 from qlop.model.guest.guest import Power
 from qlop.model.history.folds.fold import fold
+from qlop.model.observed.backup_verification import Verification
 from qlop.model.observed.reading import Known
-from qlop.model.observed.verification import Verification
 from qlop.model.plan.plan import PlannedAction
 from qlop.planner import planner
 from tests import builders as b

@@ -8,6 +8,7 @@ from typing import TypeVar
 from hypothesis import given
 from hypothesis import strategies as st
 
+from qlop.guests.ownership.marks import mark_of
 from qlop.model.action.action import CloneGuest, CreateGuest, DestroyGuest, MarkForReplacement
 from qlop.model.desired.state import WhenMissing
 from qlop.model.guest.guest import GuestKind, Power
@@ -17,8 +18,7 @@ from qlop.model.observed.last_known import ArchivedGuest, KnownGuest
 from qlop.model.observed.state import ObservedTask
 from qlop.model.orders import Recreate
 from qlop.planner import planner
-from qlop.planner.audit.audit import audit
-from qlop.planner.ownership.marks import mark_of
+from qlop.safety.audit import audit
 from tests import builders as b
 from tests.laws.support.owners import is_ours
 from tests.laws.support.world import limit_of, run

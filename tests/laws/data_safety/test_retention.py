@@ -7,21 +7,21 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from qlop.controller.prediction import predicted_effect
+from qlop.guests.builder.schedule_times import next_due
 from qlop.model.action.action import DeleteBackup
-from qlop.model.desired.backup import BackupPolicy
-from qlop.model.desired.declared_job import policy_of_job
-from qlop.model.desired.retention import Retention, RetentionPolicy, kept
+from qlop.model.desired.backup_job import policy_of_job
+from qlop.model.desired.backup_retention import Retention, RetentionPolicy, kept
+from qlop.model.desired.features.backups import BackupPolicy
 from qlop.model.desired.schedule import parse_schedule, pve_calendar_event
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import History
 from qlop.model.observed.reading import Known
 from qlop.model.subject import SubjectKind
 from qlop.planner import planner
-from qlop.planner.audit.audit import audit
-from qlop.planner.builder.schedule_times import next_due
+from qlop.safety.audit import audit
 from tests import builders as b
-from tests.planner.facets.test_backup_jobs import JOB, OPTIONS, archive, source
-from tests.planner.retention.approved import approved
+from tests.features.backups.plan.retention.approved import approved
+from tests.features.backups.plan.test_backup_jobs import JOB, OPTIONS, archive, source
 
 RUNS = 12
 COUNTS = st.sampled_from([0, 0, 1, 2, 5])

@@ -8,8 +8,8 @@ from itertools import count, takewhile
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from qlop.model.desired.retention import Retention, RetentionPolicy
-from qlop.planner.retention import compare
+from qlop.features.backups.plan.retention import compare
+from qlop.model.desired.backup_retention import Retention, RetentionPolicy
 
 FORMATS = {
     "last": "%F %T",

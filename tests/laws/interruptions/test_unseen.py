@@ -9,16 +9,16 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from qlop.model.action.action import Verb
-from qlop.model.history.access_proof import AccessProbed
+from qlop.model.history.backup_retention import RetentionApproved
+from qlop.model.history.firewall import AccessProbed
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
-from qlop.model.history.retention import RetentionApproved
 from qlop.model.ids import ActionId, GuestName, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner import planner
-from qlop.planner.audit.audit import audit
+from qlop.safety.audit import audit
 from tests import builders as b
 from tests.executor.planned import CREATING, GUEST_VERBS
 from tests.strategies.worlds import World, worlds

@@ -5,6 +5,7 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
+from qlop.guests.ownership import ownership
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.state import DesiredGuest, ExistingSource, Snapshots
@@ -15,10 +16,8 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Adopt, Order
 from qlop.model.plan.verdict import Held
-from qlop.planner import planner
-from qlop.planner.adoption import adopt_guest
-from qlop.planner.audit.audit import audit
-from qlop.planner.ownership import ownership
+from qlop.planner import adopt_guest, planner
+from qlop.safety.audit import audit
 from tests import builders as b
 from tests.laws.support.world import config_of, limit_of, run
 from tests.strategies.worlds import World, converged_worlds

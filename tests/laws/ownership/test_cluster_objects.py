@@ -20,7 +20,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import PlanInput
 from qlop.model.subject import Subject, SubjectKind
 from qlop.planner import planner
-from qlop.planner.audit.audit import audit
+from qlop.safety.audit import audit
 from tests import builders as b
 
 POOL = SubjectKind.POOL

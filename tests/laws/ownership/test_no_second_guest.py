@@ -16,7 +16,7 @@ from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.planner import planner
-from qlop.planner.audit.audit import audit
+from qlop.safety.audit import audit
 from tests import builders as b
 from tests.laws.support.world import config_of
 from tests.strategies.converged import converged_guest

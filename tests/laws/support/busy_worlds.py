@@ -32,7 +32,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlannedAction
 from qlop.model.units import MIB
 from qlop.planner import planner
-from qlop.planner.audit.audit import audit
+from qlop.safety.audit import audit
 from tests import builders as b
 from tests.laws.support.owners import is_ours
 from tests.laws.support.world import config_of, done

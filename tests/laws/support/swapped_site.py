@@ -22,6 +22,7 @@ from qlop.cli.commands.ownership import rename
 from qlop.cli.support.recovery import restore_orders
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
+from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.manifest.load import load
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import Desired
@@ -30,7 +31,6 @@ from qlop.model.ids import GuestName, OrderId, ServiceName
 from qlop.model.order_head import Head
 from qlop.model.orders import Approve, Order, Restore, Revoke, UndoRestore, approval_id
 from qlop.model.plan.verdict import Held, Hold, held_in
-from qlop.planner.builder.plan_builder import PlanBuilder
 from qlop.ports import Method, PveCall
 from tests.laws.support.closed_loop import GivenManifests, Simulation
 from tests.manifest import trees

@@ -38,8 +38,8 @@ from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest, Obse
 from qlop.model.plan.plan import Plan, PlannedAction
 from qlop.model.units import GIB, MIB
 from qlop.planner import planner
-from qlop.planner.audit.audit import audit
 from qlop.pve.parsers.parse_config import parse_disk, parse_nic
+from qlop.safety.audit import audit
 from tests import builders as b
 from tests.strategies.worlds import World
 

@@ -5,7 +5,7 @@ from datetime import time, timedelta
 import pytest
 
 from qlop.manifest.load import load
-from qlop.model.desired.healing import HealingMode, HealingRule, HealingStep, StepKind
+from qlop.model.desired.features.healing import HealingMode, HealingRule, HealingStep, StepKind
 from qlop.model.desired.maintenance_window import CalendarWindow
 from qlop.model.desired.state import DesiredService
 from qlop.model.ids import ServiceName

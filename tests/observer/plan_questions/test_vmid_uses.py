@@ -6,7 +6,7 @@ from datetime import timedelta
 from qlop.model.ids import StorageId, VmId
 from qlop.observer.plan_questions.vmid_uses import PERIOD, RETRY, VmidUseReader
 from qlop.ports import ErrorKind, Json, PortError, PveCall
-from tests.observer.plan_questions.test_backups import NOW, overview, store
+from tests.pve.reads.test_backups import NOW, overview, store
 
 BOTH = overview(
     store("nas", "pve1"),

@@ -6,9 +6,9 @@ import pytest
 
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
+from qlop.model.observed.backup_verification import Verification
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedTask
-from qlop.model.observed.verification import Verification
 from qlop.ports import Json
 from qlop.pve.parsers import parse
 from qlop.pve.parsers.upid import find_upid, parse_upid, vmid_of

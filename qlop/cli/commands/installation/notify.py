@@ -9,7 +9,7 @@ from qlop.cli.support import options, terminal
 from qlop.cli.support.terminal import CommandError
 from qlop.notify import destination
 from qlop.notify.message import Message
-from qlop.render.formats.line import Span, Tone, line
+from qlop.text.line import Span, Tone, line
 
 
 def application() -> typer.Typer:

@@ -16,10 +16,10 @@ from qlop.cli.support import daemon_client, options, terminal
 from qlop.cli.support.terminal import CommandError
 from qlop.model import secret
 from qlop.model.units import counted
-from qlop.render.formats.json_value import Document
-from qlop.render.formats.line import line
 from qlop.secrets import local, secret_file, store
 from qlop.secrets.secret_file import FoundSecret, SecretFile
+from qlop.text.json_value import Document
+from qlop.text.line import line
 
 RECIPIENTS = f"{secret.DIRECTORY}/recipients.txt"
 

@@ -25,8 +25,8 @@ from qlop.model import privileges
 from qlop.model.privileges import Feature, Grant
 from qlop.planner import required_privileges
 from qlop.render import pveum
-from qlop.render.formats.line import line
 from qlop.settings.values import Fingerprint, TokenId
+from qlop.text.line import line
 
 SECRET_NAME = "api-token"  # noqa: S105 - the name of a file
 

@@ -9,9 +9,9 @@ import typer
 from qlop import paths
 from qlop.cli.support import options, terminal
 from qlop.cli.support.terminal import CommandError
-from qlop.render.formats.line import line
+from qlop.text.line import line
 from qlop.web import tokens
-from qlop.web.access import Right
+from qlop.web.authorization import Right
 
 TOKEN_BYTES = 24
 MODE = 0o644

@@ -20,9 +20,9 @@ from qlop.model.event import Event
 from qlop.model.finding import Severity
 from qlop.model.plan.verdict import held_in
 from qlop.render.finding import findings_lines
-from qlop.render.formats.line import Line, Span, Tone, line
 from qlop.render.status import converged_text, status_document
 from qlop.settings.settings import Settings
+from qlop.text.line import Line, Span, Tone, line
 from qlop.wiring import for_commands
 from qlop.wiring.components import Components
 

@@ -12,9 +12,9 @@ import typer
 
 from qlop.cli.support import daemon_client, options, terminal
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
-from qlop.render.formats.duration import age_text
-from qlop.render.formats.json_value import Document, Plain
 from qlop.sources import transfer, tree_process
+from qlop.text.duration import age_text
+from qlop.text.json_value import Document, Plain
 
 if TYPE_CHECKING:
     from qlop.model.desired.manifest_files import SourceTree

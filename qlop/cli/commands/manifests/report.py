@@ -14,7 +14,7 @@ from qlop.cli.support import daemon_client, options, terminal
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.cli.support.terminal import CommandError
 from qlop.model import units
-from qlop.render.formats.json_value import Document
+from qlop.text.json_value import Document
 
 POLL_S = 2.0
 

@@ -15,8 +15,8 @@ from qlop.model.finding import Finding, Severity
 from qlop.model.units import counted
 from qlop.ports import ErrorKind, PortError
 from qlop.render.finding import finding_document, findings_lines
-from qlop.render.formats.line import Span, Tone, line
 from qlop.settings.settings import Settings
+from qlop.text.line import Span, Tone, line
 
 Live = Annotated[
     bool,

@@ -19,17 +19,17 @@ from qlop.cli.commands.recovery.restore_dump import Confirm
 from qlop.cli.support import options, terminal
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
-from qlop.controller.moving_in import rsync, server_checks
-from qlop.controller.moving_in.connections import Connections
-from qlop.controller.moving_in.failure import CopyError
-from qlop.controller.moving_in.server_copy import FAILURES, UNDO_STEPS, ServerCopy
-from qlop.controller.moving_in.server_record import Request, ServerRecord, Step, Target
 from qlop.model import units
 from qlop.model.ids import ServiceName
+from qlop.moving_in import rsync, server_checks
+from qlop.moving_in.connections import Connections
+from qlop.moving_in.failure import CopyError
+from qlop.moving_in.server_copy import FAILURES, UNDO_STEPS, ServerCopy
+from qlop.moving_in.server_record import Request, ServerRecord, Step, Target
 from qlop.ports import PortError
-from qlop.render.formats.line import line
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemIds
+from qlop.text.line import line
 
 _SOURCE = re.compile(r"(?:root@)?(\w[\w.-]*)(?::([1-9]\d{0,4}))?", re.ASCII)
 _NAME = re.compile(r"\w[\w.@:-]*", re.ASCII)

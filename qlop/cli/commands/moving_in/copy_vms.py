@@ -20,14 +20,14 @@ from qlop.cli.support import options, read_cluster
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
-from qlop.controller.moving_in import vm_copy, vm_plan
-from qlop.controller.moving_in.failure import CopyError
-from qlop.controller.moving_in.vm_copy import AT_ONCE, VmCopies
-from qlop.controller.moving_in.vm_plan import VmRequest
-from qlop.controller.moving_in.vm_record import VmRecord, VmStep
 from qlop.controller.prediction.preview import problem_of
 from qlop.model.ids import StorageId, VmId
 from qlop.model.plan.questions import Questions
+from qlop.moving_in import vm_copy, vm_plan
+from qlop.moving_in.failure import CopyError
+from qlop.moving_in.vm_copy import AT_ONCE, VmCopies
+from qlop.moving_in.vm_plan import VmRequest
+from qlop.moving_in.vm_record import VmRecord, VmStep
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers.upid import vmid_of
 from qlop.secrets import secret_file

@@ -9,11 +9,8 @@ from functools import partial
 from qlop.cli.commands.moving_in import permission
 from qlop.cli.support import order_options, read_site
 from qlop.cli.support.order_options import OrderOptions
-from qlop.controller.dumps import reachable_guest
-from qlop.controller.moving_in import health
-from qlop.controller.moving_in.failure import CopyError
-from qlop.controller.moving_in.server_copy import HealthCheck
-from qlop.controller.moving_in.server_record import ServerRecord, Step, Target
+from qlop.features.dumps.run import reachable_guest
+from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.source_name import source_name
 from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource, WhenMissing
@@ -25,10 +22,13 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.order_head import REVOKED_FOR
 from qlop.model.orders import Order, Revoke, Scope, ScopeKind, Suspend
 from qlop.model.plan.plan import PlanInput
+from qlop.moving_in import health
+from qlop.moving_in.failure import CopyError
+from qlop.moving_in.server_copy import HealthCheck
+from qlop.moving_in.server_record import ServerRecord, Step, Target
 from qlop.observer.health.ask import CheckRunner
 from qlop.observer.health.checked_guest import CheckedGuest
 from qlop.observer.health.network import NetworkProber
-from qlop.planner.ownership.marks import config_of
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.secrets.store import SecretStore
 from qlop.settings.settings import Settings

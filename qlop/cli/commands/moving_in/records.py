@@ -13,8 +13,8 @@ from qlop.cli.setup import files
 from qlop.cli.support import order_options
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.lease.file_lease import FileLease
-from qlop.render.formats.json_value import json_value
 from qlop.settings.settings import Settings
+from qlop.text.json_value import json_value
 
 Record = TypeVar("Record")
 

@@ -8,10 +8,11 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.commands.nodes.follow import follow
+from qlop.cli.commands.nodes.drain_progress import follow
 from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
+from qlop.features.drain.show.drain import drain_lines, guest_lines
 from qlop.model.active_orders import orders_of
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Known
@@ -19,9 +20,8 @@ from qlop.model.order_head import REVOKED_FOR
 from qlop.model.orders import NO_END, CancelReturn, Drain, Order, Revoke
 from qlop.model.plan.drain import BY_MANIFEST, DrainState, MoveState, NodeDrain
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.render.drain import drain_lines, guest_lines
-from qlop.render.formats.json_value import json_value
-from qlop.render.formats.line import line
+from qlop.text.json_value import json_value
+from qlop.text.line import line
 
 STAY_FOR = timedelta(days=30)
 """The order is used when the guests of PVE HA are back. The node may be offline until then."""

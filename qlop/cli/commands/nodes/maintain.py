@@ -8,22 +8,22 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.commands.nodes import drain, follow
+from qlop.cli.commands.nodes import drain, drain_progress
 from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
-from qlop.controller.maintain import DaemonView, DeviationError, Maintenance
-from qlop.model.guest.guest_copy import purpose_of
+from qlop.features.drain.run.maintain import DaemonView, DeviationError, Maintenance
+from qlop.features.drain.show.drain import step_lines
 from qlop.model.guest.health import Condition
+from qlop.model.guest.restore_test_copy import purpose_of
 from qlop.model.ids import NodeName
 from qlop.model.orders import Order
 from qlop.model.plan.drain import MaintenanceStep
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.ports import ErrorKind, PortError
 from qlop.remote.node_shell import NodeShell
-from qlop.render.drain import step_lines
-from qlop.render.formats.line import Span, Tone, line
 from qlop.telemetry.clock import SystemClock, SystemIds
+from qlop.text.line import Span, Tone, line
 from qlop.wiring import cluster_access
 
 COMMAND_TIMEOUT_S = {"upgrade": 2 * 3600.0, "reboot": 60.0}
@@ -168,7 +168,7 @@ class _Site:
             raise PortError(ErrorKind.TRANSIENT, str(error)) from None
 
     def view(self) -> DaemonView:
-        status = follow.daemon_status(self.given)
+        status = drain_progress.daemon_status(self.given)
         return DaemonView(
             orders=frozenset(order.id for order in status.orders),
             drains=status.drains,

@@ -7,7 +7,7 @@ from qlop.cli.commands.nodes.drain import DryRun, read_with
 from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import EndOptions, OrderOptions
 from qlop.model.orders import Rebalance
-from qlop.render.formats.line import line
+from qlop.text.line import line
 
 ORDERED_FOR = timedelta(hours=1)
 

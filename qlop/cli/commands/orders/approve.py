@@ -12,7 +12,7 @@ from qlop.cli.support.terminal import CommandError
 from qlop.model.ids import ActionId, ServiceName
 from qlop.model.order_head import APPROVED_FOR
 from qlop.model.orders import Acknowledge, Approve
-from qlop.render.formats.json_value import Plain, texts_in
+from qlop.text.json_value import Plain, texts_in
 
 AT_FOR = timedelta(hours=1)
 """How long an approval with ``--at`` lasts by default. Other guests may have to go first."""

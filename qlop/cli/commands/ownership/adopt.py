@@ -13,6 +13,8 @@ from qlop.cli.support.ownership import run_adoption
 from qlop.cli.support.ownership.run_adoption import MarkOrder
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
+from qlop.guests.ownership import ownership
+from qlop.guests.ownership.renames import Renames
 from qlop.model.active_orders import in_force
 from qlop.model.history.records import OURS, UNMANAGED
 from qlop.model.ids import GuestName, ServiceName, VmId
@@ -21,12 +23,10 @@ from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import held_in
 from qlop.observer.observer import ObserverCache
-from qlop.planner.adoption import adopt_guest
-from qlop.planner.ownership import ownership
-from qlop.planner.ownership.renames import Renames
+from qlop.planner import adopt_guest
 from qlop.render.adoption_preview import adoption_document, adoption_lines
-from qlop.render.formats.line import Line, Span, Tone, line
 from qlop.settings.settings import Settings
+from qlop.text.line import Line, Span, Tone, line
 
 ORDERED_FOR = timedelta(hours=1)
 """If a guest's node is offline for longer, the order has to be given again."""

@@ -11,6 +11,10 @@ from qlop.cli.commands.ownership import adopt
 from qlop.cli.support import options, order_options, read_cluster, typed_name
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
+from qlop.guests.adoption import claim as claims
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import replica_of
+from qlop.guests.ownership import ownership
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import GuestName, VmId
@@ -18,10 +22,6 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.order_head import Head
 from qlop.model.orders import NO_END, Claim, NotOurs, Order, Release
-from qlop.planner.adoption import claim as claims
-from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import replica_of
-from qlop.planner.ownership import ownership
 
 CLAIMED_FOR = timedelta(days=1)
 """The owner mark may have to wait for a backup that locks the guest, or for an offline node."""

@@ -26,13 +26,13 @@ from qlop.model.ids import ClusterName, NodeName, PoolId, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
 from qlop.model.units import counted
-from qlop.observer.limits import WantedReads
+from qlop.pve.reads.limits import WantedReads
 from qlop.render.adoption_preview import adoption_document, adoption_lines
 from qlop.render.finding import findings_lines
-from qlop.render.formats.json_value import Document
-from qlop.render.formats.line import Line, Span, Tone, line
 from qlop.settings.settings import Settings
 from qlop.sources import tree_process
+from qlop.text.json_value import Document
+from qlop.text.line import Line, Span, Tone, line
 from qlop.wiring import for_commands, manifest_sources
 
 OBSERVATIONS_MAX = 3

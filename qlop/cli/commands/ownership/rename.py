@@ -14,6 +14,12 @@ from qlop.cli.support.ownership import run_adoption
 from qlop.cli.support.ownership.run_adoption import MarkOrder
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
+from qlop.guests.adoption import mark_write
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.existence import last_seen
+from qlop.guests.ownership import ownership
+from qlop.guests.ownership.marks import mark_of
+from qlop.guests.preconditions import suspend
 from qlop.model.active_orders import fold
 from qlop.model.history.records import OURS
 from qlop.model.ids import ClusterName, ServiceName, VmId
@@ -24,14 +30,8 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.renames import is_named_after
 from qlop.model.units import counted
 from qlop.observer.observer import ObserverCache
-from qlop.planner.adoption import mark_write
-from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.existence import last_seen
-from qlop.planner.ownership import ownership
-from qlop.planner.ownership.marks import mark_of
-from qlop.planner.preconditions import suspend
-from qlop.render.formats.line import Span, Tone, line
 from qlop.settings.settings import Settings
+from qlop.text.line import Span, Tone, line
 
 Old = Annotated[str, typer.Argument(help="The old name.")]
 New = Annotated[str, typer.Argument(help="The new name, as in the manifests.")]

@@ -11,7 +11,7 @@ from qlop.cli.support.recovery import chosen_backup, follow_order, restore_order
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
-from qlop.model.desired.backup import BackupMode
+from qlop.model.desired.features.backups import BackupMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import StorageId
 from qlop.model.observed.reading import Known

@@ -47,12 +47,12 @@ def _list(name: str, config: Path | None, overrides: list[str] | None, *, as_jso
     from qlop.cli.support.recovery import chosen_backup
     from qlop.controller.cycle import CycleResult
     from qlop.controller.prediction.preview import problem_of
-    from qlop.controller.status import backup_list
+    from qlop.features.backups.run import backup_list
+    from qlop.features.backups.show.backups import list_lines
     from qlop.model.desired.state import DesiredGuest
     from qlop.model.plan.plan import Plan, PlanInput
     from qlop.model.plan.questions import Questions
-    from qlop.render.formats.json_value import json_value
-    from qlop.render.recovery.backups import list_lines
+    from qlop.text.json_value import json_value
 
     guests: list[DesiredGuest] = []
 
@@ -85,7 +85,7 @@ def _backups_now(config: Path | None, overrides: list[str] | None) -> tuple[Daem
     """Read the cluster, and return the backups and the exit code."""
     from qlop.cli.support import read_cluster
     from qlop.controller.prediction.preview import problem_of
-    from qlop.render.recovery.backups import backup_document, backup_lines
+    from qlop.features.backups.show.backups import backup_document, backup_lines
 
     result, _ = read_cluster.read(options.settings_of(config, overrides))
     lines = tuple(backup_lines(result.status, now=result.status.at))

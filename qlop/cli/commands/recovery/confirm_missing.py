@@ -16,15 +16,15 @@ from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.existence import deleted_guests, possible_duplicate
+from qlop.guests.existence.deleted_guests import DeletedGuest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.local_time import utc_text
 from qlop.model.orders import ConfirmMissing
 from qlop.model.plan.verdict import Hold, held_in
-from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.existence import deleted_guests, possible_duplicate
-from qlop.planner.existence.deleted_guests import DeletedGuest
-from qlop.render.formats.line import Line, Span, Tone, line, table
+from qlop.text.line import Line, Span, Tone, line, table
 
 CONFIRMED_FOR = timedelta(hours=1)
 """How long the daemon may take to read the order. The journal then keeps it permanently."""

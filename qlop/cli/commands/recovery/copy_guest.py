@@ -12,14 +12,14 @@ from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import EndOptions, OrderOptions
 from qlop.cli.support.recovery import chosen_backup, restore_orders
 from qlop.cli.support.terminal import CommandError
+from qlop.features.restore_tests.plan import try_commit
 from qlop.manifest.load import load
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.desired.tried_commit import TriedCommit
-from qlop.model.guest.guest_copy import Purpose
+from qlop.model.guest.restore_test_copy import Purpose
 from qlop.model.ids import GuestName
 from qlop.model.orders import DeleteCopy
-from qlop.planner.copies import try_commit
 from qlop.render.finding import findings_lines
 
 DELETED_WITHIN = timedelta(days=1)

@@ -7,7 +7,7 @@ import typer
 from qlop.cli.support import options, terminal
 from qlop.cli.support.recovery import dump_tasks
 from qlop.model.dump_status import TakeRequest
-from qlop.render.formats.line import Span, Tone, line
+from qlop.text.line import Span, Tone, line
 
 Name = Annotated[str, typer.Argument(help="Name of a DatabaseDump.")]
 

@@ -10,17 +10,17 @@ from qlop.cli.support.order_options import EndOptions, OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import replica_of
+from qlop.guests.existence import missing_under_old_name
+from qlop.guests.ownership import ownership
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.orders import Recreate
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import Held, Hold, held_in
-from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.builder.proposal import replica_of
-from qlop.planner.existence import missing_under_old_name
-from qlop.planner.ownership import ownership
-from qlop.render.formats.line import Span, Tone, line
+from qlop.text.line import Span, Tone, line
 
 ORDERED_FOR = timedelta(hours=1)
 """If the creation fails for that long (no memory, no template), it needs a new order."""

@@ -12,13 +12,13 @@ from qlop.cli.support.recovery import chosen_backup, follow_order, restore_order
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest_copy import Purpose
+from qlop.model.guest.restore_test_copy import Purpose
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
-from qlop.render.formats.duration import age_text
-from qlop.render.formats.line import Span, Tone, line
-from qlop.render.recovery.order_progress import Followed
+from qlop.render.order_progress import Followed
+from qlop.text.duration import age_text
+from qlop.text.line import Span, Tone, line
 
 ORDERED_FOR = timedelta(days=1)
 """If the restore fails for that long (no space, no node), it needs a new order."""

@@ -14,8 +14,8 @@ from qlop.cli.support.terminal import CommandError
 from qlop.model.dump_status import RestoreRequest
 from qlop.model.ids import GuestName
 from qlop.model.local_time import local_text, parse_typed
-from qlop.render.formats.json_value import Plain, texts_in
-from qlop.render.formats.line import Span, Tone, line
+from qlop.text.json_value import Plain, texts_in
+from qlop.text.line import Span, Tone, line
 
 Name = Annotated[str, typer.Argument(help="Name of a DatabaseDump.")]
 At = Annotated[

@@ -14,8 +14,8 @@ from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.demo.demo_view import DemoStatus, View, event_key, is_detail, parse_status, view_for
 from qlop.cli.support import daemon_client, options, terminal
 from qlop.cli.support.daemon_client import DaemonReply
-from qlop.render.formats.line import Span, Tone, line
 from qlop.settings.values import DEFAULT_LISTEN_PORT
+from qlop.text.line import Span, Tone, line
 
 POLL_S = 1.0
 ONCE_LIMIT_S = 900.0

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from qlop.cli.support import options, simulator, terminal
-from qlop.render.formats.line import Line, Span, Tone, line
+from qlop.text.line import Line, Span, Tone, line
 
 if TYPE_CHECKING:
     from pvesim.serve.connection import Connection

@@ -7,7 +7,7 @@ import typer
 
 from qlop.cli.support import options, terminal
 from qlop.cli.support.terminal import CommandError
-from qlop.render.formats.line import line
+from qlop.text.line import line
 
 Out = Annotated[Path, typer.Option("--out", metavar="DIR", help="Directory for the files.")]
 Check = Annotated[
@@ -33,8 +33,8 @@ def docs(
     """
     from qlop.cli.handbook import directory, read_facts
     from qlop.model.observed.reading import Known
+    from qlop.model.text import names_text
     from qlop.render.handbook import book
-    from qlop.render.plan import names_text
 
     facts = read_facts.read(options.settings_of(config, overrides))
     guests = sorted(facts.observed.guests.items())

@@ -7,7 +7,7 @@ import typer
 
 from qlop.cli.commands.state.status import show_reply
 from qlop.cli.support import daemon_client, options, terminal, typed_name
-from qlop.render.formats.line import line
+from qlop.text.line import line
 
 Name = Annotated[str, typer.Argument(help="A guest, a service, or a VMID.")]
 

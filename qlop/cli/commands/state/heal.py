@@ -28,7 +28,7 @@ def report(
     if reply is not None:
         return show_reply(reply, as_json=as_json)
     from qlop.cli.support import stored_history
-    from qlop.render.recovery import healing
+    from qlop.features.healing.show import healing
 
     found = healing.reports(stored_history.records(config, overrides))
     if as_json:

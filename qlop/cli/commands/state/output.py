@@ -11,7 +11,7 @@ from qlop.journal import run_output
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_seconds_text
 from qlop.model.renames import former_guest_names
-from qlop.render.formats.line import line, plain
+from qlop.text.line import line, plain
 
 Guest = Annotated[str, typer.Argument(help="A guest.", show_default=False)]
 Number = Annotated[int, typer.Option("--run", min=1, help="Which run to show; 1 is the newest.")]

@@ -9,7 +9,7 @@ import typer
 from qlop.cli.support import daemon_client, options, status_watch, terminal
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.cli.support.terminal import CommandError
-from qlop.render.formats.line import line
+from qlop.text.line import line
 
 Unmanaged = Annotated[
     bool, typer.Option("--unmanaged", help="Only list unmanaged guests, with the reason.")

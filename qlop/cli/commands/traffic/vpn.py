@@ -17,7 +17,7 @@ from qlop.cli.commands.installation import secret
 from qlop.cli.commands.state.status import show_reply
 from qlop.cli.support import daemon_client, options, terminal
 from qlop.cli.support.terminal import CommandError
-from qlop.model.desired.traffic.vpn import Vpn
+from qlop.model.desired.features.vpn import Vpn
 from qlop.model.guest.vpn_peer import KEY_PATTERN
 
 VpnName = Annotated[str, typer.Argument(metavar="VPN", help="Name of the Vpn document.")]
@@ -110,7 +110,7 @@ def show_config(
     config: options.Config = None,
 ) -> int:
     """Print the WireGuard configuration of a peer, with its private key if that is a secret."""
-    from qlop.render.traffic.vpn import device_config
+    from qlop.features.gateways.show.vpn import device_config
 
     chosen, _, name = name.rpartition("/")
     chosen, vpn, files = _read(options.manifests_of(directory, config, None), chosen)

@@ -14,10 +14,10 @@ from qlop.model.action.action import RemoveObject, Verb, WriteFile
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, NodeName
 from qlop.model.observed import backup_job
-from qlop.model.plan.access import RULES
+from qlop.model.plan.firewall import RULES
 from qlop.model.plan.plan import Planned, PlannedObject
-from qlop.render.formats.json_value import Plain
 from qlop.render.plan import action_document
+from qlop.text.json_value import Plain
 
 _CHOSEN_BY_PVE = (
     (re.compile(r":[^:,\s]*?(?:vm|subvol)-\d+-[\w-]+(?:\.\w+)?"), ":(volume)"),

@@ -21,8 +21,8 @@ from qlop.model.action.action import CreateSnapshot, DeleteSnapshot, SetServers
 from qlop.model.ids import ActionId, GuestName, NodeName
 from qlop.model.plan.plan import Plan, Planned, PlannedAction, PlannedObject
 from qlop.render.action import action_text
-from qlop.render.formats.json_value import iso_text
 from qlop.render.plan import action_document, plan_document, plan_fingerprint
+from qlop.text.json_value import iso_text
 
 FORMAT = "qlop-plan/2"
 BYTES_MAX = 256 * 1024**2

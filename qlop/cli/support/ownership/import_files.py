@@ -17,7 +17,7 @@ from qlop.model.ids import ClusterName, GuestName
 from qlop.model.observed.state import Observed
 from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.model.plan.plan import PlanInput
-from qlop.planner.adoption import adopt_guest
+from qlop.planner import adopt_guest
 
 CLUSTER_FILE = "cluster.yaml"
 

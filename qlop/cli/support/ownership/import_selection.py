@@ -3,6 +3,9 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from qlop.guests.builder.plan_builder import CONSOLES, PlanBuilder
+from qlop.guests.ownership.ownership import Ownership
+from qlop.guests.preconditions.locked import backup_job
 from qlop.manifest.export import write_manifests
 from qlop.manifest.export.write_manifests import Skipped
 from qlop.manifest.load import Loaded
@@ -13,9 +16,6 @@ from qlop.model.ids import GuestName, NodeName, PoolId, VmId
 from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.plan.plan import PlanInput
-from qlop.planner.builder.plan_builder import CONSOLES, PlanBuilder
-from qlop.planner.ownership.ownership import Ownership
-from qlop.planner.preconditions.locked import backup_job
 
 _READING_TASKS = CONSOLES | {"vzdump"}
 """Tasks that do not change a guest's configuration."""

@@ -19,7 +19,7 @@ from qlop.model.history.records import (
 from qlop.model.ids import ActionId, VmId
 from qlop.model.plan.plan import Plan
 from qlop.observer.observer import ObserverCache
-from qlop.planner.adoption import adopt_guest
+from qlop.planner import adopt_guest
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.settings import Settings
 from qlop.wiring import for_commands

@@ -15,9 +15,9 @@ from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedBackup
-from qlop.render.formats.duration import age_text
-from qlop.render.formats.line import Span, Tone, line
 from qlop.settings.settings import Settings
+from qlop.text.duration import age_text
+from qlop.text.line import Span, Tone, line
 
 At = Annotated[
     str | None,

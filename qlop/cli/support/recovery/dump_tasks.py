@@ -10,8 +10,8 @@ from qlop.cli.support import daemon_client, terminal
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.cli.support.terminal import CommandError
 from qlop.model.dump_status import DumpRequest
-from qlop.render.formats.json_value import Plain
-from qlop.render.formats.line import Span, Tone, line
+from qlop.text.json_value import Plain
+from qlop.text.line import Span, Tone, line
 from qlop.web import dump_requests
 
 POLL_S: Final = 0.5

@@ -18,14 +18,14 @@ from qlop.cli.support.progress import step_bar
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.model.action.action import BackUpGuest, verb_of
-from qlop.model.guest.guest_copy import service_of_copy
+from qlop.model.guest.restore_test_copy import service_of_copy
 from qlop.model.ids import OrderId
 from qlop.model.orders import BackUp, MakeCopy
 from qlop.model.plan.plan import Plan, PlannedAction
-from qlop.render.formats.line import Span, Tone, line
+from qlop.render import order_progress
 from qlop.render.order import order_document
-from qlop.render.recovery import order_progress
-from qlop.render.recovery.order_progress import Followed, OrderProgress, Stage
+from qlop.render.order_progress import Followed, OrderProgress, Stage
+from qlop.text.line import Span, Tone, line
 from qlop.wiring import for_commands
 
 POLL_S: Final = 0.5

@@ -6,9 +6,13 @@ from datetime import datetime
 
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.existence import own_backups
+from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.guests.ownership.ownership import previous
 from qlop.model.desired.source_name import is_restored
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest_copy import Purpose, service_of_copy
+from qlop.model.guest.restore_test_copy import Purpose, service_of_copy
 from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
@@ -19,10 +23,6 @@ from qlop.model.order_head import Head
 from qlop.model.orders import MakeCopy, Restore, UndoRestore
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Hold, held_in
-from qlop.planner.builder.plan_builder import PlanBuilder
-from qlop.planner.existence import own_backups
-from qlop.planner.ownership.marks import config_of, mark_of
-from qlop.planner.ownership.ownership import previous
 
 LISTED_MAX = 10
 """How many backups a message lists, the newest first."""

@@ -4,9 +4,9 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from qlop.manifest.schema import restore_tests
 from qlop.manifest.schema.base import ManifestModel
-from qlop.manifest.schema.cluster.rebalance import RebalancePart
+from qlop.manifest.schema.features import restore_tests
+from qlop.manifest.schema.features.drain_rebalance import RebalancePart
 from qlop.manifest.schema.maintenance_windows import Blackout, Window
 from qlop.manifest.schema.values import field_types
 

@@ -5,7 +5,7 @@ from datetime import datetime
 
 from qlop.model.action.action import Verb
 from qlop.model.guest.impact import Impact
-from qlop.model.history.drains import DISABLE, ENABLE, EXPECTS_BYTES, HA_MODE, DrainHistory, Home
+from qlop.model.history.drain import DISABLE, ENABLE, EXPECTS_BYTES, HA_MODE, DrainHistory, Home
 from qlop.model.history.records import Finished, Inflight, Intended, ObjectIntended, Outcome
 from qlop.model.ids import ObjectId, VmId
 

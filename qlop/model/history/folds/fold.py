@@ -12,17 +12,18 @@ from datetime import UTC, datetime
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.guest_copy import purpose_of
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
-from qlop.model.history.access_proof import AccessProbed
+from qlop.model.guest.restore_test_copy import purpose_of
+from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.commits import CommitActive, CommitDone, CommitFold
-from qlop.model.history.drains import NO_SERVICE, Home
-from qlop.model.history.folds.copy_fold import CopyFold
+from qlop.model.history.drain import NO_SERVICE, Home
+from qlop.model.history.firewall import AccessProbed
 from qlop.model.history.folds.drain_fold import DrainFold
 from qlop.model.history.folds.healing_fold import HealingFold
 from qlop.model.history.folds.object_fold import ObjectFold
 from qlop.model.history.folds.outcomes import Outcomes
-from qlop.model.history.folds.run_fold import RunFold
+from qlop.model.history.folds.restore_test_fold import CopyFold
+from qlop.model.history.folds.software_fold import RunFold
 from qlop.model.history.folds.trial_fold import Trials
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.interrupted_creation import InterruptedCreation
@@ -50,7 +51,6 @@ from qlop.model.history.records import (
     TombstoneCleared,
 )
 from qlop.model.history.restore_tests import CopyChecked, RestoreTested
-from qlop.model.history.retention import RetentionApproved
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat, Run, with_beat
 from qlop.model.ids import ActionId, GuestName, ReplicaId, Upid, VmId

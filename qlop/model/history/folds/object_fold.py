@@ -3,9 +3,9 @@
 from dataclasses import replace
 
 from qlop.model.action.action import Verb
-from qlop.model.history.access_proof import AccessProbed
+from qlop.model.history.backup_retention import RetentionApproved
+from qlop.model.history.firewall import AccessProbed
 from qlop.model.history.records import Dispatched, Finished, Inflight, ObjectIntended, Outcome
-from qlop.model.history.retention import RetentionApproved
 from qlop.model.ids import ObjectId, ServiceName
 from qlop.model.observed.firewall import service_of
 

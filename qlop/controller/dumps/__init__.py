@@ -1,1 +1,0 @@
-"""Take, test and restore dumps by schedule, and on request."""

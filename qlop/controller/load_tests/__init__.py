@@ -1,1 +1,0 @@
-"""Run load tests with k6."""

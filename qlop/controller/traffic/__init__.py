@@ -1,1 +1,0 @@
-"""Watch the traffic of the site, beside the cycles."""

@@ -1,1 +1,0 @@
-"""Take, test and restore dumps of databases."""

@@ -1,1 +1,0 @@
-"""Change firewall rules in a trial, and probe them."""

@@ -1,1 +1,0 @@
-"""Carry out runs in guests, and keep their output."""

@@ -1,0 +1,1 @@
+"""Backups and scheduled snapshots of guests, and how long they are kept."""

@@ -1,0 +1,259 @@
+"""Keep one backup job of PVE for each service that declares backups.
+
+A retention that would delete existing backups sooner is written only after an approval. The rest
+of the job does not wait for that.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from qlop.features.backups.plan import job_guests, job_retention
+from qlop.features.backups.plan.retention.consent import Affected
+from qlop.guests.builder import backup_prune_right
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.desired.backup_job import declared_job
+from qlop.model.desired.backup_retention import Retention, RetentionPolicy
+from qlop.model.desired.features.backups import BackupPolicy
+from qlop.model.desired.schedule import pve_calendar_event
+from qlop.model.desired.state import DesiredService
+from qlop.model.history.backup_retention import Kept, RetentionApproved
+from qlop.model.ids import ObjectId, VmId
+from qlop.model.observed import backup_job
+from qlop.model.observed.backups import Archives
+from qlop.model.observed.cluster_object import DesiredObject, ObservedObject, ObservedObjects
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.subject import SubjectKind
+
+HALF_A_YEAR = timedelta(days=182)
+"""Two time zones may agree only in summer or only in winter."""
+
+_RETENTION_OPTIONS = {backup_job.PRUNE, backup_job.SCHEDULE, backup_job.STORAGE, backup_job.VMIDS}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NextStep:
+    """What is written to a job now.
+
+    ``affected`` are the backups that it deletes sooner. ``until_then`` is what the job does before.
+    """
+
+    options: Mapping[str, str]
+    affected: Sequence[Affected] = ()
+    until_then: str = ""
+
+
+def wanted_jobs(builder: PlanBuilder) -> dict[ObjectId, DesiredObject]:
+    """Return the jobs that should exist. A service without guests has no job yet."""
+    services = [found for found in builder.source.desired.services.values() if found.backup]
+    if not services:
+        return {}
+    # Also before a guest exists, so that `qlop plan` can predict its job.
+    builder.ask(Questions(archives=True, objects=frozenset({SubjectKind.BACKUP_JOB})))
+    listing = builder.source.observed.objects.get(SubjectKind.BACKUP_JOB)
+    found = {}
+    for service in sorted(services, key=lambda service: service.name):
+        job = backup_job.job_of(service.name)
+        have = _job(listing, job.object_id)
+        if have is None and is_without_jobs(listing):
+            continue  # Then qlop makes each backup itself.
+        vmids = job_guests.in_use(builder, service, have)
+        declared = declared_job(service, builder.source.desired.cluster.name, vmids)
+        if declared is not None and (vmids or job.object_id in builder.own_jobs):
+            found[job.object_id] = declared
+    return found
+
+
+def is_without_jobs(listing: ObservedObjects | None) -> bool:
+    """Return whether the token may not change backup jobs."""
+    return listing is not None and bool(listing.lacking)
+
+
+def is_made_by_qlop_itself(builder: PlanBuilder, service: DesiredService, vmid: VmId) -> bool:
+    """Return whether qlop makes the backups of a guest, because no job does and it can't add one."""
+    listing = builder.source.observed.objects.get(SubjectKind.BACKUP_JOB)
+    if service.backup is None or listing is None or not isinstance(listing.found, Known):
+        return False
+    job = listing.found.value.get(backup_job.job_of(service.name).object_id)
+    return is_without_jobs(listing) and not backup_job.backs_up(job, vmid)
+
+
+def _job(listing: ObservedObjects | None, name: ObjectId) -> ObservedObject | None:
+    if listing is None or not isinstance(listing.found, Known):
+        return None
+    return listing.found.value.get(name)
+
+
+def hold(builder: PlanBuilder, service: DesiredService) -> Held | None:
+    """Return why the backups of a service can't be made as declared, None if they can."""
+    policy = service.backup
+    assert policy is not None, "only services with backups have a job"
+    stores = [
+        store
+        for (name, _), store in builder.source.observed.storages.items()
+        if name == policy.storage
+    ]
+    if not stores:
+        return Held(
+            reason=Hold.NO_STORAGE,
+            message=f"Storage {policy.storage} was not found, so {service.name} is not backed up.",
+            remedy="Add the storage in PVE, or write another one in backup.storage. If it exists,"
+            " the token lacks Datastore.Audit on it.",
+        )
+    if not any("backup" in store.content for store in stores):
+        return Held(
+            reason=Hold.NO_STORAGE,
+            message=f"Storage {policy.storage} does not accept backups.",
+            remedy=f"Add the content type: `pvesm set {policy.storage} --content"
+            f" {','.join(sorted({'backup'}.union(*(store.content for store in stores))))}`.",
+        )
+    return _encryption_hold(policy, builder.source.observed.archives) if policy.encrypted else None
+
+
+def _encryption_hold(policy: BackupPolicy, archives: Archives | None) -> Held | None:
+    encrypting = archives.encrypting if archives is not None else Unknown("not read yet")
+    if not isinstance(encrypting, Known):
+        why = encrypting.reason if isinstance(encrypting, Unknown) else "not known"
+        return Held(
+            reason=Hold.OBSERVATION_INCOMPLETE,
+            message=f"qlop can't check whether storage {policy.storage} encrypts backups: {why}.",
+            remedy="Check that an API endpoint answers.",
+        )
+    if policy.storage in encrypting.value:
+        return None
+    return Held(
+        reason=Hold.UNSUPPORTED_CHANGE,
+        message=f"Storage {policy.storage} does not encrypt backups, and the manifest requires it"
+        " (backup.encrypted: true).",
+        remedy="Use a Proxmox Backup Server with an encryption key: Datacenter > Storage > Edit >"
+        " Encryption. Or remove encrypted from the manifest.",
+    )
+
+
+def prune_hold(builder: PlanBuilder, policy: BackupPolicy) -> Held | None:
+    """Return why old backups can't be deleted: the storage refuses it, or that is not known yet."""
+    asked = None if policy.keep.keeps_everything else builder.prune_previews.get(policy.storage)
+    if asked is None:
+        return None
+    builder.ask(Questions(archives=True, previews=frozenset({asked})))
+    answer = builder.source.observed.pruned.get(asked, Unknown("not read yet"))
+    if not isinstance(answer, Unknown):
+        return None
+    refusal = backup_prune_right.hold(policy.storage, answer)
+    return refusal or job_retention.unread_hold(policy.storage, answer.reason)
+
+
+def next_step(
+    builder: PlanBuilder,
+    service: DesiredService,
+    options: Mapping[str, str],
+    have: ObservedObject | None,
+) -> NextStep | Held:
+    """Return the options to write now. Without options, the job is as declared."""
+    assert service.backup is not None, "only services with backups have a job"
+    wanted, old = service.backup.retention, have.options if have is not None else {}
+    vmids = backup_job.vmids_in(
+        ObservedObject(subject=backup_job.job_of(service.name), options=options)
+    )
+    if not vmids:  # PVE does not accept a job without guests.
+        return NextStep(options=_differing({backup_job.ENABLED: "0"}, old))
+    if backup_job.LOCK_WAIT in old or is_without_jobs(
+        builder.source.observed.objects[SubjectKind.BACKUP_JOB]
+    ):
+        options = {key: value for key, value in options.items() if key != backup_job.LOCK_WAIT}
+    keep_all = replace(wanted, keep=Retention())
+    refusal = prune_hold(builder, service.backup)
+    if refusal is not None and (
+        refusal.reason is Hold.DENIED or old.get(backup_job.PRUNE) == backup_job.KEEP_ALL
+    ):
+        rest = _differing(_with_policy(options, keep_all), old)
+        return NextStep(options=rest) if rest else refusal
+    if have is None and vmids.isdisjoint(builder.jobs_by_guest):
+        return NextStep(options=_with_policy(options, keep_all))  # A new job deletes nothing.
+    differing, affected = _differing(options, old), job_retention.affected(builder, vmids, wanted)
+    if affected == []:
+        if not differing.keys() & _RETENTION_OPTIONS:
+            _remember(builder, service, vmids, wanted)
+        return NextStep(options=differing)
+    approved = job_retention.until_approved(builder, vmids, wanted)
+    if rest := _differing(_with_policy(options, approved), old):
+        return NextStep(options=rest)
+    if isinstance(affected, Held):
+        return affected
+    return NextStep(options=differing, affected=affected, until_then=approved.effect("backup"))
+
+
+def _differing(options: Mapping[str, str], old: Mapping[str, str]) -> Mapping[str, str]:
+    return {key: value for key, value in options.items() if old.get(key) != value}
+
+
+def _with_policy(options: Mapping[str, str], policy: RetentionPolicy) -> Mapping[str, str]:
+    """Return the options of a job with another retention and schedule."""
+    schedule = pve_calendar_event(policy.schedule("UTC").cron)
+    return {**options, backup_job.PRUNE: policy.keep.pve_text(), backup_job.SCHEDULE: schedule}
+
+
+def _remember(
+    builder: PlanBuilder, service: DesiredService, vmids: frozenset[VmId], policy: RetentionPolicy
+) -> None:
+    """Record the retention of a job, for the time when a guest or the job is deleted."""
+    known = builder.source.history.retentions
+    keys = (Kept.BACKUP.of(vmid) for vmid in sorted(vmids))
+    new = tuple(key for key in keys if key not in known or known[key].policy != policy)
+    if new:
+        name = backup_job.job_of(service.name).object_id
+        builder.journal_notes.append(
+            RetentionApproved(
+                at=builder.source.now, service=service.name, name=name, keys=new, policy=policy
+            )
+        )
+
+
+def note(builder: PlanBuilder, service: DesiredService) -> str:
+    """Return remarks about a job that is as declared: other times than expected, other jobs."""
+    return "; ".join(filter(None, (_zone_note(builder, service), _double_note(builder, service))))
+
+
+def _zone_note(builder: PlanBuilder, service: DesiredService) -> str:
+    archives, policy = builder.source.observed.archives, service.backup
+    if archives is None or policy is None:
+        return ""
+    zone, now = policy.schedule.zone, builder.source.cluster_now
+    others = sorted(
+        {found for found in archives.zones.values() if not is_same_time(found, zone, now)}
+    )
+    if not others:
+        return ""
+    nodes = ", ".join(sorted(node for node, found in archives.zones.items() if found in others))
+    return (
+        f"backups start at {policy.schedule.text} in the time zone of the nodes ({nodes}:"
+        f" {', '.join(others)}), not of the site ({zone}). Correct policy.timezone, or run"
+        f" `timedatectl set-timezone` on the nodes"
+    )
+
+
+def is_same_time(one: str, other: str, now: datetime) -> bool:
+    """Return whether two time zones have the same time, now and in half a year."""
+    try:
+        zones = ZoneInfo(one), ZoneInfo(other)
+    except (ZoneInfoNotFoundError, ValueError):
+        return one == other
+    days = (now, now + HALF_A_YEAR)
+    return all(
+        day.astimezone(zones[0]).utcoffset() == day.astimezone(zones[1]).utcoffset()
+        for day in days
+    )
+
+
+def _double_note(builder: PlanBuilder, service: DesiredService) -> str:
+    """Return which other jobs back up the same guests, for example a copy made by hand."""
+    own = {guest.vmid for guest in builder.guests_by_service.get(service.name, ())}
+    others = sorted(
+        backup_job.pve_id(other.subject)
+        for other in builder.other_backup_jobs
+        if own & backup_job.vmids_in(other)
+    )
+    return f"also backed up by {', '.join(others)} in PVE" if others else ""

@@ -1,0 +1,176 @@
+"""Make the backups of a guest, and delete old ones, where PVE's jobs are not possible.
+
+Only backups that qlop made are deleted, and never the newest usable one. Schedule and retention
+are those that were approved last (``own_retention``).
+"""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import datetime
+
+from qlop.features.backups.plan import backup_jobs, job_retention
+from qlop.guests.builder import schedule_times
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, precondition_of, replica_of
+from qlop.guests.lost_answers import SKEW
+from qlop.model.action.action import BackUpGuest, DeleteBackup, OlderBackups
+from qlop.model.action.action_id import action_id
+from qlop.model.desired.backup_retention import Retention, kept
+from qlop.model.desired.features.backups import BackupMode, BackupPolicy
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.impact import Impact
+from qlop.model.history.backup_retention import Kept, approved_policy
+from qlop.model.ids import StorageId
+from qlop.model.local_time import local_text
+from qlop.model.observed import backups
+from qlop.model.observed.backups import Archive
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.orders import Restore
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.subject import SubjectKind
+
+ATTEMPTS_MAX = 3
+"""How often a scheduled backup is tried. Each attempt may read the whole guest."""
+
+
+def plan_backups(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> Proposal:
+    """Return the backup that is due, or else the deletion of old backups."""
+    service = builder.source.desired.services[want.service]
+    policy = service.backup
+    if policy is None or not backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid):
+        return Proposal()
+    held = backup_jobs.hold(builder, service)
+    listed = job_retention.archives_of(builder.source.observed, guest.vmid, policy.storage)
+    if held is not None or not isinstance(listed, Known):
+        return Proposal(held=held)  # `qlop backups` shows storages that do not answer.
+    now, retentions = builder.source.cluster_now, builder.source.history.retentions
+    approved = approved_policy(retentions, Kept.BACKUP.of(guest.vmid), policy.retention)
+    policy = replace(policy, schedule=approved.follow(policy.schedule))
+    following = schedule_times.next_due(policy.schedule, now)
+    if following is not None:
+        builder.replan_at(following - builder.source.cluster_ahead)
+    due = schedule_times.last_due(policy.schedule, now)
+    if due is not None and not any(
+        backup.is_usable and backup.taken_at >= due - SKEW for backup in listed.value
+    ):
+        if is_node_busy(builder, guest):
+            return Proposal()
+        return _backup(builder, want, guest, have, policy, due)
+    if refusal := backup_jobs.prune_hold(builder, policy):
+        is_refused = refusal.reason is Hold.DENIED
+        return Proposal(warnings=(f"{refusal.message} {refusal.remedy}",) if is_refused else ())
+    return Proposal(steps=_deletions(builder, want, guest, have, policy, approved.keep))
+
+
+def is_node_busy(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether PVE is making a backup on the node of a guest.
+
+    Another backup would wait in PVE, and qlop could not start or heal its guest meanwhile.
+    """
+    return guest.node in builder.nodes_backing_up
+
+
+def keeping_older(builder: PlanBuilder) -> OlderBackups:
+    """Return how a backup outside of the schedule keeps all older backups, with this token."""
+    listing = builder.source.observed.objects.get(SubjectKind.BACKUP_JOB)
+    may_keep = listing is not None and not listing.lacking
+    return OlderBackups.KEEP if may_keep else OlderBackups.KEEP_OR_FAIL
+
+
+def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    policy: BackupPolicy,
+    due: datetime,
+) -> Proposal:
+    action = BackUpGuest(
+        subject=want.name,
+        vmid=guest.vmid,
+        kind=want.kind,
+        node=guest.node,
+        storage=policy.storage,
+        mode=policy.mode,
+        notes=backups.notes_template(builder.source.desired.cluster.name),
+        due=f"{due:%Y-%m-%dT%H:%MZ}",
+    )
+    at = local_text(due, policy.schedule.zone)
+    step = ProposedAction(
+        action=action,
+        reason=f"there is no backup since {at} ({policy.schedule.text})",
+        impact=Impact.DOWNTIME if policy.mode is BackupMode.STOP else Impact.HOT,
+        precondition=precondition_of(have),
+    )
+    return attempt(builder, step)
+
+
+def attempt(builder: PlanBuilder, backup: ProposedAction) -> Proposal:
+    """Return a scheduled backup, unless it was made or has failed too often."""
+    name, history = action_id(backup.action), builder.source.history
+    if name in history.repetitions:
+        return Proposal()  # It was made. If somebody has deleted it, the next one follows on time.
+    failure = history.failures.get(name)
+    if failure is not None and failure.count >= ATTEMPTS_MAX:
+        return Proposal(
+            held=Held(
+                reason=Hold.BACKOFF,
+                message=f"The backup failed {failure.count} times. Last error: {failure.message}",
+                remedy="Look at the task in PVE. The next attempt is at the next scheduled time.",
+            )
+        )
+    return Proposal(steps=(backup,))
+
+
+def deletable(
+    builder: PlanBuilder, guest: ObservedGuest, storage: StorageId
+) -> Mapping[datetime, Archive] | None:
+    """Return the backups to which qlop applies a retention, None if they can't be listed."""
+    listed = job_retention.archives_of(builder.source.observed, guest.vmid, storage)
+    if not isinstance(listed, Known):
+        return None
+    names = builder.cluster_names
+    return {
+        backup.taken_at: backup
+        for backup in listed.value
+        if backup.is_usable and not backup.is_protected and backups.is_made_by_qlop(backup, names)
+    }
+
+
+def _deletions(  # noqa: PLR0917 - the parameters of every rule, and two more
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    policy: BackupPolicy,
+    approved: Retention,
+) -> tuple[ProposedAction, ...]:
+    """Return the deletion of the backups that neither the manifest nor ``approved`` keeps.
+
+    The backup of an ordered swap stays.
+    """
+    own, zone = deletable(builder, guest, policy.storage) or {}, policy.schedule.zone
+    keep = kept(own, policy.keep, zone) | kept(own, approved, zone) | {max(own, default=None)}
+    order = builder.orders.restores.get(replica_of(want))
+    ordered = order.volume if isinstance(order, Restore) and order.replaces == guest.vmid else ""
+    return tuple(
+        ProposedAction(
+            action=DeleteBackup(
+                subject=want.name,
+                vmid=guest.vmid,
+                kind=want.kind,
+                node=guest.node,
+                volume=backup.volume,
+                holder=backup.node,
+            ),
+            reason=f"the manifest keeps {policy.keep.pve_text()}",
+            impact=Impact.NONE,
+            precondition=precondition_of(have),
+        )
+        for at, backup in sorted(own.items())
+        if at not in keep and backup.volume != ordered
+    )

@@ -1,0 +1,83 @@
+"""Choose the guests of backup jobs: only those in use.
+
+All backups of a stopped old guest are equal, and PVE would delete its good ones for them.
+"""
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import replica_of
+from qlop.model.desired.state import DesiredService
+from qlop.model.guest.guest import Power
+from qlop.model.ids import VmId
+from qlop.model.observed import backup_job
+from qlop.model.observed.cluster_object import ObservedObject
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedGuest
+
+
+def is_out_of_use(builder: PlanBuilder, vmid: VmId, job: ObservedObject | None = None) -> bool:
+    """Return whether a managed guest was replaced, is not in use yet, or is removed and stopped.
+
+    A guest that may have been replaced counts like a removed one. While its state is unclear, it
+    neither joins ``job`` nor leaves it.
+    """
+    replica = builder.replicas.get(vmid)
+    if replica is None:
+        return False
+    guest = builder.ownership.owned.get(replica)
+    line = builder.ownership.generations.get(replica)
+    if guest is None and line is not None and line.line[-1].vmid == vmid:
+        guest = builder.source.observed.guests[vmid]  # It may have been replaced, or not.
+    elif guest is None or guest.vmid != vmid:
+        return True
+    elif replica in builder.wanted:
+        return False
+    if guest.power is Power.UNKNOWN or guest.lock == "backup":
+        return not backup_job.backs_up(job, vmid)
+    return guest.power is Power.STOPPED
+
+
+def in_use(
+    builder: PlanBuilder, service: DesiredService, job: ObservedObject | None
+) -> frozenset[VmId]:
+    """Return the VMIDs that belong in the job of a service.
+
+    While a guest of the service is missing, VMIDs stay in the job unless they belong to other guests
+    now. So no guest loses its backups because it was not seen, or because its notes were wiped.
+    """
+    found = {guest.vmid for guest in builder.guests_by_service.get(service.name, ())}
+    replicas = (replica_of(builder.source.desired.guests[name]) for name in service.guests)
+    missing = [replica for replica in replicas if replica not in builder.ownership.owned]
+    if missing:
+        gone = [builder.source.history.vanished.get(replica) for replica in missing]
+        known = {one.guest.vmid: one.guest.hardware_id for one in gone if one is not None}
+        guests = builder.source.observed.guests
+        found |= {
+            vmid
+            for vmid in backup_job.vmids_in(job)
+            if vmid not in guests
+            or _may_be_of(builder, guests[vmid], service, known.get(vmid), is_unknown=None in gone)
+        }
+    return frozenset(vmid for vmid in found if not is_out_of_use(builder, vmid, job))
+
+
+def _may_be_of(
+    builder: PlanBuilder,
+    guest: ObservedGuest,
+    service: DesiredService,
+    hardware_id: str | None,
+    *,
+    is_unknown: bool,
+) -> bool:
+    """Return whether a guest may be the missing one.
+
+    ``hardware_id`` is that of the missing guest with this VMID. ``is_unknown``: the journal does not
+    know one of the missing guests.
+    """
+    if not isinstance(guest.config, Known):
+        return True
+    config = guest.config.value
+    if config.mark is not None:
+        return builder.renames.current(config.mark).service == service.name
+    if guest.vmid in builder.orders.not_ours or guest.vmid in builder.orders.releases:
+        return False
+    return is_unknown if hardware_id is None else hardware_id == config.hardware_id

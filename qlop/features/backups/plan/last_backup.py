@@ -1,0 +1,148 @@
+"""Make one last backup of a replaced or removed guest, without deleting older ones.
+
+It is made at the next scheduled time, not at once. A backup locks its guest, and a replacement is
+most often undone in its first minutes.
+"""
+
+from dataclasses import replace
+from datetime import datetime
+from itertools import pairwise
+
+from qlop.features.backups.plan import backup_jobs, backups, job_guests, job_retention
+from qlop.guests.builder import schedule_times
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.lost_answers import SKEW
+from qlop.guests.ownership.line import was_used
+from qlop.guests.ownership.marks import config_of
+from qlop.model.action.action import BackUpGuest
+from qlop.model.desired.backup_job import policy_of_job
+from qlop.model.desired.backup_retention import RetentionPolicy
+from qlop.model.desired.features.backups import BackupMode
+from qlop.model.desired.site_policy import Prune
+from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
+from qlop.model.history.backup_retention import Kept
+from qlop.model.ids import GuestName, ReplicaId, StorageId
+from qlop.model.observed import backup_job
+from qlop.model.observed import backups as archive
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.subject import SubjectKind
+
+NOTE = "Last backup of "
+"""The notes of the backup begin with this."""
+
+_KEPT = frozenset({Hold.ORPHANED, Hold.PROTECTED, Hold.TOMBSTONED, Hold.BACKUP_NEEDED})
+"""The holds of a guest on which nothing else is being done."""
+
+_POWER_TASKS = frozenset({"qmstart", "qmstop", "qmshutdown", "vzstart", "vzstop", "vzshutdown"})
+
+
+def plan_last_backups(builder: PlanBuilder) -> None:
+    """Add the last backup of each guest that is kept after its end."""
+    for name in sorted(builder.orphans):
+        found = builder.verdicts.get(name)
+        if found is None or found.vmid is None or not isinstance(found.verdict, Held):
+            continue
+        guest, held = builder.source.observed.guests.get(found.vmid), found.verdict
+        if guest is None or held.reason not in _KEPT:
+            continue  # The verdict of an action in flight may name a guest that does not exist.
+        if guest.power is Power.STOPPED and job_guests.is_out_of_use(builder, guest.vmid):
+            replica = builder.replicas[guest.vmid]
+            proposal = _last_backup(builder, name, replica, guest)
+            if proposal.steps:
+                builder.add_actions(name, guest.vmid, replica, replace(proposal, held=held))
+            elif proposal.held is not None:
+                builder.warn(name, f"{proposal.held.message} {proposal.held.remedy}")
+
+
+def _last_backup(
+    builder: PlanBuilder, name: GuestName, replica: ReplicaId, guest: ObservedGuest
+) -> Proposal:
+    source, policy = builder.source, _policy(builder, replica, guest)
+    if policy is None:
+        return Proposal()
+    builder.ask(Questions(archives=True, objects=frozenset({SubjectKind.BACKUP_JOB})))
+    storage, site = StorageId(policy.place), source.desired.cluster.policy
+    listed = job_retention.archives_of(source.observed, guest.vmid, storage)
+    tombstone = source.history.tombstones.get(guest.vmid)
+    # A deletion requires a backup from after the tombstone.
+    awaits_tombstone = tombstone is None and site.prune.mode_of(replica[0]) is Prune.DESTROY
+    is_kept_for_now = builder.orders.undeleted.get(replica) or _is_protected(guest)
+    if not isinstance(listed, Known) or (awaits_tombstone and not is_kept_for_now):
+        return Proposal()
+    line = builder.ownership.generations.get(replica)
+    if tombstone is None and line is not None and not was_used(guest, line.line):
+        return Proposal()  # The guest of a cancelled replacement has no data of its own.
+    ends = [tombstone.at + SKEW] if tombstone is not None else []
+    ends += [*_power_changes(builder, guest), *_turn_ends(builder, replica, guest)]
+    newest = next((one for one in reversed(listed.value) if one.is_usable), None)
+    is_last = newest is not None and (tombstone is not None or newest.notes.startswith(NOTE))
+    if newest is not None and is_last and all(newest.taken_at > end for end in ends):
+        return Proposal()
+    schedule, now = policy.schedule(site.timezone), source.cluster_now
+    following = schedule_times.next_due(schedule, now)
+    if following is not None:
+        builder.replan_at(following - source.cluster_ahead)
+    due, known = schedule_times.last_due(schedule, now), source.history.last_known.get(guest.vmid)
+    ends += [
+        at for one in (name, known and known.name) if (at := builder.shut_down.get(one or ""))
+    ]
+    if due is None or any(due <= end for end in ends) or backups.is_node_busy(builder, guest):
+        return Proposal()
+    action = BackUpGuest(
+        subject=name,
+        vmid=guest.vmid,
+        kind=guest.kind,
+        node=guest.node,
+        storage=storage,
+        mode=BackupMode.SNAPSHOT,
+        notes=NOTE + archive.notes_template(source.desired.cluster.name),
+        due=f"{due:%Y-%m-%dT%H:%MZ}",
+        older=backups.keeping_older(builder),
+    )
+    step = ProposedAction(
+        action=action,
+        reason="the guest is no longer in use, and this is its last backup",
+        impact=Impact.NONE,
+        precondition=precondition_of(config_of(guest), Power.STOPPED),
+    )
+    return backups.attempt(builder, step)
+
+
+def _is_protected(guest: ObservedGuest) -> bool:
+    return config_of(guest).options.get("protection") == "1"
+
+
+def _turn_ends(builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest) -> list[datetime]:
+    """Return when other guests took over from this one."""
+    found = builder.ownership.generations.get(replica)
+    turns = pairwise(found.line if found is not None else ())
+    return [after.since for turn, after in turns if turn.vmid == guest.vmid and after.since]
+
+
+def _power_changes(builder: PlanBuilder, guest: ObservedGuest) -> list[datetime]:
+    """Return when the guest was started or stopped, as far as PVE's task list still shows it."""
+    return [
+        task.ended_at or task.started_at
+        for task in builder.source.observed.tasks
+        if task.vmid == guest.vmid and task.verb in _POWER_TASKS
+    ]
+
+
+def _policy(
+    builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest
+) -> RetentionPolicy | None:
+    """Return when and where a guest is backed up: by its manifest, its job or the journal."""
+    service = builder.source.desired.services.get(replica[0])
+    if service is not None and service.backup is not None:
+        return None if backup_jobs.hold(builder, service) else service.backup.retention
+    job = builder.own_jobs.get(backup_job.job_of(replica[0]).object_id)
+    if job is not None:
+        return policy_of_job(job)
+    note = builder.source.history.retentions.get(Kept.BACKUP.of(guest.vmid))
+    return note.policy if note is not None and service is None else None

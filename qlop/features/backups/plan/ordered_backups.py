@@ -1,0 +1,79 @@
+"""Back up a guest because a person has ordered it.
+
+The guest keeps running, and no older backup is deleted. The notes lack qlop's mark, so qlop's own
+retention neither counts nor deletes this backup.
+"""
+
+from dataclasses import replace
+
+from qlop.features.backups.plan import backups
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, precondition_of, replica_of
+from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.guests.preconditions import availability
+from qlop.model.action.action import BackUpGuest, OlderBackups, ResumeGuest, StartGuest
+from qlop.model.action.action_id import action_id
+from qlop.model.desired.features.backups import BackupMode
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.impact import Impact
+from qlop.model.history.records import EXPECTS_ORDER
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+
+NOTES = "{{guestname}} (qlop backup)"
+
+
+def first(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, changes: Proposal
+) -> Proposal:
+    """Return the ordered backup of a guest in place of its ``changes``, which may be risky."""
+    order = builder.orders.backups.get(replica_of(want))
+    if (
+        order is None
+        or order.vmid != guest.vmid
+        or order.id in builder.source.history.restarted
+        or guest.template
+        or availability.hold(builder, want.name, guest) is not None
+        or _is_urgent(builder, want, guest, changes)
+    ):
+        return changes
+    if backups.is_node_busy(builder, guest):
+        message = f"The ordered backup waits for another backup on {guest.node}."
+        held = Held(reason=Hold.TASK_RUNNING, message=message, remedy="No action needed.")
+        return replace(changes, steps=(), held=held)
+    rights = builder.capacity.token_rights()
+    may_keep = rights and not rights.lacks("Datastore.Allocate", f"/storage/{order.storage}")
+    step = ProposedAction(
+        action=BackUpGuest(
+            subject=want.name,
+            vmid=guest.vmid,
+            kind=guest.kind,
+            node=guest.node,
+            storage=order.storage,
+            mode=BackupMode.SNAPSHOT,
+            notes=NOTES,
+            due=order.id,
+            older=OlderBackups.KEEP if may_keep else OlderBackups.KEEP_OR_FAIL,
+        ),
+        reason=f"ordered by {order.by}" + (f": {order.reason}" if order.reason else ""),
+        impact=Impact.HOT,
+        precondition=precondition_of(config_of(guest)),
+        expects={EXPECTS_ORDER: order.id},
+    )
+    return replace(changes, steps=(step,))
+
+
+def _is_urgent(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, changes: Proposal
+) -> bool:
+    """Return whether users would wait for the backup: of a start, a restore or a rollback."""
+    replica = replica_of(want)
+    is_checked = changes.held is not None and changes.held.reason is Hold.VERIFYING
+    if replica in builder.source.history.trials and (changes.steps or is_checked):
+        return True
+    actions = [
+        step.action for step in changes.steps if not builder.backoff_hold(action_id(step.action))
+    ]
+    is_replaced = bool(mark_of(guest).next_build) or replica in builder.orders.restores
+    return any(is_replaced or isinstance(one, StartGuest | ResumeGuest) for one in actions)

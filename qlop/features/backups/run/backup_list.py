@@ -1,0 +1,85 @@
+"""List all backups of a guest, and say of each whether it counts."""
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.existence.own_backups import Judged, OwnBackups
+from qlop.model.backup_status import GuestBackups, ListedBackup
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.ids import StorageId
+from qlop.model.observed.backup_verification import Verification
+from qlop.model.observed.backups import Archive
+from qlop.model.observed.reading import Known
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.questions import Questions
+
+
+def judged(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> list[Judged[Archive]] | None:
+    """Return the backups of a guest, the best one for a restore first. None if it never existed."""
+    own = OwnBackups(builder, want)
+    if own.line:
+        return own.archives()
+    # The guest is not adopted yet, or can't be read.
+    verdict, observed = plan.verdicts.get(want.name), builder.source.observed
+    guest = observed.guests.get(verdict.vmid) if verdict and verdict.vmid is not None else None
+    if guest is None:
+        return None
+    archives = observed.archives
+    lists = (
+        [archives.of(guest.vmid, guest.kind, one) for one in archives.on_storage]
+        if archives
+        else []
+    )
+    return own.preferred(
+        Judged(backup=backup, vmid=guest.vmid)
+        for found in lists
+        if isinstance(found, Known)
+        for backup in found.value
+    )
+
+
+def unread_storages(source: PlanInput, want: DesiredGuest) -> tuple[StorageId, ...]:
+    """Return the storages that may have backups of a guest, and do not answer."""
+    archives, policy = source.observed.archives, source.desired.services[want.service].backup
+    lists = archives.on_storage if archives is not None else {}
+    names = {*lists, *([policy.storage] if policy else [])}
+    return tuple(sorted(name for name in names if not isinstance(lists.get(name), Known)))
+
+
+def questions(source: PlanInput, plan: Plan, want: DesiredGuest) -> Questions:
+    """Return what has to be read to know of each backup of a guest whether it counts."""
+    doubtful = (one for one in judged(PlanBuilder(source), plan, want) or () if one.doubt)
+    volumes = frozenset(one.backup.volume for one in doubtful if one.backup.is_usable)
+    return Questions(archives=True, backup_contents=volumes)
+
+
+def backups_of(source: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackups:
+    """Return all backups of the guests that a replica has had, the newest first."""
+    found = judged(PlanBuilder(source), plan, want) or []
+    best = next((one for one in found if one.backup.is_usable and not one.refusal), None)
+    tests = source.history.restore_tests.get((want.service, want.index), ())
+    results = {test.backup: test for test in tests}
+    listed = (
+        ListedBackup(
+            taken_at=one.backup.taken_at,
+            vmid=one.vmid,
+            volume=one.backup.volume,
+            size_bytes=one.backup.size_bytes,
+            is_protected=one.backup.is_protected,
+            counts=one.counts and one.backup.is_usable,
+            reason=one.refusal or _damage(one.backup) or one.doubt,
+            is_in_doubt=not one.refusal and one.backup.is_usable and bool(one.doubt),
+            is_default=one is best and one.counts,
+            restore_test=results.get(one.backup.volume),
+        )
+        for one in found
+    )
+    return GuestBackups(
+        guest=want.name,
+        backups=tuple(sorted(listed, key=lambda one: (one.taken_at, one.volume), reverse=True)),
+        unread=unread_storages(source, want),
+    )
+
+
+def _damage(backup: Archive) -> str:
+    if backup.verification is Verification.FAILED:
+        return "it failed its verification"
+    return "" if backup.is_usable else "it is empty"

@@ -1,0 +1,174 @@
+"""Find out how well each guest is backed up."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from itertools import takewhile
+from statistics import median_low
+
+from qlop.features.backups.plan import backup_jobs
+from qlop.features.backups.run import backup_list
+from qlop.guests.builder import schedule_times
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import replica_of
+from qlop.guests.creation import root_restore
+from qlop.guests.existence.own_backups import Judged
+from qlop.guests.lost_answers import SKEW
+from qlop.guests.removal.backup_check import is_in_backups
+from qlop.model.backup_status import BackupState, BackupStatus
+from qlop.model.desired.features.backups import BackupPolicy
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.local_time import local_text
+from qlop.model.observed.backups import Archive
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import BackupContent, ObservedGuest
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.units import rounded_size
+from qlop.text.duration import age_text
+
+COMPARED_MAX = 7
+"""The newest backup is compared with this many earlier ones."""
+
+COMPARED_MIN = 3
+"""With fewer earlier backups, a smaller one is not unusual."""
+
+SMALL_SHARE = 0.5
+"""A backup is unusually small below this share of the median. A database that was emptied, or a
+disk that is no longer included, gives such backups."""
+
+_MOMENT = timedelta(microseconds=1)
+
+
+def backups(source: PlanInput, plan: Plan) -> tuple[BackupStatus, ...]:
+    """Return the backups of each guest in the manifests. Empty if no manifest declares any."""
+    is_declared = any(service.backup for service in source.desired.services.values())
+    if source.observed.archives is None and not is_declared:
+        return ()
+    builder = PlanBuilder(source)
+    found = (_status(builder, plan, want) for _, want in sorted(source.desired.guests.items()))
+    return tuple(filter(None, found))
+
+
+def _needs_root(source: PlanInput, guest: ObservedGuest) -> tuple[str, ...]:
+    if not isinstance(guest.config, Known):
+        return ()
+    content = BackupContent(kind=guest.kind, config=guest.config.value)
+    return tuple(root_restore.reasons(content, lambda: source.observed.token_rights))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Found:
+    """The backups that count for a guest, with damaged ones. A restore prefers the last one."""
+
+    backups: tuple[Archive, ...]
+    doubt: str
+    """Why newer backups may exist, empty if none can."""
+
+    @property
+    def usable(self) -> tuple[Archive, ...]:
+        return tuple(backup for backup in self.backups if backup.is_usable)
+
+
+def _status(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> BackupStatus | None:
+    """Return the state of the backups of a guest, None if the guest was not created yet."""
+    source, judged = builder.source, backup_list.judged(builder, plan, want)
+    if judged is None:
+        return None
+    service, verdict = source.desired.services[want.service], plan.verdicts.get(want.name)
+    is_missing = replica_of(want) in source.history.vanished
+    vmid = verdict.vmid if verdict is not None and not is_missing else None
+    guest = source.observed.guests.get(vmid) if vmid is not None else None
+    policy, found = service.backup, _find(source, want, judged)
+    usual = _usual_size(found.usable)
+    state, message = BackupState.UNDECLARED, ""
+    if policy is not None:
+        state, message = _judge(policy, found, usual, source.cluster_now)
+    newest = found.usable[-1] if found.usable else None
+    return BackupStatus(
+        guest=want.name,
+        state=state,
+        message=message,
+        newest_at=newest.taken_at if newest is not None else None,
+        storage=newest.storage if newest is not None else None,
+        size_bytes=newest.size_bytes if newest is not None else 0,
+        usual_bytes=usual,
+        left_out=tuple(_left_out(guest)) if guest is not None else (),
+        data_loss_max=policy.data_loss_max if policy is not None else None,
+        is_guest_missing=is_missing,
+        needs_root=_needs_root(source, guest) if guest is not None else (),
+        needs_qlop=guest is not None
+        and backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid),
+    )
+
+
+def _find(source: PlanInput, want: DesiredGuest, judged: Sequence[Judged[Archive]]) -> _Found:
+    """Return the backups that count.
+
+    qlop reads the owner marks only in the newest backups of guests with declared backups. So a
+    doubt about any other backup does not speak against it.
+    """
+    is_declared = source.desired.services[want.service].backup is not None
+    possible = [one for one in judged if not one.refusal]
+    unproven = [*takewhile(lambda one: not (one.counts and one.backup.is_usable), possible)]
+    doubtful = [one for one in unproven if is_declared and one.doubt and one.backup.is_usable]
+    doubt = ""
+    if unread := backup_list.unread_storages(source, want):
+        doubt = f"storage {', '.join(unread)} does not answer"
+    elif doubtful:
+        doubt = f"{doubtful[0].backup.volume} may be of another guest: {doubtful[0].doubt}"
+    backups = tuple(one.backup for one in reversed(possible) if one not in doubtful)
+    return _Found(backups=backups, doubt=doubt)
+
+
+def _usual_size(usable: Sequence[Archive]) -> int:
+    """Return the median size of the backups before the newest one, on the same storage."""
+    earlier = [
+        backup.size_bytes for backup in usable[:-1] if backup.storage == usable[-1].storage
+    ][-COMPARED_MAX:]
+    return median_low(earlier) if len(earlier) >= COMPARED_MIN else 0
+
+
+def _judge(
+    policy: BackupPolicy, found: _Found, usual: int, now: datetime
+) -> tuple[BackupState, str]:
+    """Return the state of a guest's backups, and what is wrong."""
+    newest = found.usable[-1] if found.usable else None
+    is_late = newest is None or newest.taken_at + SKEW < _needed_since(policy, now)
+    if is_late and found.doubt:
+        return BackupState.UNKNOWN, found.doubt
+    if newest is None:
+        following = schedule_times.next_due(policy.schedule, now)
+        at = f" at {local_text(following, policy.schedule.zone)}" if following else ""
+        return BackupState.MISSING, f"no usable backup exists; the next one is scheduled{at}"
+    if is_late:
+        age = age_text(now - newest.taken_at)
+        return BackupState.LATE, f"the newest backup is {age} old; look at the backup tasks in PVE"
+    last = found.backups[-1]
+    if last != newest:
+        what = "failed its verification" if last.size_bytes else "is empty"
+        return BackupState.DAMAGED, f"{last.volume} {what}; make a new backup"
+    if newest.size_bytes < usual * SMALL_SHARE:
+        sizes = f"{rounded_size(newest.size_bytes)} instead of {rounded_size(usual)}"
+        return BackupState.SMALL, f"the newest backup has {sizes}; check the data of the guest"
+    return BackupState.GOOD, ""
+
+
+def _needed_since(policy: BackupPolicy, now: datetime) -> datetime:
+    """Return the time after which a backup must have been made.
+
+    Without a limit in the manifest it is the scheduled time before the last one, because the last
+    backup may still be running.
+    """
+    if policy.data_loss_max is not None:
+        return now - policy.data_loss_max
+    last = schedule_times.last_due(policy.schedule, now)
+    before = schedule_times.last_due(policy.schedule, last - _MOMENT) if last else None
+    return before or now - timedelta(days=366)
+
+
+def _left_out(guest: ObservedGuest) -> Iterator[str]:
+    if not isinstance(guest.config, Known):
+        return
+    for slot, disk in sorted(guest.config.value.disks.items()):
+        if not is_in_backups(guest.kind, disk):
+            yield slot

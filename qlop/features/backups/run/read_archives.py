@@ -1,0 +1,201 @@
+"""Read the backups of all guests, and what PVE would delete of them.
+
+This takes one call for each storage and node, and one for each preview.
+"""
+
+import asyncio
+from collections.abc import Iterable, Mapping
+from datetime import datetime, timedelta
+from functools import partial
+from itertools import chain
+
+from qlop.model.ids import StorageId, VmId
+from qlop.model.observed.backups import Archive, Archives, PruneRequest, by_guest
+from qlop.model.observed.node import ObservedStorage
+from qlop.model.observed.reading import Known, Reading, Unknown
+from qlop.model.observed.state import ObservedTask
+from qlop.ports import PveApi
+from qlop.pve.calls import read_calls
+from qlop.pve.parsers import parse_archives
+from qlop.pve.reads import api_reads
+from qlop.pve.reads.assemble import Overview
+from qlop.pve.reads.backups import VERIFYING
+
+TIMEOUT_S = 30.0
+"""The timeout of pveproxy for requests to other nodes."""
+
+WAIT_S = 5.0
+"""How long an observation waits for the lists."""
+
+PREVIEW_TIMEOUT_S = 10.0
+
+PERIOD = timedelta(minutes=10)
+"""How old the lists may be. After the end of a backup they are read again at once."""
+
+RETRY = timedelta(minutes=2)
+"""The same if a storage did not answer."""
+
+BACKUP = frozenset({"backup"})
+_CHANGING = frozenset({"vzdump", "prunebackups", "imgdel"})
+"""Tasks that add or delete backups."""
+
+Pruned = Reading[tuple[str, ...]]
+
+
+class ArchiveReader:
+    """Reads and keeps the lists as long as a plan needs them."""
+
+    def __init__(self, api: PveApi) -> None:
+        self._api = api
+        self.found: Archives | None = None
+        """The lists, None if no plan needs them. This is the same object until the next read."""
+        self.pruned: Mapping[PruneRequest, Pruned] = {}
+        self._read_at: datetime | None = None
+        self._reading: asyncio.Task[Archives] | None = None
+        """The current read. It may take longer than an observation."""
+        self._ended: frozenset[str] = frozenset()
+        self._is_outdated = True
+        """Whether backups have changed since the beginning of the last read."""
+
+    def forget(self) -> None:
+        """Read the lists again when a plan needs them next."""
+        self._is_outdated = True
+
+    async def close(self) -> None:
+        """Cancel the current read."""
+        if self._reading is not None:
+            self._reading.cancel()
+            await asyncio.gather(self._reading, return_exceptions=True)
+            self._reading = None
+
+    async def read_due(
+        self,
+        now: datetime,
+        *,
+        wanted: bool,
+        previews: frozenset[PruneRequest],
+        tasks: Iterable[ObservedTask],
+        overview: Overview,
+    ) -> None:
+        """Read what is needed and missing or old; forget what is not needed.
+
+        A storage that does not answer delays an observation by ``WAIT_S`` only. Until then the
+        earlier lists are used.
+        """
+        if not wanted:
+            self.found, self.pruned = None, {}
+            return
+        ended = frozenset(
+            task.upid for task in tasks if task.exit_status and task.verb in _CHANGING
+        )
+        self._is_outdated |= not ended <= self._ended
+        self._ended = ended
+        if self._reading is None and (self._is_outdated or not self._is_fresh(now)):
+            self._is_outdated = False
+            self._reading = asyncio.create_task(self._read(overview), name="read backups")
+        await self._collect(now)
+        if self.found is not None and previews != self.pruned.keys():
+            await self._read_previews(previews, overview)
+
+    async def _collect(self, now: datetime) -> None:
+        """Take the result of the current read, if it is there in time."""
+        if self._reading is None:
+            return
+        done, _ = await asyncio.wait({self._reading}, timeout=WAIT_S)
+        if not done:
+            return
+        found, self._reading = self._reading.result(), None
+        if found != self.found:
+            self.found, self.pruned = found, {}
+        self.pruned = {one: got for one, got in self.pruned.items() if isinstance(got, Known)}
+        self._read_at = now
+
+    async def _read_previews(self, asked: frozenset[PruneRequest], overview: Overview) -> None:
+        missing = sorted(asked - self.pruned.keys(), key=lambda one: one.vmid)
+        answers = await asyncio.gather(*(self._pruned(one, overview) for one in missing))
+        known = {one: self.pruned[one] for one in asked if one in self.pruned}
+        self.pruned = known | dict(zip(missing, answers, strict=True))
+
+    def _is_fresh(self, now: datetime) -> bool:
+        if self.found is None or self._read_at is None:
+            return False
+        is_complete = all(isinstance(found, Known) for found in self.found.on_storage.values())
+        return now - self._read_at < (PERIOD if is_complete else RETRY)
+
+    async def _read(self, overview: Overview) -> Archives:
+        stores = list(overview.stores(BACKUP))
+        nodes = sorted(overview.online)
+        encrypting, lists, zones = await asyncio.gather(
+            api_reads.ask(
+                self._api, read_calls.storages(), parse_archives.parse_encrypting, TIMEOUT_S
+            ),
+            asyncio.gather(*(self._archives(store) for store in stores)),
+            asyncio.gather(
+                *(
+                    api_reads.ask(
+                        self._api, read_calls.node_time(node), parse_archives.parse_zone, TIMEOUT_S
+                    )
+                    for node in nodes
+                )
+            ),
+        )
+        return Archives(
+            on_storage=_joined(zip(stores, lists, strict=True)),
+            encrypting=encrypting,
+            zones={
+                node: zone.value
+                for node, zone in zip(nodes, zones, strict=True)
+                if isinstance(zone, Known)
+            },
+        )
+
+    async def _archives(self, store: ObservedStorage) -> Known[tuple[Archive, ...]] | Unknown:
+        parse_answer = partial(
+            parse_archives.parse_archives,
+            node=store.node,
+            storage=store.storage,
+            verifies=store.plugin in VERIFYING,
+        )
+        call = read_calls.storage_backups(store.node, store.storage)
+        return await api_reads.ask(self._api, call, parse_answer, TIMEOUT_S)
+
+    async def _pruned(self, asked: PruneRequest, overview: Overview) -> Pruned:
+        """Return what PVE would delete. A local storage has other backups on each node."""
+        stores = [store for store in overview.stores(BACKUP) if store.storage == asked.storage]
+        answers = await asyncio.gather(
+            *(
+                api_reads.ask(
+                    self._api,
+                    read_calls.prune_preview(store.node, asked),
+                    parse_archives.parse_pruned,
+                    PREVIEW_TIMEOUT_S,
+                )
+                for store in stores
+            )
+        )
+        unread = [answer for answer in answers if isinstance(answer, Unknown)]
+        if unread or not answers:
+            return unread[0] if unread else Unknown(f"storage {asked.storage} is not available")
+        return Known(
+            tuple(
+                volume
+                for answer in answers
+                if isinstance(answer, Known)
+                for volume in answer.value
+            )
+        )
+
+
+def _joined(
+    lists: Iterable[tuple[ObservedStorage, Known[tuple[Archive, ...]] | Unknown]],
+) -> Mapping[StorageId, Reading[Mapping[VmId, tuple[Archive, ...]]]]:
+    """Return the backups by storage and guest. If one node does not answer, all are unknown."""
+    answers: dict[StorageId, list[Known[tuple[Archive, ...]] | Unknown]] = {}
+    for store, answer in lists:
+        answers.setdefault(store.storage, []).append(answer)
+    found: dict[StorageId, Reading[Mapping[VmId, tuple[Archive, ...]]]] = {}
+    for storage, read in answers.items():
+        unread = next((answer for answer in read if isinstance(answer, Unknown)), None)
+        known = (answer.value for answer in read if isinstance(answer, Known))
+        found[storage] = unread or Known(by_guest(chain.from_iterable(known)))
+    return found

@@ -1,0 +1,78 @@
+"""Read which guests are in backups, to restore them."""
+
+import asyncio
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+from functools import partial
+
+from qlop.model.ids import StorageId
+from qlop.model.observed.reading import Known, Reading, Unknown
+from qlop.model.observed.state import BackupContent
+from qlop.ports import PveApi
+from qlop.pve.calls import read_calls
+from qlop.pve.parsers import parse_backup_content
+from qlop.pve.reads import api_reads
+from qlop.pve.reads.assemble import Overview
+
+TIMEOUT_S = 30.0
+"""PVE opens the backup for this, which takes seconds on a slow storage."""
+
+WAIT_S = 5.0
+"""After this time, the remaining backups are left to the next observation."""
+
+RETRY = timedelta(minutes=1)
+"""How long qlop waits before it reads an unreadable backup again."""
+
+
+class BackupContentReader:
+    """Reads each backup once, and keeps the result as long as a plan needs it."""
+
+    def __init__(self, api: PveApi) -> None:
+        self._api = api
+        self.found: Mapping[str, Reading[BackupContent]] = {}
+        """The content of each backup. This is the same object until the next read."""
+        self._read_at: dict[str, datetime] = {}
+
+    async def read_due(self, now: datetime, wanted: frozenset[str], overview: Overview) -> None:
+        """Read new and unreadable backups in ``wanted``, and forget all others."""
+        kept = {
+            volume: reading
+            for volume, reading in self.found.items()
+            if volume in wanted
+            and (isinstance(reading, Known) or now - self._read_at[volume] < RETRY)
+        }
+        self._read_at = {volume: self._read_at[volume] for volume in kept}
+        ends_at = asyncio.get_running_loop().time() + WAIT_S
+        for volume in sorted(wanted - kept.keys()):
+            kept[volume] = await self._read(volume, overview)
+            self._read_at[volume] = now
+            if asyncio.get_running_loop().time() > ends_at:
+                break
+        if kept != self.found:
+            self.found = kept
+
+    async def _read(self, volume: str, overview: Overview) -> Reading[BackupContent]:
+        """Return the content of a backup, from the first node that can read it."""
+        storage, kind = StorageId(volume.partition(":")[0]), parse_backup_content.kind_of(volume)
+        reasons: list[str] = []
+        for store in overview.stores(frozenset({"backup"})):
+            if store.storage != storage:
+                continue
+            call = read_calls.backup_config(store.node, volume)
+            parse = partial(parse_backup_content.parse_backup_config, kind)
+            reading = await api_reads.ask(self._api, call, parse, TIMEOUT_S)
+            if isinstance(reading, Known):
+                call = read_calls.backup_size(store.node, volume)
+                size = await api_reads.ask(
+                    self._api, call, parse_backup_content.parse_data_bytes, TIMEOUT_S
+                )
+                content = BackupContent(
+                    kind=kind,
+                    config=reading.value,
+                    node=None if store.shared else store.node,
+                    data_bytes=size.value if isinstance(size, Known) else 0,
+                )
+                return Known(content)
+            if isinstance(reading, Unknown):
+                reasons.append(reading.reason)
+        return Unknown("; ".join(reasons) or f"no node has the storage {storage}")

@@ -1,0 +1,109 @@
+"""Show how well each guest is backed up."""
+
+from collections.abc import Mapping
+from datetime import datetime
+
+from qlop.model.backup_status import BackupState, BackupStatus, GuestBackups, ListedBackup
+from qlop.model.history.restore_tests import TestResult
+from qlop.model.local_time import utc_seconds_text
+from qlop.model.status import Status
+from qlop.model.text import names_text
+from qlop.model.units import counted, rounded_size
+from qlop.text.duration import age_text
+from qlop.text.json_value import Plain, json_value
+from qlop.text.line import Line, Span, Tone, line, table
+
+NONE_DECLARED = (
+    "No manifest declares backups. Add them to a service or profile:"
+    ' backup: {schedule: "02:30", storage: NAME}'
+)
+NEEDS_QLOP = (
+    "No backup is made while qlop is off, because its token may not create backup jobs in PVE."
+    " `qlop doctor` shows the missing privileges."
+)
+_TONES: Mapping[BackupState, Tone] = {
+    BackupState.GOOD: Tone.GOOD,
+    BackupState.LATE: Tone.BAD,
+    BackupState.MISSING: Tone.BAD,
+    BackupState.DAMAGED: Tone.BAD,
+    BackupState.SMALL: Tone.WARN,
+    BackupState.UNKNOWN: Tone.WARN,
+    BackupState.UNDECLARED: Tone.DIM,
+}
+HARMLESS = frozenset({BackupState.GOOD, BackupState.UNDECLARED})
+
+
+def backup_lines(status: Status, *, now: datetime) -> list[Line]:
+    """Return a row for each guest: its newest backup, and what is wrong."""
+    if not status.backups:
+        return [line(NONE_DECLARED), line("To list the backups that exist: `qlop backups NAME`.")]
+    notes = [line(Span(f"{names}: {text}", Tone.WARN)) for names, text in dependent_rows(status)]
+    return [*table([_row(found, now + status.cluster_ahead) for found in status.backups]), *notes]
+
+
+def dependent_rows(status: Status) -> list[tuple[str, str]]:
+    """Return the guests whose backups depend on qlop running, as one row. Empty if none do."""
+    names = [found.guest for found in status.backups if found.needs_qlop]
+    return [(names_text(names), NEEDS_QLOP)] if names else []
+
+
+def list_lines(found: GuestBackups, *, now: datetime) -> list[Line]:
+    """Return a row for each backup of a guest. Its time can be given to ``--at``."""
+    title = line(Span(found.guest, Tone.STRONG), f": {counted(len(found.backups), 'backup')}")
+    unread = [
+        line(Span(f"  Storage {name} does not answer. It may have more.", Tone.BAD))
+        for name in found.unread
+    ]
+    return [title, *table((_listed_row(one, now) for one in found.backups), indent="  "), *unread]
+
+
+def _listed_row(backup: ListedBackup, now: datetime) -> tuple[Span, ...]:
+    test, verdict = (
+        backup.restore_test,
+        "may not count" if backup.is_in_doubt else "does not count",
+    )
+    remarks = (
+        "" if backup.counts else f"{verdict}: {backup.reason}",
+        "default for `qlop restore`" if backup.is_default else "",
+        f"restore test {test.result.value}" if test is not None else "",
+        test.message if test is not None and test.result is not TestResult.PASSED else "",
+        "protected" if backup.is_protected else "",
+    )
+    is_good = backup.counts and (test is None or test.result is not TestResult.FAILED)
+    return (
+        Span(utc_seconds_text(backup.taken_at)),
+        Span(f"{age_text(now - backup.taken_at)} ago"),
+        Span(rounded_size(backup.size_bytes)),
+        Span(backup.volume, Tone.DIM),
+        Span("; ".join(filter(None, remarks)), Tone.PLAIN if is_good else Tone.WARN),
+    )
+
+
+def backup_document(status: Status) -> Plain:
+    """Return the backups of each guest, for JSON."""
+    return json_value(status.backups)
+
+
+def problem_rows(status: Status) -> list[tuple[str, str]]:
+    """Return each guest whose backups need attention, with the reason."""
+    return [
+        (found.guest, found.message) for found in status.backups if found.state not in HARMLESS
+    ]
+
+
+def _row(found: BackupStatus, now: datetime) -> tuple[Span, ...]:
+    newest, size = "no backup", ""
+    if found.newest_at is not None:
+        newest = f"{age_text(now - found.newest_at)} ago on {found.storage}"
+        size = rounded_size(found.size_bytes)
+    left_out = f"not in backups: {', '.join(found.left_out)}" if found.left_out else ""
+    missing = "the guest is missing" if found.is_guest_missing else ""
+    root = f"only root can restore it: {', '.join(found.needs_root)}" if found.needs_root else ""
+    remarks = "; ".join(filter(None, (missing, found.message, left_out, root)))
+    return (
+        Span(found.guest),
+        Span(found.state.value, _TONES[found.state]),
+        Span(newest),
+        Span(size),
+        Span(remarks, Tone.DIM if found.state in HARMLESS else Tone.WARN),
+    )

@@ -1,0 +1,216 @@
+"""Give each published service a verdict in each guest of its balancer: ``route/lb-1/simrs``.
+
+A route is converged only while a server passes the check of HAProxy, and the test request works.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import timedelta
+
+from qlop.features.balancer.plan import request_holds
+from qlop.features.balancer.plan.balancer_guest import BalancerGuest
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import replica_of
+from qlop.guests.preconditions.readiness import condition_of, readiness_of
+from qlop.model.desired.features.balancer import Route
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
+from qlop.model.local_time import utc_text
+from qlop.model.observed.balancer import Slot
+from qlop.model.observed.reading import Known
+from qlop.model.plan.verdict import Act, Converged, Held, Hold, Verdict
+from qlop.model.subject import Subject, SubjectKind
+
+DISAGREEMENT_S = 60
+"""HAProxy notices a failure earlier than qlop. After this time, both should agree."""
+
+DOWN_AFTER_S = 10
+"""If no server is left, users wait. A restart of an application is shorter than this time."""
+
+SEEN_AFTER = timedelta(seconds=40)
+"""After this time, the servers were read again since a guest has become healthy."""
+
+REPLAN_AFTER = timedelta(seconds=3)
+
+EXPIRY_WARNING = timedelta(days=14)
+"""For a short-lived certificate, the last quarter of its time counts."""
+
+_ENDS_SOON = frozenset({
+    Hold.IN_FLIGHT, Hold.TASK_RUNNING, Hold.LOCKED, Hold.VERIFYING, Hold.ROLLOUT, Hold.DEPENDENCY,
+    Hold.BUDGET,
+})  # fmt: skip
+
+
+def set_verdicts(builder: PlanBuilder, balancer: BalancerGuest, change: Act | Held | None) -> None:
+    """Set the verdicts. ``change`` is the pending change of the servers."""
+    desired = builder.source.desired
+    for route in balancer.routes.values():
+        wants = [desired.guests[guest] for guest in desired.services[route.service].guests]
+        verdict: Verdict
+        if isinstance(change, Act) or not all(replica_of(one) in balancer.slots for one in wants):
+            verdict = change or _not_configured(builder, balancer)
+        else:
+            running = [want for want in wants if want.power is Power.RUNNING]
+            verdict = _verdict(builder, balancer, route, running)
+            if change and not (isinstance(verdict, Held) and verdict.is_outage):
+                verdict = _held_change(builder, balancer, running, change)
+        subject = Subject(SubjectKind.ROUTE, f"{balancer.want.name}/{route.service}")
+        builder.set_object_verdict(subject.object_id, verdict)
+
+
+def _held_change(
+    builder: PlanBuilder, balancer: BalancerGuest, wants: Sequence[DesiredGuest], change: Held
+) -> Held:
+    """Return the hold of the servers. It is an outage if it keeps the first healthy guest out."""
+    is_empty = all(balancer.slots[replica_of(want)].server is None for want in wants)
+    is_ready = any(
+        readiness_of(builder, want)[0] is Condition.HEALTHY and _is_steady(builder, want)
+        for want in wants
+    )
+    return replace(change, is_outage=is_empty and is_ready and change.reason not in _ENDS_SOON)
+
+
+def _verdict(
+    builder: PlanBuilder, balancer: BalancerGuest, route: Route, wants: Sequence[DesiredGuest]
+) -> Verdict:
+    name, own = balancer.want.name, builder.verdicts[balancer.want.name].verdict
+    slots = {want.name: balancer.slots[replica_of(want)] for want in wants}
+    states = ", ".join(f"{guest} {_state(slot)}" for guest, slot in slots.items())
+    works = any(one[0] == route.service and slot.is_up for one, slot in balancer.slots.items())
+    certificate = _certificate_hold(builder, balancer, route)
+    if held := _disagreement(builder, balancer, route, wants, works=works):
+        return held
+    if certificate and certificate.is_outage:
+        # A new certificate is loaded only with the new configuration.
+        return certificate if isinstance(own, Converged) else own
+    if held := request_holds.hold_of(builder, balancer, route.service):
+        return held
+    outside = (want for want in wants if not _has_joined(slots[want.name]))
+    starting = (want for want in outside if readiness_of(builder, want)[0] is Condition.UNKNOWN)
+    if first := next(starting, None):
+        return _waiting(f"{first.name} joins when it is healthy.")
+    if balancer.is_unproved(route.service) and any(
+        _has_joined(slot) and slot.age_s < DOWN_AFTER_S for slot in slots.values()
+    ):
+        builder.replan_at(builder.source.now + REPLAN_AFTER)
+        if works:
+            return _waiting(f"{name} checks its new servers.")
+    if not works:
+        return _no_server(builder, route, wants, states)
+    condition, why = condition_of(builder, balancer.want)
+    if condition is Condition.UNHEALTHY:
+        remedy = f"See `qlop explain {name}`."
+        return Held(reason=Hold.UNHEALTHY, message=f"{name} is unhealthy: {why}.", remedy=remedy)
+    if balancer.written_port(route.service) not in {None, route.port}:
+        return own
+    return certificate or Converged(note=states + request_holds.note(balancer, route.service))
+
+
+def _disagreement(
+    builder: PlanBuilder,
+    balancer: BalancerGuest,
+    route: Route,
+    wants: Sequence[DesiredGuest],
+    *,
+    works: bool,
+) -> Held | None:
+    """Return the hold for a healthy guest that HAProxy can't use."""
+    for want in wants:
+        slot = balancer.slots[replica_of(want)]
+        if slot.server is None or slot.server.is_drained or slot.is_up:
+            continue
+        if readiness_of(builder, want)[0] is not Condition.HEALTHY:
+            continue
+        is_outage = not works and slot.age_s >= DOWN_AFTER_S and _is_steady(builder, want)
+        if is_outage or slot.age_s >= DISAGREEMENT_S:
+            ports = [slot.server.port, *{route.check_port} - {route.port, slot.server.port}]
+            return Held(
+                reason=Hold.LOAD_BALANCER,
+                message=f"{want.name} is healthy, but fails the check of {balancer.want.name} on"
+                f" port {' or '.join(map(str, ports))}.",
+                remedy="Check publish.port, and the network and the firewall between them.",
+                is_outage=is_outage,
+            )
+    return None
+
+
+def _is_steady(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    """Return whether nothing changes a healthy guest, and HAProxy had the time to find it."""
+    guest = builder.ownership.owned[replica_of(want)]
+    health = builder.source.observed.health.get(guest.vmid)
+    is_new = health is not None and builder.source.now - health.since < SEEN_AFTER
+    return not (is_new or replica_of(want) in builder.in_flight or builder.is_busy(guest))
+
+
+def _no_server(
+    builder: PlanBuilder, route: Route, wants: Sequence[DesiredGuest], states: str
+) -> Held:
+    """Return the hold of a route without a server. An existing guest has an outage of its own."""
+    message = f"No guest of {route.service} gets requests: {states or 'all are stopped'}."
+    for want in wants:
+        verdict = builder.verdicts[want.name].verdict
+        is_changed = isinstance(verdict, Act) or (
+            isinstance(verdict, Held) and verdict.reason in _ENDS_SOON
+        )
+        if is_changed or readiness_of(builder, want)[0] is not Condition.UNHEALTHY:
+            return _waiting(message)
+    if not wants:
+        remedy = "Write `power: running` in the service, or remove publish."
+        return Held(reason=Hold.LOAD_BALANCER, message=message, remedy=remedy)
+    return Held(
+        reason=Hold.LOAD_BALANCER,
+        message=message,
+        remedy=f"See `qlop explain {wants[0].name}`.",
+        is_outage=not any(replica_of(want) in builder.ownership.owned for want in wants),
+    )
+
+
+def _waiting(message: str) -> Held:
+    return Held(reason=Hold.ROLLOUT, message=message, remedy="No action needed.")
+
+
+def _has_joined(slot: Slot) -> bool:
+    return slot.server is not None and not slot.server.is_drained
+
+
+def _state(slot: Slot) -> str:
+    if slot.server is None:
+        return "not joined"
+    if slot.server.is_drained:
+        return "drained"
+    return "up" if slot.is_up else "down"
+
+
+def _not_configured(builder: PlanBuilder, balancer: BalancerGuest) -> Verdict:
+    name = balancer.want.name
+    verdict = builder.verdicts[name].verdict
+    if not isinstance(verdict, Converged):
+        return verdict
+    if readiness_of(builder, balancer.want)[0] is Condition.UNKNOWN:
+        return _waiting(f"{name} is starting.")
+    return Held(
+        reason=Hold.LOAD_BALANCER,
+        message=f"HAProxy in {name} is not running, or has another configuration.",
+        remedy=f"Run in {name}: `systemctl status haproxy`.",
+    )
+
+
+def _certificate_hold(builder: PlanBuilder, balancer: BalancerGuest, route: Route) -> Held | None:
+    if not route.certificate or not isinstance(balancer.found, Known):
+        return None
+    now = builder.source.cluster_now
+    problem, is_valid = "is missing, so browsers can't connect", False
+    if route.certificate in balancer.found.value.certificates:
+        start, end = balancer.found.value.certificates[route.certificate]
+        if end - now > min(EXPIRY_WARNING, (end - start) / 4):
+            return None
+        is_valid = now < end
+        problem = f"{'expires' if is_valid else 'expired'} at {utc_text(end)}"
+    return Held(
+        reason=Hold.LOAD_BALANCER,
+        message=f"The certificate of {route.host} {problem}.",
+        remedy="Replace the secret of publish.tls. With ACME, run in"
+        f" {balancer.want.name}: `journalctl -u qlop-acme`.",
+        is_outage=not is_valid,
+    )

@@ -1,0 +1,112 @@
+"""Read the servers of load balancers and test their routes, through the guest agent."""
+
+import asyncio
+from collections.abc import Collection, Mapping
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from qlop.model.guest.balancer_request import RouteRequest
+from qlop.model.ids import ServiceName, VmId
+from qlop.model.observed.balancer import BalancerQuestion, ObservedBalancer
+from qlop.model.observed.reading import Known, Reading, Unknown
+from qlop.ports import PortError, PveApi
+from qlop.pve.calls import action_calls, balancer_socket, read_calls
+from qlop.pve.parsers.parse_agent import parse_process_id, parse_program_result
+
+PERIOD = timedelta(seconds=30)
+"""After this time a change by hand is noticed."""
+
+RETRY = timedelta(seconds=10)
+"""The pause after a failed read. A silent agent blocks a worker of PVE for three seconds.
+
+A failed test request counts if it still fails after this time.
+"""
+
+DEADLINE_S = 5.0
+POLL_S, POLL_MAX_S = 0.1, 0.8
+"""The pause doubles, so that a slow test request causes few calls."""
+
+
+class BalancerReader:
+    """Reads load balancers, and keeps the results as long as a plan asks for them."""
+
+    def __init__(self, api: PveApi) -> None:
+        self._api = api
+        self._read_at: dict[VmId, datetime] = {}
+        self._requests: dict[VmId, tuple[RouteRequest, ...]] = {}
+        self._failing_since: dict[VmId, dict[ServiceName, datetime]] = {}
+        self.found: Mapping[VmId, Reading[ObservedBalancer]] = {}
+
+    def forget(self, vmid: VmId) -> None:
+        """Read this guest again in the next observation."""
+        self._read_at.pop(vmid, None)
+
+    async def read_due(self, now: datetime, wanted: Collection[BalancerQuestion]) -> None:
+        """Read the wanted balancers that are new, old or urgent, and forget the others."""
+        found = {one.vmid: self.found[one.vmid] for one in wanted if one.vmid in self.found}
+        due = {one.vmid: one for one in sorted(wanted) if self._is_due(one, now)}
+        if due:
+            self._read_at |= dict.fromkeys(due, now)
+            self._requests |= {vmid: one.requests for vmid, one in due.items()}
+            results = zip(due, await asyncio.gather(*map(self._read, due.values())), strict=True)
+            found |= {vmid: self._with_repeats(vmid, one, now) for vmid, one in results}
+        self.found = found
+
+    def _with_repeats(
+        self, vmid: VmId, found: Reading[ObservedBalancer], now: datetime
+    ) -> Reading[ObservedBalancer]:
+        """Mark the test requests that have failed for some time. One failure may be a restart."""
+        before = self._failing_since.pop(vmid, {})
+        if not isinstance(found, Known):
+            return found
+        answers = found.value.answers
+        since = {name: before.get(name, now) for name, one in answers.items() if one.has_failed}
+        self._failing_since[vmid] = since
+        repeated = {
+            name: replace(answers[name], is_repeated=True)
+            for name, at in since.items()
+            if abs(now - at) >= RETRY
+        }
+        return Known(replace(found.value, answers={**answers, **repeated}))
+
+    def _is_due(self, question: BalancerQuestion, now: datetime) -> bool:
+        found, read_at = self.found.get(question.vmid), self._read_at.get(question.vmid)
+        if found is None or read_at is None:
+            return True
+        if isinstance(found, Unknown):
+            return abs(now - read_at) >= RETRY
+        if question.is_urgent or question.requests != self._requests[question.vmid]:
+            return True
+        if not isinstance(found, Known):
+            return abs(now - read_at) >= RETRY
+        answers = found.value.answers.values()
+        is_in_doubt = any(one.has_failed and not one.is_repeated for one in answers)
+        return is_in_doubt or abs(now - read_at) >= PERIOD
+
+    async def _read(self, question: BalancerQuestion) -> Reading[ObservedBalancer]:
+        try:
+            async with asyncio.timeout(DEADLINE_S):
+                return await self._run(question)
+        except PortError as error:
+            return Unknown(str(error))
+        except TimeoutError:
+            return Unknown(f"no answer in {DEADLINE_S:.0f} s")
+
+    async def _run(self, question: BalancerQuestion) -> Reading[ObservedBalancer]:
+        node, vmid = question.node, question.vmid
+        call = action_calls.agent_exec(
+            node, vmid, balancer_socket.read_command(question.certificates, question.requests)
+        )
+        pid = parse_process_id(await self._api.call(replace(call, only_reads=True)))
+        if not isinstance(pid, Known):
+            return pid
+        pause_s = POLL_S
+        while True:
+            answer = await self._api.call(read_calls.agent_exec_status(node, vmid, pid.value))
+            result = parse_program_result(answer)
+            if not isinstance(result, Known):
+                return result
+            if result.value is not None:
+                return balancer_socket.parse_balancer(result.value, question.requests)
+            await asyncio.sleep(pause_s)
+            pause_s = min(2 * pause_s, POLL_MAX_S)

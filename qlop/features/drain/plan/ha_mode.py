@@ -1,0 +1,186 @@
+"""Let PVE HA move its running guests, with the maintenance mode of their node.
+
+The mode moves all of them at once, and restarts containers. So it is switched only if that is
+allowed for each of them. qlop ends only a mode that it has enabled itself.
+"""
+
+from collections.abc import Sequence
+from datetime import timedelta
+
+from qlop.features.drain.plan import targets
+from qlop.features.drain.plan.move import Move, blocked, is_starting, waiting
+from qlop.guests.builder.approvals import approval_hold
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.changes.power import ha_id
+from qlop.guests.gates import budgets, dependency
+from qlop.model.action.action import EditObject, MigrationMode
+from qlop.model.action.action_id import action_id
+from qlop.model.desired.change_policy import PLACEMENT, ChangeMode
+from qlop.model.guest.impact import Impact
+from qlop.model.history.drain import DISABLE, ENABLE, HA_MODE
+from qlop.model.ids import NodeName
+from qlop.model.plan.plan import PlannedObject
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.subject import Subject, SubjectKind
+
+TIMEOUT = timedelta(minutes=5)
+"""PVE HA begins its migrations within a minute, unless something prevents them."""
+
+
+def plan_mode(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> Held:
+    """Plan the switch of the mode of a node, and return what its guests wait for.
+
+    ``moves`` are the guests that PVE HA would move.
+    """
+    held = _plan(builder, node, moves)
+    for move in moves:
+        if move.held is None:
+            refused = _replication_hold(builder, move)
+            move.held, move.target, move.is_refused_again = refused or held, None, bool(refused)
+    return held
+
+
+def _replication_hold(builder: PlanBuilder, move: Move) -> Held | None:
+    """Return that PVE HA fails to move a replicated VM. It ignores the jobs when it chooses a node."""
+    guest, observed = move.guest, builder.source.observed
+    if move.target is None or not builder.capacity.node(guest.node).maintenance:
+        return None
+    tasks = (task for task in observed.tasks if (task.vmid, task.verb) == (guest.vmid, "qmigrate"))
+    last = max(tasks, key=lambda task: task.started_at, default=None)
+    others = sorted(observed.nodes.keys() - {guest.node})
+    refused = [node for node in others if targets.job_refusal(builder, move, node)]
+    if last is None or last.exit_status in {"", "OK"} or not refused:
+        return None
+    return blocked(
+        "PVE HA has failed to move the guest. It may have chosen a node that is not a replication"
+        f" target ({', '.join(refused)}).",
+        f"Run on any node: `ha-manager migrate {ha_id(guest)} {move.target}`.",
+    )
+
+
+def _plan(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> Held:
+    source, about, seen = (
+        builder.source,
+        Subject(SubjectKind.NODE, node),
+        builder.capacity.node(node),
+    )
+    mode = ENABLE if node in builder.capacity.drained else DISABLE
+    is_own = about.object_id in source.history.drains.ha_modes
+    switching = waiting(f"qlop {mode}s the maintenance mode of PVE HA on {node}.")
+    if about.object_id in source.history.objects_in_flight:
+        builder.set_object_verdict(about.object_id, switching)
+        return switching
+    if not seen.online:
+        return blocked(f"Node {node} is offline.", "Bring the node back.")
+    if mode == ENABLE:
+        is_needed = not seen.maintenance and any(move.held is None for move in moves)
+    else:
+        is_needed = seen.maintenance or (is_own and source.has_node_ssh)
+    if not is_needed:
+        return _left_to_ha(builder, about)
+    if not source.has_node_ssh or (mode == DISABLE and not is_own):
+        why = "did not enable it" if source.has_node_ssh else "needs the setting node_ssh for that"
+        return blocked(
+            f"The maintenance mode of PVE HA must be {mode}d first, but qlop {why}.",
+            f"Run on any node: {command(node, mode)}.",
+        )
+    planned = _switch(about, mode, moves)
+    held = _order_hold(builder, node, moves) or _guests_hold(builder, planned, moves)
+    if held is None:
+        builder.add_object_action(planned)
+        return builder.backoff_hold(planned.id) or switching
+    builder.set_object_verdict(about.object_id, held)
+    return held
+
+
+def _left_to_ha(builder: PlanBuilder, about: Subject) -> Held:
+    history = builder.source.history.drains
+    noted = [home.at for home in history.homes.values() if home.node == about.name]
+    since = history.ha_modes.get(about.object_id) or max(noted, default=builder.source.now)
+    if about.name not in builder.capacity.drained or builder.source.now < since + TIMEOUT:
+        return waiting("PVE HA moves the guest.")
+    return blocked(
+        "The node is in maintenance mode, but PVE HA has not moved the guest yet.",
+        "Check the HA rules, the failed tasks in PVE, and `ha-manager status`.",
+    )
+
+
+def command(node: NodeName, mode: str) -> str:
+    """Return the command with which a person switches the mode."""
+    return f"`ha-manager crm-command node-maintenance {mode} {node}`"
+
+
+def _switch(about: Subject, mode: str, moves: Sequence[Move]) -> PlannedObject:
+    """Return the action. It names the guests, so an approval is only for these."""
+    restarted = [move.title for move in moves if move.mode is MigrationMode.RESTART]
+    vmids = ",".join(str(move.guest.vmid) for move in moves)
+    action = EditObject(about=about, options={HA_MODE: mode, "guests": vmids})
+    reason = (
+        f"node {about.name} is being drained"
+        if mode == ENABLE
+        else f"the drain of {about.name} has ended"
+    )
+    return PlannedObject(
+        id=action_id(action),
+        action=action,
+        reason=reason + (f"; PVE HA will restart {', '.join(restarted)}" if restarted else ""),
+        found=None,
+        impact=Impact.DOWNTIME if restarted else Impact.HOT,
+    )
+
+
+def _order_hold(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> Held | None:
+    is_suspended = node in builder.capacity.suspended or any(
+        order.scope.covers(move.name, move.replica[0], {move.guest.node})
+        for order in builder.orders.suspensions
+        for move in moves
+    )
+    if not (is_suspended or builder.orders.freezes or builder.fuses):
+        return None
+    return blocked(
+        "A freeze, a suspension or a fuse holds the guests of PVE HA.",
+        "`qlop status` shows which one, and how to end it.",
+    )
+
+
+def _guests_hold(
+    builder: PlanBuilder, planned: PlannedObject, moves: Sequence[Move]
+) -> Held | None:
+    """Return why the guests can't all move now. A guest that is tied to its node does not count."""
+    node, mode = NodeName(planned.action.about.name), planned.action.options[HA_MODE]
+    by_hand = f"Or switch the mode yourself: {command(node, mode)}."
+    for move in moves:
+        others = builder.source.observed.nodes.keys() - {move.guest.node}
+        is_tied = move.check.rule is not None and not any(map(move.check.rule.allows, others))
+        if not move.may_move or (move.held is not None and not is_tied):
+            message = f"PVE HA moves all its guests together, and {move.title} may not move now."
+            if move.held is not None and move.held.reason is Hold.TASK_RUNNING:
+                return waiting(message)
+            return blocked(message, f"Let {move.title} move first. {by_hand}")
+    restarted = [move.want for move in moves if move.want and move.mode is MigrationMode.RESTART]
+    if budgets.hold_together(builder, restarted) is not None:
+        if any(is_starting(builder, want) for want in restarted):
+            return waiting(
+                "PVE HA moves its guests when the other guests of their services are ready."
+            )
+        return blocked(
+            f"PVE HA would restart {', '.join(want.name for want in restarted)} at once. The budgets do not allow this now.",
+            f"Wait for guests that are down, or raise maxUnavailable or policy.budget. {by_hand}",
+        )
+    services = builder.source.desired.services
+    for needed in sorted(
+        {name for want in restarted for name in services[want.service].depends_on}
+    ):
+        if held := dependency.start_hold(builder, needed):
+            return held
+    modes = {move.want.change_policy.of(PLACEMENT, Impact.HOT) for move in moves if move.want}
+    is_own_restarted = any(
+        move.runs_qlop and move.mode is not MigrationMode.ONLINE for move in moves
+    )
+    if is_own_restarted:
+        return blocked(
+            "PVE HA would restart the guest in which qlop runs.", f"Move it first. {by_hand}"
+        )
+    if planned.impact is Impact.DOWNTIME or modes - {ChangeMode.DO}:
+        return approval_hold(builder, planned, f"to {mode} the maintenance mode: {planned.reason}")
+    return None

@@ -1,0 +1,129 @@
+"""Find the guests that leave a node or return to it, and record their homes in the journal."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from qlop.features.drain.plan import runner
+from qlop.features.drain.plan.move import Move, moves_of
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.placement import choose_node
+from qlop.model.action.action import Verb
+from qlop.model.history.drain import NO_SERVICE, Home
+from qlop.model.ids import VmId
+from qlop.model.observed.reading import Known
+
+HA_RETURN = timedelta(minutes=3)
+"""If PVE HA has not begun to return a guest after this time, its rules keep the guest elsewhere."""
+
+HA_MOVING = frozenset({"migrate", "relocate"})
+"""The states of a guest that PVE HA is moving."""
+
+
+def open_moves(builder: PlanBuilder) -> list[Move]:
+    """Return the guests that have not arrived yet.
+
+    The homes of a node are kept until its last guest is back, to count the progress.
+    """
+    source, drained = builder.source, builder.capacity.drained
+    homes = _valid_homes(builder)
+    guests = (
+        one
+        for one in source.observed.guests.values()
+        if one.vmid in homes or one.node in drained
+        if one.node not in drained or not runner.stays(builder, one)
+    )
+    moves = []
+    for move in moves_of(builder, guests):
+        home = homes.get(move.guest.vmid)
+        if move.guest.node in drained:
+            _leave(builder, move, home)
+            moves.append(move)
+        elif home is not None and home.node is not None:
+            move.drain, move.is_return = home.node, home.node not in drained
+            move.may_move |= home.may_move
+            if is_migrating(builder, move) or (move.is_return and _returns(builder, move, home)):
+                moves.append(move)
+    busy = drained | {move.drain for move in moves}
+    away = {move.guest.vmid for move in moves}
+    for vmid, home in sorted(homes.items()):
+        if home.node not in busy and vmid not in away:
+            builder.journal_notes.append(replace(home, at=source.now, node=None))
+    return moves
+
+
+def is_migrating(builder: PlanBuilder, move: Move) -> bool:
+    """Return whether anybody is migrating a guest. PVE lists it on its target before the end."""
+    task = builder.tasks.get(move.guest.vmid)
+    return (
+        (move.in_flight is not None and move.in_flight.verb is Verb.MIGRATE)
+        or move.guest.ha_state in HA_MOVING
+        or (task is not None and task.verb in {"qmigrate", "vzmigrate"})
+    )
+
+
+def _valid_homes(builder: PlanBuilder) -> dict[VmId, Home]:
+    """Return the homes of guests that still exist, and forget the others."""
+    source, valid = builder.source, {}
+    for vmid, home in sorted(source.history.drains.homes.items()):
+        guest = source.observed.guests.get(vmid)
+        is_same = guest is not None and (
+            not isinstance(guest.config, Known)
+            or guest.config.value.hardware_id == home.hardware_id
+        )
+        if is_same and home.node in source.observed.nodes:
+            valid[vmid] = home
+        elif not source.observed.skipped:
+            builder.journal_notes.append(replace(home, at=source.now, node=None))
+    return valid
+
+
+def _leave(builder: PlanBuilder, move: Move, home: Home | None) -> None:
+    """Record the home of a guest on a drained node. A guest of another drain keeps its home."""
+    guest = move.guest
+    if not isinstance(guest.config, Known):
+        return
+    hardware_id = guest.config.value.hardware_id
+    is_included = any(
+        order.node == guest.node and order.unmanaged.get(guest.vmid) == hardware_id
+        for order in builder.orders.drains
+    )
+    move.may_move |= is_included
+    if home is None or home.may_move != is_included or home.awaits_ha:
+        builder.journal_notes.append(
+            Home(
+                at=builder.source.now,
+                name=move.name,
+                service=move.replica[0],
+                vmid=guest.vmid,
+                hardware_id=hardware_id,
+                node=guest.node if home is None else home.node,
+                may_move=is_included,
+            )
+        )
+
+
+def _returns(builder: PlanBuilder, move: Move, home: Home) -> bool:
+    """Return whether a guest still has to return to its home."""
+    if move.guest.node == move.drain:
+        return False
+    if move.is_moved_by_ha:
+        return _awaits_ha(builder, move, home)
+    if any(
+        order.node == home.node and home.at <= order.at
+        for order in builder.orders.cancelled_returns
+    ):
+        return False
+    if move.want is not None:
+        return choose_node.is_allowed(move.want, move.drain)
+    return move.may_move or (
+        home.service != NO_SERVICE and not isinstance(move.guest.config, Known)
+    )
+
+
+def _awaits_ha(builder: PlanBuilder, move: Move, home: Home) -> bool:
+    node, now = builder.capacity.node(move.drain), builder.source.now
+    if node.maintenance or not node.online:
+        return True
+    if not home.awaits_ha:
+        builder.journal_notes.append(replace(home, at=now, awaits_ha=True))
+    return not home.awaits_ha or now < home.at + HA_RETURN

@@ -1,0 +1,184 @@
+"""Find the guests that would have no place if a node failed. The other guests stay where they are.
+
+This is not part of a plan, because it takes longer and changes less often.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+
+from qlop.features.drain.plan import ha_replicas, runner, targets
+from qlop.features.drain.plan.move import Move, moves_of
+from qlop.guests.builder.capacity import promised_bytes
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.changes import migration, power
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.placement import search
+from qlop.guests.placement.search import Demand, Placed, Room
+from qlop.model.guest.device import is_local_path
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.migration import MigrationCheck
+from qlop.model.observed.node_offers import Site
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import Observed
+from qlop.model.plan.drain_node_failure import NodeFailure, UnplacedGuest
+from qlop.model.plan.plan import (
+    PlanInput,
+)
+
+FULL_EFFORT_NODES = 4
+"""A larger cluster divides the same number of search steps among its nodes."""
+
+
+def unplaced_count(source: PlanInput) -> int:
+    """Return the number of guests without a place, added up for the failure of each node."""
+    return sum(len(failure.unplaced) for failure in node_failures(source))
+
+
+def node_failures(source: PlanInput) -> tuple[NodeFailure, ...]:
+    """Return the result for each online node. It is empty for one node, or with incomplete data."""
+    observed = replace(source.observed, site=Site(bridges=source.observed.node_limits.bridges))
+    online = sorted(name for name, node in observed.nodes.items() if node.online)
+    guests = [guest for guest in observed.guests.values() if observed.is_online(guest.node)]
+    is_known = observed.complete and all(observed.nodes[name].memory_bytes for name in online)
+    if (
+        len(observed.nodes) < 2
+        or not is_known
+        or not all(isinstance(one.config, Known) for one in guests)
+    ):
+        return ()
+    builder = PlanBuilder(replace(source, observed=observed))
+    copies = {guest.vmid for guest in builder.ownership.copies.values()}
+    running: dict[NodeName, list[Move]] = {name: [] for name in online}
+    for move in moves_of(builder, (one for one in guests if not runner.is_runner(builder, one))):
+        if promised_bytes(move.guest, move.want) and move.guest.vmid not in copies:
+            move.is_recovery = True
+            if power.is_ha_managed(move.guest):
+                move.check = _ha_rules_of(move.guest.vmid, observed)
+            running[move.guest.node].append(move)
+    room, effort = (
+        targets.room_of(builder),
+        FULL_EFFORT_NODES / max(FULL_EFFORT_NODES, len(online)),
+    )
+    return tuple(_failure(builder, node, moves, room, effort) for node, moves in running.items())
+
+
+def after_moves(source: PlanInput, nodes: Mapping[VmId, NodeName]) -> PlanInput:
+    """Return the cluster after some guests have moved to ``nodes``, with their local disks."""
+    guests, storages = dict(source.observed.guests), dict(source.observed.storages)
+    for vmid, node in nodes.items():
+        guest = guests[vmid]
+        guests[vmid] = replace(guest, node=node)
+        copied = migration.bytes_copied(guest, config_of(guest), source.observed, node)
+        for name, size in copied.items():
+            storage = storages[name, node]
+            storages[name, node] = replace(storage, used_bytes=storage.used_bytes + size)
+    return replace(source, observed=replace(source.observed, guests=guests, storages=storages))
+
+
+def _failure(
+    builder: PlanBuilder, node: NodeName, moves: Sequence[Move], room: Room, effort: float
+) -> NodeFailure:
+    room = replace(room, memory={name: free for name, free in room.memory.items() if name != node})
+    tied = {move: device for move in moves if (device := _device_of_node(move))}
+    free = [move for move in moves if move not in tied]
+    nodes, groups = _emptiest(room, free), builder.source.observed.node_limits.together
+    demands = {move: targets.demand_of(builder, move, nodes) for move in free}
+    placed, unplaced = _placed(demands.values(), groups, room, 0), []
+    if len(placed.nodes) < len(free):
+        demands = {move: targets.demand_of(builder, move, room.memory) for move in free}
+        placed = _placed(demands.values(), groups, room, effort)
+    for move in moves:
+        if move.guest.vmid in placed.nodes:
+            continue
+        if move in tied:
+            message, remedy = (
+                f"{tied[move]} exists only on {node}.",
+                "Use a shared storage or a resource mapping.",
+            )
+        else:
+            held = targets.no_place(
+                builder, move, builder.source.desired.cluster.nodes, placed.left
+            )
+            message, remedy = held.message, held.remedy
+            for rule in [name for name, group in groups.items() if move.guest.vmid in group][:1]:
+                message = f"No node can run all guests of the HA rule {rule} together."
+                remedy = "Make room for them on one node, or change the rule."
+        unplaced.append(
+            UnplacedGuest(name=move.title, vmid=move.guest.vmid, message=message, remedy=remedy)
+        )
+    return NodeFailure(
+        node=node,
+        unplaced=tuple(unplaced),
+        with_local_disks=tuple(
+            move.title
+            for move, demand in demands.items()
+            if demand.space and all(demand.space_on.values())
+        ),
+        without_ha_rule=tuple(ha_replicas.at_risk(moves, builder.source.observed)),
+        is_proven=placed.is_proven,
+    )
+
+
+def _ha_rules_of(vmid: VmId, observed: Observed) -> MigrationCheck:
+    refused = {
+        observed.guests[other].node: f"is excluded by the HA rule {rule}"
+        for rule, group in observed.node_limits.apart.items()
+        if vmid in group
+        for other in group & observed.guests.keys()
+    }
+    return MigrationCheck(rule=observed.node_limits.strict.get(vmid), refused=refused)
+
+
+def _placed(
+    demands: Iterable[Demand], groups: Mapping[str, frozenset[VmId]], room: Room, effort: float
+) -> Placed:
+    """Return nodes for the guests. Those of a group are placed as one large guest."""
+    merged = {one.vmid: one for one in demands}
+    first_of = {vmid: vmid for vmid in merged}
+    for group in groups.values():
+        firsts = sorted({first_of[vmid] for vmid in group & first_of.keys()})
+        for vmid in firsts[1:]:
+            one, other = merged[firsts[0]], merged.pop(vmid)
+            merged[one.vmid] = replace(
+                one,
+                memory_bytes=one.memory_bytes + other.memory_bytes,
+                nodes={node: rank for node, rank in one.nodes.items() if node in other.nodes},
+                space=Counter(one.space) + Counter(other.space),
+                space_on={
+                    node: Counter(one.space_at(node)) + Counter(other.space_at(node))
+                    for node in (*one.space_on, *other.space_on)
+                },
+            )
+        first_of |= {vmid: firsts[0] for vmid, first in first_of.items() if first in firsts}
+    placed = search.place(merged.values(), room, effort=effort)
+    nodes = {
+        vmid: placed.nodes[first] for vmid, first in first_of.items() if first in placed.nodes
+    }
+    return replace(placed, nodes=nodes)
+
+
+def _emptiest(room: Room, moves: Sequence[Move]) -> list[NodeName]:
+    """Return a few nodes with twice the needed memory. They are usually enough, which saves time."""
+    needed, nodes = 2 * sum(move.guest.memory_bytes for move in moves), []
+    for node in sorted(room.memory, key=lambda name: -room.memory[name]):
+        if needed > 0:
+            nodes.append(node)
+            needed -= room.memory[node]
+    return nodes if needed <= 0 else []
+
+
+def _device_of_node(move: Move) -> str:
+    """Return a directory, disk or PCI device of its node that a guest needs, empty if none."""
+    have = config_of(move.guest)
+    paths = (
+        disk.slot
+        for disk in have.disks.values()
+        if is_local_path(disk) and disk.properties.get("shared") != "1"
+    )
+    cards = (
+        key
+        for key, value in have.options.items()
+        if key.startswith("hostpci") and "mapping" not in value
+    )
+    return min((*paths, *cards), default="")

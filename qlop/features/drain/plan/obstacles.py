@@ -1,0 +1,235 @@
+"""Find out why a guest can't move to any node, and what would let it move."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from qlop.features.drain.plan.move import Move, blocked, waiting
+from qlop.guests.builder.capacity import storage_on
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.changes import migration, power, replication_targets
+from qlop.guests.ownership import ownership
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.preconditions import availability
+from qlop.model.action.action import MigrationMode, StartGuest, Verb
+from qlop.model.action.action_id import subject_and_verb
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.owner_mark import is_ours
+from qlop.model.ids import StorageId
+from qlop.model.observed.migration import MigrationQuestion
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Held, Hold, held_in
+from qlop.model.text import sentence
+
+_UNCERTAIN = frozenset(
+    {Hold.VERIFYING, Hold.HALF_MADE, Hold.MISSING, Hold.IDENTITY_MISMATCH, Hold.JOURNAL_INCOMPLETE}
+)
+"""Holds of guests whose identity or last change is not certain."""
+
+_COPIES_SNAPSHOTS = frozenset({"zfspool", "btrfs"})
+"""Storage types whose snapshots PVE migrates, as it does those in qcow2 files."""
+
+
+def examine(builder: PlanBuilder, moves: Sequence[Move]) -> None:
+    """Hold the moves that are not possible now, and ask PVE about the others."""
+    asked = []
+    for move in moves:
+        move.held = _state_hold(builder, move) or _plan_hold(builder, move)
+        if move.held is not None:
+            continue
+        guest, have = move.guest, config_of(move.guest)
+        asked.append(
+            MigrationQuestion(
+                vmid=guest.vmid,
+                kind=guest.kind,
+                node=guest.node,
+                power=guest.power,
+                digest=have.digest,
+                is_ha=power.is_ha_managed(guest),
+            )
+        )
+        check = builder.source.observed.migrations.get(guest.vmid)
+        if isinstance(check, Unknown):
+            move.held = Held(
+                reason=Hold.CONFIG_UNREAD,
+                message=sentence(f"PVE did not say whether the guest can move: {check.reason}"),
+                remedy="Check that the node answers, and that the API token has VM.Migrate.",
+            )
+            continue
+        if isinstance(check, Known):
+            move.check = check.value
+        if held := replication_targets.unread_hold(builder, guest):
+            move.held = held
+            continue
+        move.not_live = _not_live(builder, move)
+        move.held = _hardware_hold(builder, move) or _interruption_hold(move)
+    builder.ask(Questions(migrations=frozenset(asked)))
+
+
+def cluster_hold(builder: PlanBuilder) -> Held | None:
+    """Return why no guest moves now: it is not known how much room the nodes have."""
+    observed = builder.source.observed
+    failed = sorted(
+        guest.node
+        for guest in observed.guests.values()
+        if power.ha_recovery(guest) and not observed.is_online(guest.node)
+    )
+    if failed:
+        return Held(
+            reason=Hold.NODE_OFFLINE,
+            message=f"Node {failed[0]} is offline. PVE HA needs the other nodes for its guests first.",
+            remedy="The guest moves when PVE HA has recovered them: `ha-manager status`.",
+        )
+    return ownership.unread_hold(builder.ownership, "No guest is moved until then.")
+
+
+def _state_hold(builder: PlanBuilder, move: Move) -> Held | None:
+    guest = move.guest
+    if move.in_flight is not None and builder.source.observed.is_online(guest.node):
+        return waiting(sentence(f"Running: {move.in_flight.summary}"))
+    if held := availability.hold(builder, move.name, guest):
+        return held
+    if not isinstance(guest.config, Known):
+        return ownership.unread_hold(builder.ownership, "The guest is not moved until then.")
+    if guest.power is Power.UNKNOWN:
+        return waiting(f"Node {guest.node} does not report yet whether the guest is running.")
+    if guest.power is Power.SUSPENDED:
+        return blocked("The guest is hibernated, so PVE can't move it.", "Start it in PVE.")
+    if guest.ha_state in {"error", "freeze"}:
+        return blocked(
+            f"PVE HA does not move a guest in the state {guest.ha_state}.",
+            "Find the cause with `ha-manager status`.",
+        )
+    if any(copy is guest for copy in builder.ownership.copies.values()):
+        return blocked(
+            "The guest is a copy on the test network, which must stay on this node.",
+            "Wait until qlop deletes it. To delete a test copy now: `qlop test-copy NAME --delete`.",
+        )
+    return None
+
+
+def _plan_hold(builder: PlanBuilder, move: Move) -> Held | None:
+    """Return what qlop has to finish with a guest before it moves."""
+    guest, have = move.guest, config_of(move.guest)
+    is_changed = any(chain[0].action.vmid == guest.vmid for chain in builder.actions.values())
+    if is_changed and not is_stopped_to_move(builder, move):
+        return waiting("qlop makes other changes to the guest first.")
+    if not move.is_managed:
+        return None
+    verdict = builder.verdicts.get(move.name)
+    held = held_in(verdict.verdict) if verdict is not None else None
+    if held is not None and held.reason in _UNCERTAIN:
+        return held
+    if (
+        move.replica in builder.ownership.successors
+        or ownership.needs_hardware_id(have)
+        or not is_ours(have.mark, builder.source.desired.cluster.name, guest.vmid)
+        or guest.vmid in builder.orders.releases
+    ):
+        return blocked(
+            "The guest is being created, replaced, renamed or released.",
+            f"The guest moves afterwards. For details: `qlop explain {move.name}`.",
+        )
+    return None
+
+
+def is_stopped_to_move(builder: PlanBuilder, move: Move) -> bool:
+    """Return whether qlop has shut down a guest that should run, and has not tried to move it."""
+    chain = builder.actions.get(move.name, ())
+    if len(chain) != 1 or not isinstance(chain[0].action, StartGuest):
+        return False
+    history = builder.source.history
+    tried = [(at, subject_and_verb(action)) for action, at in history.tried.items()]
+    last = max(((at, verb) for at, (name, verb) in tried if name == move.name), default=None)
+    is_unsent = any(subject_and_verb(action)[0] == move.name for action in history.unsent)
+    return last is not None and last[1] == Verb.SHUTDOWN.value and not is_unsent
+
+
+def _hardware_hold(builder: PlanBuilder, move: Move) -> Held | None:
+    """Return what ties a guest to its node (``scan_local_volumes`` in PVE/QemuMigrate.pm)."""
+    guest, have, observed = move.guest, config_of(move.guest), builder.source.observed
+    if held := migration.local_device_hold(guest, have, observed):
+        return replace(held, reason=Hold.DRAIN)
+    if move.check.devices:
+        return blocked(
+            f"The guest uses devices of {guest.node}: {', '.join(move.check.devices)}.",
+            "Remove them from the guest, or use resource mappings that other nodes have too.",
+        )
+    local = [
+        disk.volume
+        for disk in migration.volumes(have)
+        if migration.is_local(disk, guest.node, observed)
+    ]
+    for volume in local:
+        if "base-" in volume.partition(":")[2].rpartition("/")[0]:
+            return blocked(
+                f"Disk {volume} is a linked clone on a local storage, so PVE can't move it.",
+                "Move the disk to another storage in PVE. This makes it a full copy.",
+            )
+    has_snapshots = guest.kind is GuestKind.CONTAINER and "parent" in have.options
+    for volume in local if has_snapshots else move.check.in_snapshots:
+        if _plugin(builder, move, volume) not in _COPIES_SNAPSHOTS and not volume.endswith(
+            ".qcow2"
+        ):
+            return blocked(
+                f"Disk {volume} has snapshots, and PVE can't move them from this storage.",
+                "Delete the snapshots of the guest, also in its manifest.",
+            )
+    if move.check.companions and not move.is_moved_by_ha:
+        return blocked(
+            f"An HA rule would move {', '.join(move.check.companions)} together with the guest.",
+            f"Move them yourself: `ha-manager migrate {guest.vmid} NODE`.",
+        )
+    return None
+
+
+def _not_live(builder: PlanBuilder, move: Move) -> str:
+    """Return why a VM can't move while it runs. On ZFS it can, if its disks are replicated."""
+    if migration.mode_of(move.guest) is not MigrationMode.ONLINE:
+        return ""
+    if move.check.mapped_devices:
+        return f"it uses the mapped device {move.check.mapped_devices[0]}"
+    guest, observed = move.guest, builder.source.observed
+    disks = config_of(guest).disks.values()
+    left_out = {disk.volume for disk in disks if disk.properties.get("replicate") == "0"}
+    for volume in move.check.in_snapshots:
+        if not (
+            replication_targets.jobs_of(guest, observed)
+            and replication_targets.is_replicable(
+                StorageId(volume.partition(":")[0]), guest, observed
+            )
+            and volume not in left_out
+        ):
+            return f"its local disk {volume} has snapshots"
+    return ""
+
+
+def has_failed(builder: PlanBuilder, move: Move) -> bool:
+    """Return whether a migration of a guest has failed since the last one that succeeded."""
+    which = move.name, Verb.MIGRATE.value
+    return any(subject_and_verb(action) == which for action in builder.source.history.failures)
+
+
+def _plugin(builder: PlanBuilder, move: Move, volume: str) -> str:
+    storage = storage_on(
+        builder.source.observed, StorageId(volume.partition(":")[0]), move.guest.node
+    )
+    return storage.plugin if storage is not None else ""
+
+
+def _interruption_hold(move: Move) -> Held | None:
+    if move.runs_qlop and move.mode is not MigrationMode.ONLINE:
+        return Held(
+            reason=Hold.RUNS_QLOP,
+            message="qlop runs in this guest, and the guest can't move live.",
+            remedy="Move it yourself in PVE, after the other guests. qlop continues after its start.",
+        )
+    may_stop = (
+        move.want is not None and move.guest.power is Power.RUNNING and not move.is_moved_by_ha
+    )
+    if move.not_live and not may_stop:
+        return blocked(
+            f"The guest can't move live, because {move.not_live}.",
+            "Shut it down in PVE. Start it again when it has moved.",
+        )
+    return None

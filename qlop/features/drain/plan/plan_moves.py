@@ -1,0 +1,208 @@
+"""Plan the migrations of guests that leave a drained node, or return to it."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from datetime import timedelta
+
+from qlop.features.drain.plan import homes, obstacles, targets
+from qlop.features.drain.plan.move import Move, blocked
+from qlop.guests.builder import approvals
+from qlop.guests.builder.approvals import approval_hold
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, in_sequence, precondition_of
+from qlop.guests.changes import migration, power
+from qlop.guests.config import allowed_changes
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.placement import search
+from qlop.guests.preconditions import suspend
+from qlop.model.action.action import MigrateGuest, MigrationMode, Verb
+from qlop.model.desired.change_policy import PLACEMENT, POWER, ChangeMode
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.impact import Impact
+from qlop.model.history.drain import EXPECTS_BYTES
+from qlop.model.ids import NodeName
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+
+SHUTDOWN_TIMEOUT = timedelta(seconds=180)
+"""How long a container without a manifest may take to shut down: PVE's default."""
+
+
+def plan_moves(builder: PlanBuilder) -> list[Move]:
+    """Add the migrations to the plan, and return all guests that have not arrived yet."""
+    if not (builder.capacity.drained or builder.source.history.drains.homes):
+        return []
+    moves = homes.open_moves(builder)
+    for move in moves:
+        if move.in_flight is not None and move.in_flight.verb is Verb.MIGRATE:
+            move.target = move.in_flight.target
+            if move.target != move.guest.node:
+                targets.reserve(builder, move, move.target)
+    obstacles.examine(builder, moves)
+    held = obstacles.cluster_hold(builder)
+    for move in moves:
+        move.held = move.held or held
+    _choose_targets(
+        builder, [move for move in moves if move.held is None and _needs_target(builder, move)]
+    )
+    for move in moves:
+        if move.held is None and move.target is not None:
+            _plan(builder, move, move.target)
+    suspend.hold_suspended(builder)
+    return moves
+
+
+def _needs_target(builder: PlanBuilder, move: Move) -> bool:
+    if move.is_return:
+        return not (move.is_moved_by_ha or builder.capacity.node(move.drain).maintenance)
+    return move.guest.node == move.drain
+
+
+def _choose_targets(builder: PlanBuilder, moves: Sequence[Move]) -> None:
+    """Give each guest a node. Guests that PVE HA or a person will move need room too."""
+    room, demands = targets.room_of(builder), []
+    for move in moves:
+        nodes = [node for node in room.memory if node == move.drain or not move.is_return]
+        demand = targets.demand_of(builder, move, nodes)
+        ordered = (one.targets.get(move.guest.vmid) for one in builder.orders.drains)
+        kept = {node: -1 for node in ordered if node and node in demand.nodes}
+        kept |= failed_ranks(builder, move, demand.nodes)
+        kept |= {node: -2 for node in demand.nodes if _is_approved(builder, move, node)}
+        demands.append(replace(demand, nodes={**demand.nodes, **kept}))
+    placed = search.place(demands, room)
+    for move in moves:
+        move.target = placed.nodes.get(move.guest.vmid)
+        if move.target is not None:
+            targets.reserve(builder, move, move.target)
+    for move in moves:
+        if move.target is None:
+            tried = (move.drain,) if move.is_return else builder.source.desired.cluster.nodes
+            move.held = targets.no_place(builder, move, tried, placed.left)
+
+
+def failed_ranks(
+    builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]
+) -> dict[NodeName, int]:
+    """Return the ranks of the nodes to which a migration has failed. They come after all others."""
+    if not obstacles.has_failed(builder, move):
+        return {}
+    action = migration_to(builder, move, move.guest.node, "").action
+    failed = migration.failed_targets(builder, action, nodes)
+    return {node: rank for rank, node in enumerate(failed, targets.FAILED)}
+
+
+def _is_approved(builder: PlanBuilder, move: Move, node: NodeName) -> bool:
+    """Return whether the move to ``node`` has an approval. It is for one target."""
+    if not builder.orders.approvals:
+        return False
+    action = migration_to(builder, move, node, "").action
+    return approvals.approval_of(builder.orders, builder.source.history, action) is not None
+
+
+def _plan(builder: PlanBuilder, move: Move, target: NodeName) -> None:
+    reason = (
+        f"the drain of {move.drain} has ended"
+        if move.is_return
+        else f"node {move.drain} is being drained"
+    )
+    step = migration_to(builder, move, target, reason)
+    if not move.may_move:
+        move.held = _unmanaged_hold(step)
+        return
+    if move.is_moved_by_ha:
+        return
+    proposal = _allowed(builder, move, step)
+    if not proposal.steps:
+        move.held = proposal.held or blocked(
+            "The manifest does not allow qlop to move the guest (changes: warn or ignore).",
+            "Move it yourself in PVE, or change the policy in the manifest.",
+        )
+        return
+    start, verdict = builder.actions.pop(move.name, ()), builder.verdicts.get(move.name)
+    if verdict is not None:
+        proposal = replace(proposal, warnings=verdict.warnings)
+    builder.add_actions(move.name, move.guest.vmid, move.replica, proposal)
+    move.is_planned = True
+    if start and verdict is not None and move.name not in builder.actions:
+        builder.actions[move.name], builder.verdicts[move.name] = (
+            start,
+            verdict,
+        )  # Not down for a backoff.
+
+
+def migration_to(
+    builder: PlanBuilder, move: Move, target: NodeName, reason: str
+) -> ProposedAction:
+    """Return the migration of a guest.
+
+    Without its tracked connections, the firewall of the target may drop them. An older target
+    refuses them, so they are left out after a failure.
+    """
+    observed = builder.source.observed
+    grace = move.want.shutdown_timeout if move.want is not None else SHUTDOWN_TIMEOUT
+    guest = replace(move.guest, power=Power.STOPPED) if move.not_live else move.guest
+    step = migration.migration_step(
+        move.name, guest, grace, observed=observed, target=target, reason=reason
+    )
+    assert isinstance(step.action, MigrateGuest)
+    has_firewall = any(
+        nic.properties.get("firewall") == "1" for nic in config_of(move.guest).nics.values()
+    )
+    conntrack = (
+        has_firewall and move.check.has_conntrack and not obstacles.has_failed(builder, move)
+    )
+    return replace(
+        step,
+        action=replace(step.action, with_conntrack=conntrack),
+        expects={EXPECTS_BYTES: str(move.copy_bytes(observed, target))},
+    )
+
+
+def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal:
+    """Return the next action if it is allowed now. Without a manifest, a restart needs an approval."""
+    want = move.want
+    if want is None:
+        if step.impact is not Impact.DOWNTIME:
+            return Proposal(steps=(step,))
+        (planned,) = in_sequence([step], *move.replica)
+        held = approval_hold(builder, planned, "to restart the container on another node")
+        return Proposal(held=held) if held is not None else Proposal(steps=(step,))
+    policy = want.change_policy
+    proposal = allowed_changes.apply_policy(builder, want, step, policy.of(PLACEMENT, step.impact))
+    if not move.not_live or not proposal.steps:
+        return proposal
+    shutdown = ProposedAction(
+        action=power.shutdown(
+            want.name, move.guest, want.shutdown_timeout, force_stop=want.may_stop
+        ),
+        reason=f"{step.reason}, and the guest can't move live: {move.not_live}",
+        impact=Impact.DOWNTIME,
+        precondition=precondition_of(config_of(move.guest), Power.RUNNING),
+    )
+    # An approval is for one attempt. So a migration that keeps failing can't stop the VM again.
+    proposal = allowed_changes.apply_policy(
+        builder, want, shutdown, policy.of(POWER, Impact.DOWNTIME)
+    )
+    return (
+        allowed_changes.apply_policy(builder, want, shutdown, ChangeMode.ASK)
+        if proposal.steps
+        else proposal
+    )
+
+
+def _unmanaged_hold(step: ProposedAction) -> Held:
+    action = step.action
+    assert isinstance(action, MigrateGuest)
+    flags = {
+        MigrationMode.ONLINE: " --online"
+        + (" --with-local-disks" if action.with_local_disks else ""),
+        MigrationMode.RESTART: " --restart",
+        MigrationMode.OFFLINE: "",
+    }[action.mode]
+    tool = "qm" if action.kind is GuestKind.VM else "pct"
+    return Held(
+        reason=Hold.NOT_OURS,
+        message="qlop does not manage this guest.",
+        remedy=f"Run on {action.node}: `{tool} migrate {action.vmid} {action.target}{flags}`."
+        f" Or let qlop move it: `qlop drain {action.node} --include-unmanaged`.",
+    )

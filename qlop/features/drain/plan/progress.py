@@ -1,0 +1,162 @@
+"""Report the state of each node in maintenance, with the expected time."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from qlop.features.drain.plan import homes, move_order, runner
+from qlop.features.drain.plan.move import Move, is_starting, waiting
+from qlop.guests.builder.plan_builder import REPLAN_AFTER, PlanBuilder
+from qlop.model.guest.guest import Power
+from qlop.model.ids import NodeName
+from qlop.model.plan.drain import BY_MANIFEST, DrainState, GuestMove, MoveState, NodeDrain
+from qlop.model.plan.plan import (
+    PlanInput,
+)
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.units import MIB
+
+SETUP_S = 10
+BYTES_PER_S = 50 * MIB
+"""The speed of a migration until qlop has measured some: two of them share 1 Gbit/s."""
+
+
+def drains(builder: PlanBuilder, moves: Sequence[Move]) -> tuple[NodeDrain, ...]:
+    """Return the nodes that are drained, or whose guests return."""
+    if moves:
+        builder.replan_at(builder.source.now + REPLAN_AFTER)
+    nodes = sorted(builder.capacity.drained | {move.drain for move in moves})
+    return tuple(
+        _drain(builder, node, [move for move in moves if move.drain == node]) for node in nodes
+    )
+
+
+def unknown(builder: PlanBuilder, held: Held) -> tuple[NodeDrain, ...]:
+    """Return the nodes in maintenance while nothing can be planned."""
+    away = {home.node for home in builder.source.history.drains.homes.values() if home.node}
+    return tuple(
+        NodeDrain(
+            node=node,
+            state=DrainState.UNKNOWN,
+            cause=_cause(builder, node),
+            is_declared=node in builder.source.desired.cluster.maintenance,
+            warning=held.message,
+        )
+        for node in sorted(builder.capacity.drained | away)
+    )
+
+
+def expected_s(source: PlanInput, migrations: Iterable[tuple[int, float]]) -> int:
+    """Return how long migrations will take. Each has its bytes, and the seconds that it has run."""
+    measured = source.history.drains.durations
+    assumed = sum(SETUP_S + size / BYTES_PER_S for size, _ in measured)
+    factor = sum(seconds for _, seconds in measured) / assumed if measured else 1.0
+    left = [max(1.0, factor * (SETUP_S + size / BYTES_PER_S) - ran) for size, ran in migrations]
+    return round(max([*left, sum(left) / source.desired.cluster.policy.limits.node_migrations]))
+
+
+def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeDrain:
+    source = builder.source
+    guests = tuple(_guest(builder, move) for move in moves)
+    if all(
+        guest.state is MoveState.BLOCKED or move.is_last
+        for move, guest in zip(moves, guests, strict=True)
+    ):
+        guests = tuple(replace(guest, state=MoveState.BLOCKED) for guest in guests)
+    active = [
+        (
+            guest.copy_bytes,
+            (source.now - move.in_flight.at).total_seconds() if move.in_flight else 0,
+        )
+        for move, guest in zip(moves, guests, strict=True)
+        if guest.state is not MoveState.BLOCKED
+    ]
+    own = {vmid for vmid, home in source.history.drains.homes.items() if home.node == node}
+    state, warning = DrainState.RETURNING, ""
+    if node in builder.capacity.drained:
+        state, warning = _state(builder, node, moves, guests)
+    if state is DrainState.DRAINED:
+        warning = f"{runner.note(builder, node)} {warning}".strip()
+    return NodeDrain(
+        node=node,
+        state=state,
+        cause=_cause(builder, node),
+        is_declared=node in builder.source.desired.cluster.maintenance,
+        moved=len(own - {guest.vmid for guest in guests}),
+        guests=guests,
+        expected_s=expected_s(source, active),
+        warning=warning,
+    )
+
+
+def _state(
+    builder: PlanBuilder, node: NodeName, moves: Sequence[Move], guests: Sequence[GuestMove]
+) -> tuple[DrainState, str]:
+    observed = builder.source.observed
+    if any(guest.state is not MoveState.BLOCKED for guest in guests):
+        return DrainState.DRAINING, ""
+    if guests:
+        are_stopped = all(move.guest.power is Power.STOPPED for move in moves)
+        return DrainState.BLOCKED, "All its guests are stopped." if are_stopped else ""
+    if node not in observed.nodes or observed.skipped:
+        return DrainState.UNKNOWN, "PVE's list lacks the node, or has unreadable entries."
+    is_used = any(
+        node in {one.intended.node, one.intended.target}
+        for one in builder.source.history.inflight.values()
+    )
+    if is_used or (
+        observed.is_online(node) and any(task.node == node for task in builder.tasks.values())
+    ):
+        return DrainState.DRAINING, "A task is still running on the node."
+    others = sum(other.online for other in observed.nodes.values() if other.name != node)
+    if observed.is_online(node) and 2 * others <= len(observed.nodes):
+        return (
+            DrainState.DRAINED,
+            "WARNING: without this node, the cluster may lose its quorum. Check `pvecm status` before a reboot.",
+        )
+    return DrainState.DRAINED, ""
+
+
+def _cause(builder: PlanBuilder, node: NodeName) -> str:
+    if node in builder.source.desired.cluster.maintenance:
+        return BY_MANIFEST
+    order = next((order for order in builder.orders.drains if order.node == node), None)
+    return (
+        "" if order is None else f"by {order.by}" + (f": {order.reason}" if order.reason else "")
+    )
+
+
+def _guest(builder: PlanBuilder, move: Move) -> GuestMove:
+    held, state = move.held, MoveState.BLOCKED
+    is_moving = homes.is_migrating(builder, move) and not move.is_refused_again
+    if is_moving and builder.source.observed.is_online(move.guest.node):
+        state, held = (
+            MoveState.MOVING,
+            None if move.in_flight else waiting("PVE is migrating the guest."),
+        )
+    elif held is None or _ends_by_itself(builder, move, held):
+        state = MoveState.WAITING
+    return GuestMove(
+        name=move.title,
+        vmid=move.guest.vmid,
+        is_managed=move.is_managed,
+        state=state,
+        mode=move.mode,
+        target=move.target if move.in_flight or not move.is_moved_by_ha else None,
+        copy_bytes=move.copy_bytes(builder.source.observed),
+        message=held.message if held is not None else "",
+        remedy=held.remedy if held is not None and state is MoveState.BLOCKED else "",
+        hold=held.reason if held is not None else None,
+        approval=held.approval if held is not None else "",
+    )
+
+
+def _ends_by_itself(builder: PlanBuilder, move: Move, held: Held) -> bool:
+    """Return whether a hold only waits for a task, or for a guest that is starting."""
+    if held.reason not in {Hold.BUDGET, Hold.DEPENDENCY} or move.want is None:
+        return held.reason in move_order.ENDS_BY_ITSELF or (
+            held.reason is Hold.LOCKED and move.guest.vmid in builder.tasks
+        )
+    limit = builder.source.desired.services[move.want.service].update.max_unavailable
+    return limit > 0 and (
+        bool(builder.actions or builder.in_flight) or is_starting(builder, move.want)
+    )

@@ -1,0 +1,165 @@
+"""Move one VM at a time from a full node to an emptier one, after an order or in a window.
+
+The load of a node is its share of assigned memory, which does not change by itself. Each move
+lowers the higher load of its two nodes. So the moves end, and no VM goes back and forth.
+"""
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from qlop.features.drain.plan import obstacles, plan_moves, targets
+from qlop.features.drain.plan.move import Move, moves_of
+from qlop.features.drain.plan.node_failures import after_moves, unplaced_count
+from qlop.guests.builder.capacity import promised_bytes
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal
+from qlop.guests.changes import power, replication_targets
+from qlop.guests.placement import search
+from qlop.guests.placement.search import Room
+from qlop.guests.preconditions.readiness import condition_of
+from qlop.model.desired.change_policy import PLACEMENT, ChangeMode
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.health import Condition
+from qlop.model.guest.impact import Impact
+from qlop.model.ids import NodeName
+from qlop.model.observed.reading import Known
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Converged
+from qlop.model.units import GIB
+
+COST_UNIT = 100 * GIB
+CANDIDATES_MAX = 10
+"""Each candidate costs a call to PVE, and a check of all nodes."""
+
+
+def plan_move(builder: PlanBuilder) -> str:
+    """Add the best move to the plan. Return what happens, empty if nobody asks for rebalancing."""
+    source, policy = builder.source, builder.source.desired.cluster.policy
+    windows = tuple(
+        one for one in policy.windows if one.name and one.name == policy.rebalance.window
+    )
+    if not (builder.orders.rebalances or (windows and builder.window(windows)[0])):
+        return ""
+    builder.ask(Questions(balancer=True))
+    if why := _reason_to_wait(builder):
+        return why
+    moves = _best_first(builder, moves_of(builder, builder.ownership.owned.values()))
+    moves = moves[:CANDIDATES_MAX]
+    obstacles.examine(builder, moves)
+    # The answers of PVE may exclude the first target.
+    moves = _best_first(builder, (one for one in moves if not (one.held or one.not_live)))
+    before = unplaced_count(source) if moves else 0
+    for move in moves:
+        node, target = move.guest.node, move.target
+        assert target is not None
+        if unplaced_count(after_moves(source, {move.guest.vmid: target})) > before:
+            continue
+        reason = f"{node} has {_load(builder, node):.0%} of its memory assigned, {target} has {_load(builder, target):.0%}"
+        step = plan_moves.migration_to(builder, move, target, reason)
+        builder.add_actions(move.name, move.guest.vmid, move.replica, Proposal(steps=(step,)))
+        builder.rebalanced = move.name
+        return f"Next move: {move.name} to {target}, because {reason}."
+    return "Nothing to move: no allowed live migration gains enough (policy.rebalance)."
+
+
+def _reason_to_wait(builder: PlanBuilder) -> str:
+    observed, history = builder.source.observed, builder.source.history
+    if observed.has_balancer == Known(True):
+        return "qlop moves nothing, because the balancer of PVE is enabled (ha-auto-rebalance)."
+    if observed.has_balancer != Known(False):
+        return "Waiting, because it is unknown whether the balancer of PVE is enabled."
+    if builder.orders.freezes or builder.fuses:
+        return "Waiting, because a freeze or a fuse holds all changes."
+    are_nodes_ready = all(
+        one.online and one.memory_bytes and not one.maintenance for one in observed.nodes.values()
+    )
+    if (
+        builder.capacity.drained
+        or history.drains.homes
+        or builder.ownership.unread
+        or not are_nodes_ready
+    ):
+        return "Waiting, because a node is offline, in maintenance, or can't be read."
+    if builder.actions or history.inflight or builder.tasks:
+        return "Waiting for running tasks and changes."
+    return ""
+
+
+def _best_first(builder: PlanBuilder, moves: Iterable[Move]) -> list[Move]:
+    """Return the moves that gain enough, each with its best target. Failed moves come last."""
+    room, found = targets.room_of(builder), []
+    for move in moves:
+        if best := _best_target(builder, move, room):
+            rank, move.target = best
+            found.append((rank, move.name, move))
+    return [move for *_, move in sorted(found, key=lambda one: one[:2])]
+
+
+def _best_target(
+    builder: PlanBuilder, move: Move, room: Room
+) -> tuple[tuple[int, float], NodeName] | None:
+    """Return a rank and the node with the highest gain minus the cost. None if none is enough."""
+    policy, observed = builder.source.desired.cluster.policy.rebalance, builder.source.observed
+    node, size = move.guest.node, promised_bytes(move.guest, move.want)
+    high, rest = _load(builder, node), _load(builder, node, -size)
+    if high - rest < policy.min_gain or not _may_move(builder, move):
+        return None
+    if replication_targets.unread_hold(builder, move.guest):
+        return None
+    gains = {
+        name: high
+        - max(rest, _load(builder, name, size))
+        - policy.move_cost * move.copy_bytes(observed, name) / COST_UNIT
+        for name in room.memory
+    }
+    enough = [name for name, gain in gains.items() if gain > 0 and gain >= policy.min_gain]
+    demand = targets.demand_of(
+        builder, move, [name for name in enough if _is_as_good(builder, move, name)]
+    )
+    failed = plan_moves.failed_ranks(builder, move, demand.nodes)
+    ranks = {name: (failed.get(name, 0), -gains[name]) for name in demand.nodes}
+    for name in sorted(ranks, key=lambda name: (ranks[name], _load(builder, name), name)):
+        if search.place([replace(demand, nodes={name: 0})], room).nodes:
+            return ranks[name], name
+    return None
+
+
+def _may_move(builder: PlanBuilder, move: Move) -> bool:
+    want, guest = move.want, move.guest
+    return (
+        want is not None
+        and guest.kind is GuestKind.VM
+        and isinstance(builder.verdicts[want.name].verdict, Converged)
+        and condition_of(builder, want)[0] is Condition.HEALTHY
+        and want.change_policy.of(PLACEMENT, Impact.HOT) is ChangeMode.DO
+        and not (move.runs_qlop or power.is_ha_managed(guest))
+        and not any(
+            order.scope.covers(want.name, want.service, {guest.node})
+            for order in builder.orders.suspensions
+        )
+    )
+
+
+def _is_as_good(builder: PlanBuilder, move: Move, target: NodeName) -> bool:
+    """Return whether a move keeps what the manifests prefer: a node, spread replicas, neighbours."""
+    assert move.want is not None
+    placement, service, node = move.want.placement, move.want.service, move.guest.node
+    here, there = builder.capacity.services(node), builder.capacity.services(target)
+    desired = builder.source.desired
+    followers = (
+        name
+        for name in here.keys() & desired.services.keys()
+        for guest in desired.services[name].guests[:1]
+        if service in desired.guests[guest].placement.together_with
+    )
+    return not (
+        (node in placement.preferred and target not in placement.preferred)
+        or (placement.spread and there.get(service, 0) >= here[service])
+        or any(map(here.get, (*placement.together_with, *followers)))
+    )
+
+
+def _load(builder: PlanBuilder, node: NodeName, more: int = 0) -> float:
+    return (builder.capacity.memory_reserved(node) + more) / max(
+        1, builder.capacity.node(node).memory_bytes
+    )

@@ -1,0 +1,201 @@
+"""Choose the nodes for guests that move, and explain why a guest has none."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from qlop.features.drain.plan.move import Move, blocked
+from qlop.guests.builder.capacity import promised_bytes, storage_on
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.changes import migration, replication_targets
+from qlop.guests.config import node_check
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.placement import choose_node
+from qlop.guests.placement.search import Demand, Room
+from qlop.model.action.action import MigrationMode
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.hotplug import cores_of
+from qlop.model.ids import NodeName, StorageId
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.verdict import Held
+from qlop.model.units import rounded_size
+
+WITHOUT_JOB = 1_000_000
+"""Added to the rank of a node that is not a replication target of a replicated guest."""
+FAILED = 2 * WITHOUT_JOB
+"""The best rank of a node to which the migration has failed."""
+
+
+def room_of(builder: PlanBuilder) -> Room:
+    """Return the free memory and space of the nodes that can get guests."""
+    observed, capacity = builder.source.observed, builder.capacity
+    memory = {
+        node: capacity.memory_free(node)
+        for node in sorted(builder.source.desired.cluster.nodes)
+        if not choose_node.unavailable(node, observed, capacity)
+    }
+    space = {key: capacity.storage_free(storage) for key, storage in observed.storages.items()}
+    return Room(memory=memory, space=space)
+
+
+def demand_of(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]) -> Demand:
+    """Return what a guest needs, and which of ``nodes`` could run it if they had room."""
+    guest, service = move.guest, move.want.service if move.want is not None else None
+    needs, observed = needs_of(guest), builder.source.observed
+    jobs = replication_targets.jobs_of(guest, observed)
+    return Demand(
+        vmid=guest.vmid,
+        memory_bytes=promised_bytes(guest, move.want),
+        nodes={
+            node: _rank(builder, move, node) + (WITHOUT_JOB if jobs and node not in jobs else 0)
+            for node in nodes
+            if node != guest.node
+            and not (_rule_refusal(builder, move, node) or node_refusal(builder, needs, node))
+            and not (jobs and job_refusal(builder, move, node))
+        },
+        space=migration.bytes_copied(guest, config_of(guest), observed),
+        space_on={
+            node: migration.bytes_copied(guest, config_of(guest), observed, node) for node in jobs
+        },
+        service=service,
+        apart_from=builder.capacity.apart_from(service) if service is not None else frozenset(),
+    )
+
+
+def reserve(builder: PlanBuilder, move: Move, node: NodeName) -> None:
+    """Reserve the memory and the space of a guest on the node to which it moves."""
+    guest, observed = move.guest, builder.source.observed
+    if move.want is None or move.in_flight is None:  # ``in_flight.hold`` has counted the others.
+        builder.capacity.add_guest(node, move.replica[0], promised_bytes(guest, move.want))
+    if isinstance(guest.config, Known):
+        copied = migration.bytes_copied(guest, guest.config.value, observed, node)
+        for name, size in copied.items():
+            if (storage := storage_on(observed, name, node)) is not None:
+                builder.capacity.reserve_space(storage, size)
+
+
+def no_place(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName], left: Room) -> Held:
+    """Return why none of ``nodes`` can run a guest, in the room that the other guests have left."""
+    observed, capacity = builder.source.observed, builder.capacity
+    refusals, lacking = {}, []
+    for node in sorted({*nodes} - {move.guest.node}):
+        why = (
+            choose_node.unavailable(node, observed, capacity)
+            or ("" if node in left.memory else "is not in spec.nodes")
+            or _rule_refusal(builder, move, node)
+            or node_refusal(builder, needs_of(move.guest), node)
+            or job_refusal(builder, move, node)
+        )
+        if not why:
+            size, what = _lack(builder, move, node, left)
+            if size > 0:
+                why = f"lacks {rounded_size(size)} of {what}"
+                lacking.append((size, node, what))
+        refusals[node] = why or "is needed for other guests"
+    remedy = "Remove one of these reasons."
+    without_job = [node for node, why in refusals.items() if why == replication_targets.NO_TARGET]
+    if without_job:
+        remedy = replication_targets.remedy(move.guest, observed, without_job[0])
+    elif (rule := move.check.rule) is not None:
+        change = "Remove a node from" if rule.is_negative else "Add a node to"
+        remedy = f"{change} the HA {rule.kind} {rule.name}, or remove another reason."
+    elif move.want is not None and move.want.placement.allowed is not None:
+        remedy = "Add a node to spec.placement.nodes, or remove another reason."
+    if lacking:
+        size, node, what = min(lacking)
+        remedy = f"Free {rounded_size(size)} of {what} on {node}."
+        if what == "memory":
+            remedy += " Or stop this guest, or raise policy.memoryOvercommit."
+    if move.is_return:
+        remedy += f" To leave the guests where they are: `qlop undrain {move.drain} --stay`."
+    detail = choose_node.refusals_text(refusals) or "the cluster has no other node"
+    head = "The guest can't return" if move.is_return else "No node can run the guest"
+    return blocked(f"{head}: {detail}.", remedy)
+
+
+def _lack(builder: PlanBuilder, move: Move, node: NodeName, left: Room) -> tuple[int, str]:
+    guest, observed = move.guest, builder.source.observed
+    copied = migration.bytes_copied(guest, config_of(guest), observed, node)
+    for name, size in sorted(copied.items()):
+        if size > max(0, left.space[name, node]):
+            return size - left.space[name, node], f"space in {name}"
+    return promised_bytes(guest, move.want) - left.memory[node], "memory"
+
+
+def _rule_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
+    """Return which rule of a manifest or of PVE excludes a node, as a text after its name."""
+    want, rule = move.want, move.check.rule
+    if rule is not None and not rule.allows(node):
+        return f"is excluded by the {rule.title}"
+    if want is not None and not choose_node.is_allowed(want, node):
+        return "is excluded by spec.placement"
+    if (
+        want is not None
+        and builder.capacity.apart_from(want.service)
+        and (clashing := choose_node.conflicts(want, node, builder.capacity))
+    ):
+        return f"runs {', '.join(clashing)} (apartFrom)"
+    return move.check.refused.get(node, "")
+
+
+def job_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
+    """Return why the replication of a guest excludes a node, as a text after its name."""
+    is_bound = move.is_recovery or move.mode is MigrationMode.ONLINE
+    return replication_targets.refusal(
+        move.guest, builder.source.observed, node, is_bound=is_bound
+    )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Needs:
+    """What a node must have for a guest, as the guest is configured now."""
+
+    cores: int
+    storages: Sequence[StorageId]
+    nics: Sequence[Mapping[str, str]]
+
+
+def needs_of(guest: ObservedGuest) -> Needs:
+    """Return what a guest with a known configuration needs."""
+    have = config_of(guest)
+    return Needs(
+        cores=cores_of(have.options) if guest.kind is GuestKind.VM else 0,
+        storages=sorted(
+            {disk.storage for disk in have.disks.values() if disk.storage is not None}
+        ),
+        nics=[
+            nic.properties
+            for nics in (have.nics, have.running_nics)
+            for _, nic in sorted(nics.items())
+        ],
+    )
+
+
+def node_refusal(builder: PlanBuilder, needs: Needs, node: NodeName) -> str:
+    """Return what a node lacks, as a text after its name. Empty if it has everything."""
+    observed, site = builder.source.observed, builder.capacity.site()
+    if 0 < (cores := observed.nodes[node].cores) < needs.cores:
+        return f"has {cores} processor cores, {needs.cores} are required"
+    for storage in needs.storages:
+        if storage_on(observed, storage, node) is None:
+            return f"has no active storage {storage}"
+    bridges = site.bridges.get(node) if site is not None else None
+    if bridges is None:
+        return ""
+    return next(
+        (why for nic in needs.nics if (why := node_check.bridge_problem(nic, bridges))), ""
+    )
+
+
+def _rank(builder: PlanBuilder, move: Move, node: NodeName) -> int:
+    """Return how good a node is, lower is better: the home, togetherWith, spread, preferred."""
+    home = builder.source.history.drains.homes.get(move.guest.vmid)
+    if home is not None and home.node == node:
+        return 0
+    if move.want is None:
+        return 1
+    placement, services = move.want.placement, builder.capacity.services(node)
+    if any(map(services.get, placement.together_with)):
+        return 1
+    replicas = services.get(move.want.service, 0) if placement.spread else 0
+    return 2 + 2 * replicas + (node not in placement.preferred)

@@ -1,0 +1,63 @@
+"""Keep the result of ``node_failures`` until the cluster changes."""
+
+from datetime import datetime, timedelta
+
+from qlop.features.drain.plan.node_failures import node_failures
+from qlop.model.plan.drain_node_failure import NodeFailure
+from qlop.model.plan.plan import PlanInput
+
+PAUSE_PER_GUEST = timedelta(milliseconds=20)
+"""A cluster that keeps changing is checked less often if it is large: every minute at 3,000."""
+
+SPACE_STEPS = 50
+"""The free space of a storage counts as changed after about 2 % of its size."""
+
+
+class FailureCheck:
+    """The last result, and the state of the cluster for which it is valid."""
+
+    def __init__(
+        self, source: PlanInput | None = None, found: tuple[NodeFailure, ...] = ()
+    ) -> None:
+        """Begin with the result that another check has ``found`` for ``source``."""
+        self._state = _state_of(source) if source is not None else ()
+        self._checked_at: datetime | None = None
+        self._found = found
+
+    def current(self, source: PlanInput) -> tuple[NodeFailure, ...]:
+        """Return what would happen if each node failed."""
+        observed = source.observed
+        if not observed.complete:
+            return ()
+        pause = PAUSE_PER_GUEST * len(observed.guests)
+        if (
+            self._found
+            and self._checked_at is not None
+            and abs(source.now - self._checked_at) < pause
+        ):
+            return self._found
+        state = _state_of(source)
+        if state != self._state:
+            self._checked_at, self._found = source.now, node_failures(source)
+        self._state = state
+        return self._found
+
+
+def _state_of(source: PlanInput) -> tuple[object, ...]:
+    observed = source.observed
+    return (
+        source.desired.revision,
+        source.orders.drains,
+        source.orders.suspensions,
+        observed.guests,
+        observed.node_limits,
+        observed.replication,
+        {
+            name: (one.online, one.maintenance, one.memory_bytes)
+            for name, one in observed.nodes.items()
+        },
+        {
+            key: SPACE_STEPS * one.free_bytes // max(1, one.total_bytes)
+            for key, one in observed.storages.items()
+        },
+    )

@@ -1,0 +1,82 @@
+"""Show the progress of drains, and why guests can't move."""
+
+from collections.abc import Iterable, Sequence
+from datetime import timedelta
+
+from qlop.model.action.action import MigrationMode
+from qlop.model.plan.drain import DrainState, GuestMove, MaintenanceStep, MoveState, NodeDrain
+from qlop.model.units import counted, rounded_size
+from qlop.text.duration import age_text
+from qlop.text.line import Line, Span, Tone, line
+
+_SUMMARIES = {
+    DrainState.DRAINED: "Node {node} is drained: it has no guests.",
+    DrainState.DRAINING: "Node {node} is being drained: {progress}.",
+    DrainState.BLOCKED: "Node {node} is NOT drained: {progress}. Do not reboot it.",
+    DrainState.RETURNING: "Guests return to node {node}: {progress}.",
+    DrainState.UNKNOWN: "The state of node {node} is unknown. Do not reboot it.",
+}
+_MODES = {
+    MigrationMode.ONLINE: "live",
+    MigrationMode.OFFLINE: "stopped",
+    MigrationMode.RESTART: "with a restart",
+}
+_TONES = {MoveState.MOVING: Tone.CHANGE, MoveState.WAITING: Tone.DIM, MoveState.BLOCKED: Tone.WARN}
+
+
+def drain_lines(drains: Iterable[NodeDrain]) -> list[Line]:
+    """Return each node in maintenance, with the guests that have not arrived."""
+    lines: list[Line] = []
+    for drain in drains:
+        cause = Span(f" ({drain.cause})" if drain.cause else "", Tone.DIM)
+        lines.append(line("  ", Span(summary_text(drain), Tone.STRONG), cause))
+        lines += [shown for guest in drain.guests for shown in guest_lines(guest)]
+    return lines
+
+
+def step_lines(steps: Sequence[MaintenanceStep]) -> list[Line]:
+    """Return the steps of a maintenance, with the guests whose users will notice it."""
+    lines: list[Line] = []
+    for number, step in enumerate(steps, start=1):
+        size = rounded_size(sum(guest.copy_bytes for guest in step.guests))
+        expected = age_text(timedelta(seconds=step.expected_s))
+        text = f"{counted(len(step.guests), 'guest')}, {size}, about {expected} away and back"
+        lines.append(
+            line(
+                Span(f"{number}. {step.node}: ", Tone.STRONG), text if step.guests else "no guests"
+            )
+        )
+        if names := [guest.name for guest in step.guests if guest.vmid in step.restarted]:
+            lines.append(line(Span(f"   restarted twice: {', '.join(names)}", Tone.WARN)))
+        if names := [guest.name for guest in step.guests if not guest.is_managed]:
+            lines.append(line(Span(f"   unmanaged: {', '.join(names)}", Tone.WARN)))
+        lines += [line(Span(f"   {text}", Tone.WARN)) for text in step.warnings]
+        lines += [
+            line(Span(f"   {why}", Tone.BAD)) for why in (*step.obstacles, *step.without_spare)
+        ]
+    return lines
+
+
+def guest_lines(guest: GuestMove) -> list[Line]:
+    """Return the state of a guest, and below it what a person can do."""
+    state = Span(guest.state.value.ljust(9), _TONES[guest.state])
+    first = line("    ", state, f"{guest.name} ({guest.vmid}): {guest_text(guest)}")
+    return [first, line(" " * 13, guest.remedy)] if guest.remedy else [first]
+
+
+def guest_text(guest: GuestMove) -> str:
+    """Return where a guest moves and how, and why it has not moved yet."""
+    if guest.target is None:
+        return guest.message
+    size = f", {rounded_size(guest.copy_bytes)}" if guest.copy_bytes else ""
+    return f"to {guest.target}, {_MODES[guest.mode]}{size}. {guest.message}".strip()
+
+
+def summary_text(drain: NodeDrain) -> str:
+    """Return the state of a node, with the progress, the data to copy and the expected time."""
+    progress = f"{drain.moved} of {counted(drain.moved + len(drain.guests), 'guest')} moved"
+    if drain.expected_s:
+        expected = age_text(timedelta(seconds=drain.expected_s))
+        progress += f", {rounded_size(drain.copy_bytes)} to copy, about {expected} left"
+    text = _SUMMARIES[drain.state].format(node=drain.node, progress=progress)
+    return f"{text} {drain.warning}".strip()

@@ -1,0 +1,1 @@
+"""Dumps of databases: take, test and restore them."""

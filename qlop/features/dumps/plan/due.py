@@ -1,0 +1,36 @@
+"""Decide whether a dump or a test is due."""
+
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+from enum import Enum, auto
+from typing import Final
+
+from qlop.guests.builder import schedule_times
+from qlop.model.desired.features.dumps import DesiredDump
+from qlop.model.stored_dump import StoredDump
+
+FIRST_PAUSE: Final = timedelta(minutes=15)
+LONGEST_PAUSE: Final = timedelta(hours=4)
+
+
+class Due(Enum):
+    """The next step for the dumps of a server."""
+
+    NOTHING = auto()
+    TAKE = auto()
+    TEST = auto()
+    """The newest dump has not been restored in a test."""
+
+
+def due(dump: DesiredDump, dumps: Sequence[StoredDump], now: datetime) -> Due:
+    """Return what is due. If several dumps were missed, only one is taken."""
+    scheduled = schedule_times.last_due(dump.schedule, now)
+    if scheduled is not None and (not dumps or dumps[-1].began_at < scheduled):
+        return Due.TAKE
+    return Due.TEST if dumps and not dumps[-1].is_restorable else Due.NOTHING
+
+
+def pause_after(failures: int) -> timedelta:
+    """Return the pause after this number of failures in a row."""
+    doublings = min(failures - 1, 10)
+    return min(FIRST_PAUSE * (1 << doublings), LONGEST_PAUSE)

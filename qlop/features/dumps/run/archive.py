@@ -1,0 +1,223 @@
+"""Read and write the folder with all dumps of a server.
+
+Each dump is a folder with encrypted files and their description, ``dump.json``. There is no other
+list of dumps, so they don't depend on qlop's journal. A dump is written under a temporary name, and
+renamed when it is complete.
+"""
+
+import contextlib
+import re
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+from pydantic import TypeAdapter, ValidationError
+
+from qlop.features.dumps.run import limit
+from qlop.features.dumps.run.failure import DumpError
+from qlop.model.desired import backup_retention
+from qlop.model.desired.backup_retention import Retention
+from qlop.model.local_time import is_usable
+from qlop.model.stored_dump import RestoreTest, StoredDump
+from qlop.ports import ErrorKind, FileReader, FileStorage, PortError
+
+DESCRIPTION: Final = "dump.json"
+CHECKSUMS: Final = "SHA256SUMS"
+PARTIAL: Final = ".partial-"
+_TIME: Final = "%Y-%m-%dT%H-%M-%SZ"
+"""File servers of Windows allow no colon."""
+_NAME: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ")
+CLOCK_TOLERANCE: Final = timedelta(minutes=10)
+_DUMP: Final = TypeAdapter(StoredDump)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Archive:
+    """All dumps of one server, oldest first.
+
+    ``problems`` are about folders that can't be used. ``free_bytes`` is how much more can be
+    written, None if the storage does not say.
+    """
+
+    dumps: tuple[StoredDump, ...]
+    problems: tuple[str, ...] = ()
+    free_bytes: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class DumpFolder:
+    """The folder ``path`` of a storage, with all dumps of one server."""
+
+    storage: FileStorage
+    path: str
+    now: Callable[[], datetime]
+
+    @property
+    def title(self) -> str:
+        """Return the name of the folder for messages."""
+        return f"{self.storage.title}/{self.path}"
+
+    def path_of(self, dump: StoredDump) -> str:
+        """Return the folder of one dump."""
+        return f"{self.path}/{dump.began_at.astimezone(UTC):{_TIME}}"
+
+    async def moved_from(self, former: Sequence[str]) -> "DumpFolder":
+        """Return this folder. If it is empty, a folder with a former name becomes this one first.
+
+        Raises:
+            PortError: if the storage can't be read or changed.
+        """
+        for path in former:
+            if not await self._names() and await self._names(path):
+                await self.storage.make_folder(self.path.rpartition("/")[0])
+                await self.storage.rename(path, self.path)
+        return self
+
+    async def read(self) -> Archive:
+        """Return all dumps. Files and folders of other programs are ignored.
+
+        Raises:
+            PortError: if the storage can't be read. Then it is unknown which dumps exist.
+        """
+        dumps: list[StoredDump] = []
+        problems: list[str] = []
+        for name in await self._names():
+            if name.startswith("."):
+                continue
+            is_foreign = not _NAME.fullmatch(name)
+            try:
+                dump = await self._described(f"{self.path}/{name}")
+            except PortError:
+                if is_foreign:
+                    continue
+                raise
+            except DumpError as error:
+                problems += [] if is_foreign else [str(error).removesuffix(".")]
+                continue
+            if dump is None:
+                if not is_foreign:
+                    problems.append(f"{self.title}/{name} has no valid {DESCRIPTION}")
+                continue
+            if self.path_of(dump) != f"{self.path}/{name}":
+                problems.append(f"{self.title}/{name} has the description of another dump")
+            elif dump.began_at > self.now() + CLOCK_TOLERANCE:
+                # Otherwise no dump would be due until then.
+                problems.append(f"{self.title}/{name} is from the future: check the clock")
+            else:
+                dumps.append(dump)
+        dumps.sort(key=lambda one: one.began_at)
+        free = await self.storage.free_bytes()
+        return Archive(dumps=tuple(dumps), problems=tuple(problems), free_bytes=free)
+
+    @asynccontextmanager
+    async def new_dump(self) -> AsyncIterator[str]:
+        """Yield the path of a folder for the files of a new dump.
+
+        It counts as a dump after ``finish``. If the context fails, the folder is removed.
+        """
+        path = f"{self.path}/{PARTIAL}new"
+        await self.remove_partial()
+        await self.storage.make_folder(path)
+        try:
+            yield path
+        except Exception:
+            with contextlib.suppress(PortError):  # The next dump removes it.
+                await self.storage.remove(path)
+            raise
+
+    async def finish(self, path: str, dump: StoredDump) -> None:
+        """Describe the new dump, and give it its name."""
+        files = [*(one.file for one in dump.databases), dump.accounts]
+        sums = "".join(f"{file.sha256}  {file.name}\n" for file in files)
+        await self._write(f"{path}/{CHECKSUMS}", sums.encode())
+        await self._write(f"{path}/{DESCRIPTION}", _description(dump))
+        await self.storage.rename(path, self.path_of(dump))
+
+    async def note_test(self, dump: StoredDump, test: RestoreTest) -> None:
+        """Store the result of a test with ``dump``."""
+        text = _description(replace(dump, test=test))
+        partial = f"{self.path}/{PARTIAL}{DESCRIPTION}"
+        await self._write(partial, text)
+        await self.storage.rename(partial, f"{self.path_of(dump)}/{DESCRIPTION}")
+
+    async def remove_expired(self, keep: Retention, zone: str) -> None:
+        """Remove the dumps that ``keep`` does not name."""
+        dumps = (await self.read()).dumps
+        wanted = kept(dumps, keep, zone)
+        for dump in dumps:
+            if dump.began_at not in wanted:
+                # First renamed, because a half-deleted folder must not look like a dump.
+                await self.storage.rename(self.path_of(dump), f"{self.path}/{PARTIAL}removed")
+                await self.remove_partial()
+
+    async def remove_partial(self) -> None:
+        """Remove the files of an interrupted dump."""
+        for name in await self._names():
+            if name.startswith(PARTIAL):
+                await self.storage.remove(f"{self.path}/{name}")
+
+    async def _names(self, path: str = "") -> tuple[str, ...]:
+        try:
+            return await self.storage.names(path or self.path)
+        except PortError as error:
+            if error.kind is ErrorKind.NOT_FOUND:
+                return ()
+            raise
+
+    async def _described(self, path: str) -> StoredDump | None:
+        try:
+            async with self.storage.open(f"{path}/{DESCRIPTION}") as file:
+                text = await limit.whole(
+                    parts_of(file), f"{self.storage.title}/{path}/{DESCRIPTION}"
+                )
+        except PortError as error:
+            if error.kind is not ErrorKind.NOT_FOUND:
+                raise
+            text = b""
+        return parse_description(text)
+
+    async def _write(self, path: str, content: bytes) -> None:
+        async with self.storage.create(path) as file:
+            await file.write(content)
+
+
+def parse_description(text: bytes) -> StoredDump | None:
+    """Return the description of a dump, None if it is invalid."""
+    try:
+        dump = _DUMP.validate_json(text)
+    except ValidationError:
+        return None
+    times = [dump.began_at, dump.ended_at, *([dump.test.at] if dump.test else [])]
+    numbers = [dump.accounts.size, *(one.file.size for one in dump.databases)]
+    numbers += [rows for one in dump.databases for pair in one.rows.values() for rows in pair]
+    return dump if all(map(is_usable, times)) and max(map(abs, numbers)) < 2**64 else None
+
+
+def _description(dump: StoredDump) -> bytes:
+    """Return the text of a description. One that could not be read again is an error."""
+    text = _DUMP.dump_json(dump, indent=1)
+    limit.check_size(len(text), "The list of the tables in the dump")
+    return text
+
+
+async def parts_of(file: FileReader) -> AsyncIterator[bytes]:
+    """Yield the parts of a file."""
+    while part := await file.read():
+        yield part
+
+
+def kept(dumps: Sequence[StoredDump], keep: Retention, zone: str) -> frozenset[datetime]:
+    """Return the start times of the dumps to keep.
+
+    The rules apply to all dumps, again to the restorable ones, and again to the verified ones. So a
+    worse dump never replaces a better one. The newest restorable and verified dumps are always kept.
+    """
+    found = backup_retention.kept([one.began_at for one in dumps], keep, zone)
+    for better in (
+        [one.began_at for one in dumps if one.is_restorable],
+        [one.began_at for one in dumps if one.is_verified],
+    ):
+        found |= backup_retention.kept(better, keep, zone) | frozenset(better[-1:])
+    return found

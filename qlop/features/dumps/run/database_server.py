@@ -1,0 +1,247 @@
+"""The operations on a database server that dumps need, for each kind of server."""
+
+import asyncio
+import contextlib
+import re
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping, Sequence
+from dataclasses import dataclass, replace
+from enum import Enum
+from typing import Any, Final, Protocol, TypeVar
+
+from qlop.features.dumps.run import limit
+from qlop.features.dumps.run.encrypted_stream import Write
+from qlop.features.dumps.run.failure import DumpError, failed_command
+from qlop.features.dumps.run.sql_session import Contents
+from qlop.ports import CommandResult, GuestProcess, GuestShell
+
+First = TypeVar("First")
+Second = TypeVar("Second")
+
+Store = Callable[[AsyncIterator[bytes]], Coroutine[Any, Any, None]]
+"""Stores a stream to its end."""
+Feed = Callable[[Write], Awaitable[None]]
+"""Writes a stream to its end."""
+
+IDLE_TIMEOUT_S: Final = 600.0
+"""A server that sends nothing for this time counts as hanging."""
+LONGEST_S: Final = 24 * 3600.0
+"""The longest time for a dump or a restore."""
+
+_COMPRESSED: Final = (
+    'set -o pipefail; if stdbuf -o64K true 2>/dev/null; then set -- stdbuf -o64K "$@"; fi;'
+    ' "$@" | nice zstd --quiet --stdout'
+)
+"""Without ``pipefail``, the exit status would only show whether the last program succeeded.
+
+Without ``stdbuf``, which not every guest has, pg_dump wakes zstd for each 4 KiB.
+"""
+EXPAND: Final = "zstd -d --quiet --stdout"
+TEST_ROLE: Final = "qlop_restore_test"
+"""Accounts that a test has created are members of this role, which has no privileges."""
+
+
+class Purpose(Enum):
+    """The purpose of a restored database."""
+
+    TEST = "test"
+    """It is only read, and then deleted."""
+    USE = "use"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Survey:
+    """The version of a server, and the databases of its users."""
+
+    version: str
+    databases: tuple[str, ...]
+    own_account: str = ""
+    """The account that dumps, if ``dump_accounts`` needs to know it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DumpedDatabase:
+    """Facts about a dumped database.
+
+    The number of rows in the dump of each table is between two counts, which are the same where
+    the server can count exactly what it dumps. ``properties`` are needed to create it again.
+    """
+
+    rows: Mapping[str, tuple[int, int]]
+    properties: str
+    checksums: Mapping[str, str]
+    comment: str = ""
+    flaws: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Load:
+    """The compressed dump of database ``original``, to be restored as ``name``."""
+
+    original: str
+    name: str
+    feed: Feed
+    purpose: Purpose
+
+
+class DatabaseServer(Protocol):
+    """A database server in a guest. Each method raises ``DumpError`` or ``PortError``."""
+
+    @property
+    def shell(self) -> GuestShell:
+        """Return the shell of its guest."""
+        ...
+
+    async def version(self) -> str:
+        """Return its version, ``15.18``. A server that qlop does not support is an error."""
+        ...
+
+    async def survey(self) -> Survey:
+        """Return what a dump needs to know first. The errors are those of ``version``."""
+        ...
+
+    async def dump(self, database: str, store: Store) -> DumpedDatabase:
+        """Store a compressed dump of ``database``, and return what it should contain."""
+        ...
+
+    async def dump_accounts(self, survey: Survey, store: Store) -> None:
+        """Store a compressed script that creates the accounts and their privileges."""
+        ...
+
+    async def create_accounts(self, script: str, purpose: Purpose) -> None:
+        """Create the accounts in a script of ``dump_accounts``, before the databases are loaded.
+
+        A test changes no existing account, and nobody can log in with the accounts that it creates.
+        """
+        ...
+
+    async def grant(self, script: str, purpose: Purpose) -> None:
+        """Give these accounts the privileges that need the loaded databases."""
+        ...
+
+    async def drop_test_accounts(self) -> None:
+        """Delete the accounts that a test has created."""
+        ...
+
+    async def comments(self) -> Mapping[str, str]:
+        """Return all databases, with their comments."""
+        ...
+
+    async def create(self, database: str, *, properties: str, comment: str) -> None:
+        """Create an empty database."""
+        ...
+
+    async def drop(self, database: str) -> None:
+        """Delete ``database`` with its data."""
+        ...
+
+    async def load(self, load: Load) -> None:
+        """Restore the tables of a dump into an empty database. No other database is changed."""
+        ...
+
+    async def finish(self, load: Load) -> None:
+        """Restore the rest of a database, after all databases are loaded."""
+        ...
+
+    async def contents(self, database: str, *, like: Mapping[str, str]) -> Contents:
+        """Return the content of each table, with checksums of the same kind as ``like``."""
+        ...
+
+
+async def store_output(
+    shell: GuestShell, command: Sequence[str], store: Store, idle_timeout_s: float
+) -> None:
+    """Store the compressed output of ``command``, which has to succeed."""
+    piped = ["bash", "-c", _COMPRESSED, "bash", *command]
+    async with shell.start(piped, timeout_s=LONGEST_S) as process:
+        await store(output_of(process, idle_timeout_s))
+        checked(command[0], await process.wait())
+
+
+async def exchange(shell: GuestShell, script: str, *arguments: str, feed: Feed) -> CommandResult:
+    """Send a stream to a script of bash, and return its result with its output.
+
+    Raises:
+        DumpError: if the output is too long.
+    """
+    command = ["bash", "-c", f"set -o pipefail; {script}", "bash", *arguments]
+    async with shell.start(command, timeout_s=LONGEST_S) as process:
+
+        async def write(data: bytes) -> None:
+            if not await process.write(data):
+                raise _StoppedReadingError
+
+        async def send() -> None:
+            with contextlib.suppress(_StoppedReadingError):
+                await feed(write)
+            process.end_input()
+
+        async def receive() -> bytes:
+            return await limit.whole(output_of(process, LONGEST_S), "An SQL script or its output")
+
+        _, output = await together(send(), receive())
+        return replace(await process.wait(), output=output.decode(errors="surrogateescape"))
+
+
+def feed_of(text: str) -> Feed:
+    """Return the feed of a text, which may come from ``exchange`` and have any encoding."""
+
+    async def feed(write: Write) -> None:
+        await write(text.encode(errors="surrogateescape"))
+
+    return feed
+
+
+def checked(program: str, result: CommandResult) -> str:
+    """Return the output of ``program``.
+
+    Raises:
+        DumpError: if it did not succeed.
+    """
+    if result.status != 0:
+        raise failed_command(program, result)
+    return result.output
+
+
+def version_numbers(version: str) -> tuple[int, ...]:
+    """Return the numbers of a version such as ``10.11.19``, to compare it."""
+    return tuple(int(part) for part in re.findall(r"\d+", version))
+
+
+async def output_of(
+    process: GuestProcess, idle_timeout_s: float, first: bytes = b""
+) -> AsyncIterator[bytes]:
+    """Yield ``first`` and then the output of ``process``."""
+    part = first or await next_part(process, idle_timeout_s)
+    while part:
+        yield part
+        part = await next_part(process, idle_timeout_s)
+
+
+async def next_part(process: GuestProcess, idle_timeout_s: float) -> bytes:
+    """Return the next part of the output of ``process``.
+
+    Raises:
+        DumpError: if none comes in time.
+    """
+    try:
+        async with asyncio.timeout(idle_timeout_s):
+            return await process.read()
+    except TimeoutError:
+        message = f"The database server hangs: it has sent nothing for {idle_timeout_s:.0f} s."
+        raise DumpError(message) from None
+
+
+async def together(
+    first: Coroutine[Any, Any, First], second: Coroutine[Any, Any, Second]
+) -> tuple[First, Second]:
+    """Return both results. The first error cancels the other coroutine, and is raised."""
+    try:
+        async with asyncio.TaskGroup() as group:
+            one, other = group.create_task(first), group.create_task(second)
+    except ExceptionGroup as errors:
+        raise errors.exceptions[0] from None
+    return one.result(), other.result()
+
+
+class _StoppedReadingError(Exception):
+    """The command has ended. Its exit status and its errors say why."""

@@ -1,0 +1,45 @@
+"""Keep what the daemon knows about the dumps of one server."""
+
+import asyncio
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from qlop.features.dumps.plan.due import Due
+from qlop.features.dumps.run.archive import Archive
+from qlop.model.desired.features.dumps import DesiredDump
+from qlop.model.dump_status import (
+    DumpRequest,
+)
+
+
+@dataclass(slots=True, eq=False)
+class DumpState:
+    """The dumps of one server, and the current work on them."""
+
+    dump: DesiredDump
+    archive: Archive | None = None
+    read_at: datetime | None = None
+    unread: str = ""
+    """Why the dumps can't be read."""
+    problem: str = ""
+    """Why the last dump or test failed."""
+    wanted: Due = Due.NOTHING
+    """The last scheduled step."""
+    failed: Due = Due.NOTHING
+    failures: int = 0
+    retry_at: datetime | None = None
+    doing: str = ""
+    work: asyncio.Task[None] | None = None
+    requests: list[tuple[str, DumpRequest]] = field(default_factory=list)
+
+    @property
+    def current_problem(self) -> str:
+        """Return the current problem, empty if there is none. A restart keeps the last test result."""
+        dumps = self.archive.dumps if self.archive is not None else ()
+        test = dumps[-1].test if dumps else None
+        return self.unread or self.problem or (test.problem if test is not None else "")
+
+    @property
+    def is_idle(self) -> bool:
+        """Return whether no work is in progress."""
+        return self.work is None or self.work.done()

@@ -1,0 +1,89 @@
+"""The job of a process for dumps, and its result."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from qlop.features.dumps.run.archive import Archive
+from qlop.model.desired.features.dumps import DesiredDump
+from qlop.model.dump_status import RestoreRequest
+from qlop.remote.login import Login
+
+Report = Callable[[str], None]
+"""Receives the name of the current step, for users."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReachableGuest:
+    """The login to a guest, and its MAC addresses in PVE."""
+
+    login: Login
+    macs: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Access:
+    """The key files for the dumps, and their lock."""
+
+    key_file: Path
+    """The private key of age for tests."""
+    sftp_key_file: Path
+    sftp_known_hosts: Path
+    lock_file: Path
+    """Locked while a process changes the dumps of this name."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TakeDump:
+    """Take a new dump."""
+
+    source: ReachableGuest
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VerifyDump:
+    """Restore the newest dump in the test guest.
+
+    ``guest`` is the reason if the test guest can't be used.
+    """
+
+    guest: ReachableGuest | str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RemoveExpired:
+    """Remove the dumps that the retention does not keep."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Restore:
+    """Restore databases into a guest, as a person has asked."""
+
+    request: RestoreRequest
+    guest: ReachableGuest
+
+
+Step = TakeDump | VerifyDump | RemoveExpired | Restore
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Job:
+    """Steps for the dumps of one server. The first failed step ends the job."""
+
+    cluster: str
+    dump: DesiredDump
+    access: Access
+    steps: tuple[Step, ...] = ()
+    former_folders: tuple[str, ...] = ()
+    """Where the dumps were before the cluster or the service was renamed, newest first."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobResult:
+    """The dumps after a job, and the reason if it failed.
+
+    ``archive`` is None if the dumps can't be read. ``problem`` is empty if all steps succeeded.
+    """
+
+    archive: Archive | None
+    problem: str = ""

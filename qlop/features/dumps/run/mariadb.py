@@ -1,0 +1,321 @@
+"""Dump and restore databases of MariaDB."""
+
+import contextlib
+import re
+import secrets
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, replace
+from typing import Final
+
+from typing_extensions import override
+
+from qlop.features.dumps.run import mariadb_scripts, mariadb_tables, sql_session
+from qlop.features.dumps.run.database_server import (
+    EXPAND,
+    IDLE_TIMEOUT_S,
+    LONGEST_S,
+    TEST_ROLE,
+    DatabaseServer,
+    DumpedDatabase,
+    Load,
+    Purpose,
+    Store,
+    Survey,
+    checked,
+    exchange,
+    feed_of,
+    store_output,
+    version_numbers,
+)
+from qlop.features.dumps.run.encrypted_stream import Write
+from qlop.features.dumps.run.failure import DumpError, failed_command
+from qlop.features.dumps.run.mariadb_dump import PACKET, Dumper
+from qlop.features.dumps.run.mariadb_tables import literal, quoted
+from qlop.features.dumps.run.sql_session import Contents, SqlSession, unhex
+from qlop.ports import CommandResult, GuestShell, PortError
+
+OLDEST: Final = "10.5"
+LOADER: Final = "qlop_restore_as@localhost"
+"""The account that loads a dump under another name. It exists only meanwhile."""
+
+_SETTINGS: Final = (
+    "SET NAMES utf8mb4",
+    "SET sql_mode = ''",
+    "SET autocommit = 1",
+    "SET time_zone = '+00:00'",
+    "SET max_statement_time = 0",
+    f"SET wait_timeout = {LONGEST_S:.0f}",
+    "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
+)
+_ANY_CLIENT: Final = (
+    '{ hash mysql && ! hash mariadb; } 2>/dev/null && exec mysql "$@"; exec mariadb "$@"'
+)
+"""Servers that are not supported have only the client ``mysql``."""
+_DATABASES: Final = """
+SELECT hex(SCHEMA_NAME) FROM information_schema.SCHEMATA WHERE SCHEMA_NAME NOT IN
+('information_schema', 'mysql', 'performance_schema', 'sys') ORDER BY 1
+"""
+_ACCOUNTS: Final = """
+mariadb-dump --system=users --insert-ignore --default-character-set=utf8mb4 || exit
+mariadb -BNr --default-character-set=utf8mb4 -e 'SHOW GRANTS FOR PUBLIC' 2>/dev/null | sed 's/$/;/'
+"""
+"""mariadb-dump omits the privileges of PUBLIC. Servers before 10.11 have none, and refuse the query."""
+_TEST_ACCOUNTS: Final = f"""
+SELECT hex(User), hex(Host) FROM mysql.roles_mapping JOIN mysql.global_priv USING (User, Host)
+WHERE Role = '{TEST_ROLE}' AND Admin_option = 'N'
+AND (Host = '' OR json_extract(Priv, '$.account_locked') = 'true')
+"""
+_ADMINS: Final = """
+SELECT hex(User), hex(Host) FROM mysql.user WHERE Select_priv = 'Y' AND Execute_priv = 'Y'
+"""
+_FUNCTIONS: Final = """
+SELECT hex(name), hex(definer) FROM mysql.proc WHERE db = database() AND type = 'FUNCTION'
+"""
+_CLIENT: Final = ("--batch", "--comments", "--default-character-set=utf8mb4", PACKET)
+_MISSING_OBJECT: Final = ("ERROR 1054 ", "ERROR 1146 ", "ERROR 1305 ")
+"""A privilege names a column, table or routine that is not restored, or was dropped long ago."""
+_LARGEST_PACKET: Final = 1024**3
+
+
+@dataclass(frozen=True, slots=True)
+class Mariadb(DatabaseServer):
+    """MariaDB in a guest, by the programs and the account of the SSH user there."""
+
+    shell: GuestShell
+    idle_timeout_s: float = IDLE_TIMEOUT_S
+
+    @override
+    async def version(self) -> str:
+        client = ("bash", "-c", _ANY_CLIENT, "bash")
+        async with self._connected(client=client, settings=()) as session:
+            version, _, rest = (await session.value("SELECT version()")).partition("-")
+        product = "MariaDB" if "MariaDB" in rest else "MySQL"
+        if product != "MariaDB" or version_numbers(version) < version_numbers(OLDEST):
+            raise DumpError(
+                f"{product} {version} is not supported. Dumps need MariaDB {OLDEST} or newer."
+                " Move the databases to such a server, or use only backups of the guest."
+            )
+        return version
+
+    @override
+    async def survey(self) -> Survey:
+        version = await self.version()
+        async with self._connected() as session:
+            databases = tuple(unhex(row[0]) for row in await session.rows(_DATABASES))
+        return Survey(version=version, databases=databases)
+
+    @override
+    async def dump(self, database: str, store: Store) -> DumpedDatabase:
+        async with self._connected(database) as before, self._connected(database) as after:
+            return await Dumper(
+                shell=self.shell,
+                database=database,
+                before=before,
+                after=after,
+                idle_timeout_s=self.idle_timeout_s,
+            ).dump(store)
+
+    @override
+    async def dump_accounts(self, survey: Survey, store: Store) -> None:
+        command = ("bash", "-c", _ACCOUNTS)
+        await store_output(self.shell, command, store, self.idle_timeout_s)
+
+    @override
+    async def create_accounts(self, script: str, purpose: Purpose) -> None:
+        if purpose is Purpose.TEST:
+            await self._run(mariadb_scripts.test_accounts(script, await self._present()))
+        else:
+            await self._run(await self._missing(script))
+
+    @override
+    async def grant(self, script: str, purpose: Purpose) -> None:
+        if purpose is Purpose.TEST:
+            async with self._connected() as session:
+                accounts = await _test_accounts(session)
+            await self._run(mariadb_scripts.privileges_of(script, accounts))
+        else:
+            await self._run(mariadb_scripts.privileges(await self._missing(script)))
+
+    @override
+    async def drop_test_accounts(self) -> None:
+        async with self._connected() as session:
+            accounts = await _test_accounts(session)
+            await session.rows(
+                *(f"DROP {'USER' if '`@`' in one else 'ROLE'} {one}" for one in accounts),
+                f"DROP ROLE IF EXISTS {TEST_ROLE}",
+            )
+
+    async def _present(self) -> str:
+        """Return the script of the accounts that this server has."""
+        result = await exchange(self.shell, 'bash -c "$1"', _ACCOUNTS, feed=feed_of(""))
+        return checked("mariadb-dump", result)
+
+    async def _missing(self, script: str) -> list[str]:
+        async with self._connected() as session:
+            user, _, host = (await session.value("SELECT current_user()")).rpartition("@")
+        own = mariadb_scripts.account(user, host)
+        return mariadb_scripts.accounts(script, await self._present(), own)
+
+    async def _run(self, lines: Sequence[str]) -> None:
+        """Run all statements about accounts, and then raise the first errors."""
+        if not lines:
+            return
+        feed = feed_of("\n".join(lines))
+        result = await exchange(self.shell, 'mariadb --force "$@" 2>&1', *_CLIENT, feed=feed)
+        _check_output(result, ignored=_MISSING_OBJECT)
+
+    @override
+    async def comments(self) -> Mapping[str, str]:
+        async with self._connected() as session:
+            found = await session.rows(
+                "SELECT hex(SCHEMA_NAME), hex(SCHEMA_COMMENT) FROM information_schema.SCHEMATA"
+            )
+        return {unhex(name): unhex(comment) for name, comment in found}
+
+    @override
+    async def create(self, database: str, *, properties: str, comment: str) -> None:
+        charset, collation = properties.split(" ")
+        async with self._connected() as session:
+            await session.rows(
+                f"CREATE DATABASE {quoted(database)} CHARACTER SET {charset} COLLATE {collation}"
+                f" COMMENT {literal(comment)}"
+            )
+
+    @override
+    async def drop(self, database: str) -> None:
+        async with self._connected() as session:
+            # Another database may have a foreign key to this one.
+            await session.rows("SET foreign_key_checks = 0", f"DROP DATABASE {quoted(database)}")
+
+    @override
+    async def load(self, load: Load) -> None:
+        async with self._connected() as session:
+            ((packet, events),) = await session.rows(
+                "SELECT @@global.max_allowed_packet, @@event_scheduler"
+            )
+        if load.purpose is Purpose.TEST and events == "ON":
+            raise DumpError(
+                "The event scheduler of the test guest is on, so it would run events of the"
+                " dump. Run `SET GLOBAL event_scheduler = OFF` there."
+            )
+        await self._limit_packets(_LARGEST_PACKET)  # A BLOB has twice its size in a dump.
+        try:
+            checked("mariadb", await self._load(load, mariadb_scripts.TABLES, '"$@"'))
+        finally:
+            await self._limit_packets(int(packet))
+
+    @override
+    async def finish(self, load: Load) -> None:
+        part = mariadb_scripts.VIEWS
+        async with self._connected(load.name) as session:
+            if not await session.rows("SHOW FULL TABLES WHERE Table_type = 'VIEW'"):
+                return
+            if load.name != load.original:
+                part += await _without_definers(session)
+        _check_output(await self._load(load, part, '"$@" --force 2>&1'))
+
+    async def _load(self, load: Load, part: str, client: str) -> CommandResult:
+        """Send the ``part`` of a dump to ``client``, which is the end of a pipe of bash."""
+        options = (*_CLIENT, f"--database={load.name}")
+        script = f'{EXPAND} | LC_ALL=C sed -E "$1" | {{ shift; {client}; }}'
+        if load.name == load.original:
+            return await exchange(self.shell, script, part, "mariadb", *options, feed=load.feed)
+        async with self._loader(load.name) as (login, password):
+
+            async def feed(write: Write) -> None:
+                await write(f"{password}\n".encode())
+                await load.feed(write)
+
+            return await exchange(
+                self.shell,
+                f"read -r MYSQL_PWD; export MYSQL_PWD; {script}",
+                part + mariadb_scripts.renaming(load.original, load.name),
+                *("mariadb", *login, *options),
+                feed=feed,
+            )
+
+    @asynccontextmanager
+    async def _loader(self, database: str) -> AsyncIterator[tuple[Sequence[str], str]]:
+        """Yield the options and the password of an account that can write only to ``database``.
+
+        A dump has the original name of its database in some statements.
+        """
+        password = f"{secrets.token_hex(24)}-aA1"  # Servers can require each kind of character.
+        only = quoted(re.sub(r"[\\_%]", r"\\\g<0>", database))
+        async with self._connected() as session:
+            socket = await session.value("SELECT @@socket")
+            await session.rows(
+                f"CREATE OR REPLACE USER {LOADER} IDENTIFIED BY '{password}'",
+                # Views read other databases. Objects of other definers need the last two.
+                f"GRANT SELECT, SHOW VIEW, EXECUTE, SUPER, SET USER ON *.* TO {LOADER}",
+                f"GRANT ALL ON {only}.* TO {LOADER}",
+            )
+            try:
+                user = LOADER.partition("@")[0]
+                yield ("--no-defaults", f"--socket={socket}", f"--user={user}"), password
+            finally:
+                await session.rows(f"DROP USER {LOADER}")
+
+    async def _limit_packets(self, size: int) -> None:
+        """Set the size of the largest statement for new connections, if the account may do this."""
+        with contextlib.suppress(DumpError, PortError):
+            async with self._connected() as session:
+                await session.rows(f"SET GLOBAL max_allowed_packet = {size}")
+
+    @override
+    async def contents(self, database: str, *, like: Mapping[str, str]) -> Contents:
+        async with self._connected(database) as session:
+            tables = await mariadb_tables.tables(session)
+            found = await mariadb_tables.measure(session, tables, history=True)
+        return {table: one.content for table, one in found.items()}
+
+    @asynccontextmanager
+    async def _connected(
+        self,
+        database: str = "",
+        *,
+        client: Sequence[str] = ("mariadb",),
+        settings: Sequence[str] = _SETTINGS,
+    ) -> AsyncIterator[SqlSession]:
+        command = (
+            *client, "--batch", "--raw", "--unbuffered", "--skip-column-names",
+            "--default-character-set=utf8mb4", f"--database={database}",
+        )  # fmt: skip
+        async with sql_session.connected(
+            self.shell,
+            command,
+            settings,
+            program="mariadb",
+            idle_timeout_s=self.idle_timeout_s,
+            timeout_s=LONGEST_S,
+        ) as session:
+            yield session
+
+
+async def _test_accounts(session: SqlSession) -> list[str]:
+    found = await session.rows(_TEST_ACCOUNTS)
+    return [mariadb_scripts.account(unhex(user), unhex(host)) for user, host in found]
+
+
+async def _without_definers(session: SqlSession) -> str:
+    """Let the functions of a copy run as their caller, and return the same for its views, for sed.
+
+    Nobody could read them otherwise: their definers have no privileges on the new name. Only
+    definers with privileges on all databases stay.
+    """
+    admins = [(unhex(user), unhex(host)) for user, host in await session.rows(_ADMINS)]
+    for name, definer in await session.rows(_FUNCTIONS):
+        if unhex(definer) not in map("@".join, admins):
+            await session.rows(f"ALTER FUNCTION {quoted(unhex(name))} SQL SECURITY INVOKER")
+    return mariadb_scripts.as_invoker([mariadb_scripts.account(*one) for one in admins])
+
+
+def _check_output(result: CommandResult, ignored: tuple[str, ...] = ()) -> None:
+    """Raise the errors in the output of ``mariadb --force``, which has exit status 0 after them."""
+    lines = result.output.encode(errors="replace").decode().splitlines()
+    errors = [one for one in lines if one.startswith("ERROR") and not one.startswith(ignored)]
+    if errors or result.status != 0:
+        raise failed_command(
+            "mariadb", replace(result, errors="\n".join([*errors, result.errors]))
+        )

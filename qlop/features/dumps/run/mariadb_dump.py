@@ -1,0 +1,248 @@
+"""Dump a database of MariaDB, and find out what the dump contains. No table is locked.
+
+MariaDB can't share a snapshot between connections. So tables are read in two snapshots, one from
+just before that of the dump and one from just after it. A table that nobody wrote in between has a
+known checksum. Of the others, only limits for the number of rows are known.
+
+Tables of other engines than InnoDB are in no snapshot. They are read before and after the whole
+dump. If one has changed, the dump is not consistent.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from qlop.features.dumps.run import mariadb_tables
+from qlop.features.dumps.run.database_server import (
+    LONGEST_S,
+    DumpedDatabase,
+    Store,
+    checked,
+    next_part,
+    output_of,
+    together,
+    version_numbers,
+)
+from qlop.features.dumps.run.mariadb_tables import Measured, Table, quoted
+from qlop.features.dumps.run.sql_session import SqlSession, unhex
+from qlop.ports import GuestShell
+
+PACKET: Final = "--max-allowed-packet=1G"
+"""The default refuses rows with large files in them."""
+_OPTIONS: Final = (
+    "--single-transaction", "--quick", "--skip-lock-tables", "--skip-add-locks", "--routines",
+    "--events", "--triggers", "--comments", "--hex-blob", "--no-tablespaces", PACKET,
+    "--default-character-set=utf8mb4",
+)  # fmt: skip
+_COMPRESSED: Final = (
+    'set -o pipefail; "$@" |'
+    " { dd bs=4096 count=1 iflag=fullblock status=none | zstd -qc && nice zstd -qc; }"
+)
+"""The first 4 KiB are sent at once. They are more than the header, so the snapshot exists by then."""
+_SNAPSHOT: Final = "START TRANSACTION WITH CONSISTENT SNAPSHOT"
+_PROPERTIES: Final = """
+SELECT concat(DEFAULT_CHARACTER_SET_NAME, ' ', DEFAULT_COLLATION_NAME), hex(SCHEMA_COMMENT)
+FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = database()
+"""
+_CHANGES: Final = """
+SELECT VARIABLE_NAME, VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS
+WHERE VARIABLE_NAME IN ('HANDLER_WRITE', 'HANDLER_UPDATE', 'HANDLER_DELETE')
+"""
+_FIRST_WITH_HISTORY: Final = (10, 11)
+_NEXT_SECOND: Final = "DO sleep(1.1 - microsecond(now(6)) / 1e6)"
+_LONG_AGO_S: Final = 10
+"""The time of a write can be the start of its transaction, which may end much later."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Changes:
+    """How many rows the server has changed, in all tables together."""
+
+    inserted: int = 0
+    updated: int = 0
+    deleted: int = 0
+
+    def __sub__(self, other: "_Changes") -> "_Changes":
+        return _Changes(
+            inserted=self.inserted - other.inserted,
+            updated=self.updated - other.updated,
+            deleted=self.deleted - other.deleted,
+        )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Seen:
+    """A table before and after the dump has read it, and the most that happened to it in between."""
+
+    table: Table
+    before: Measured
+    after: Measured
+    changes: _Changes
+
+    @property
+    def is_unchanged(self) -> bool:
+        """Return whether the dump has exactly this content. A row may also come and go again."""
+        return self.before == self.after and self.changes == _Changes()
+
+    @property
+    def limits(self) -> tuple[int, int]:
+        """Return the least and the greatest number of rows that the table had in between."""
+        low, high = sorted((self.before.content.rows, self.after.content.rows))
+        new_versions = self.changes.updated if self.table.period else 0
+        return max(0, low - self.changes.deleted), high + self.changes.inserted + new_versions
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Dumper:
+    """Dumps ``database``. ``before`` and ``after`` are two new connections to it."""
+
+    shell: GuestShell
+    database: str
+    before: SqlSession
+    after: SqlSession
+    idle_timeout_s: float
+
+    async def dump(self, store: Store) -> DumpedDatabase:
+        """Store the compressed dump, and return what it should contain."""
+        ((properties, comment),) = await self.before.rows(_PROPERTIES)
+        tables = await mariadb_tables.tables(self.before)
+        lost_history = await self._lost_history(tables)
+        history = not lost_history and any(one.period for one in tables)
+        plain = [one for one in tables if not one.is_in_snapshots]
+
+        at_first = await _changes(self.before)
+        written = await mariadb_tables.written_at(self.before)
+        before = await mariadb_tables.measure(self.before, plain, history=history)
+        seen = await self._dump(
+            store, [one for one in tables if one.is_in_snapshots], history=history
+        )
+        after = await mariadb_tables.measure(self.before, plain, history=history)
+        written_now = await mariadb_tables.written_at(self.before)
+        in_all = await _changes(self.before) - at_first
+        for table in plain:
+            name = table.name
+            # Aria writes its files later, so only the time of MyISAM is that of a change.
+            was_written = table.engine == "MyISAM" and written.get(name) != written_now.get(name)
+            changes = in_all if was_written or before[name] != after[name] else _Changes()
+            seen.append(
+                _Seen(table=table, before=before[name], after=after[name], changes=changes)
+            )
+        return DumpedDatabase(
+            rows={one.table.name: one.limits for one in seen},
+            checksums={
+                one.table.name: one.before.content.checksum
+                for one in seen
+                if one.is_unchanged and (history or not one.table.period)
+            },
+            properties=properties,
+            comment=unhex(comment),
+            flaws=(*self._flaws(seen), *lost_history),
+        )
+
+    async def _dump(self, store: Store, tables: Sequence[Table], *, history: bool) -> list[_Seen]:
+        """Store the dump, and return ``tables`` as they are in the snapshots around its own."""
+        command = ("mariadb-dump", *_OPTIONS, *["--dump-history"] * history, "--", self.database)
+        now, written = await self._last_writes()
+        at_first = await _changes(self.before)
+        await self.before.rows(_SNAPSHOT)
+        piped = ("bash", "-c", _COMPRESSED, "bash", *command)
+        async with self.shell.start(piped, timeout_s=LONGEST_S) as process:
+            first = await next_part(process, self.idle_timeout_s)
+            await self.after.rows(_SNAPSHOT)
+            meanwhile = await _changes(self.after) - at_first
+
+            async def dumping() -> None:
+                await store(output_of(process, self.idle_timeout_s, first))
+                checked(command[0], await process.wait())
+
+            comparing = self._compare(tables, written, now, meanwhile, history=history)
+            seen, _ = await together(comparing, dumping())
+        await self.before.rows("COMMIT")
+        return seen
+
+    async def _last_writes(self) -> tuple[int, Mapping[str, int]]:
+        """Return the present second, and that of the last write to each table.
+
+        Two writes in one second look like one. So after a write, this waits for the next second.
+        """
+        now = int(await self.before.value("SELECT unix_timestamp()"))
+        written = await mariadb_tables.written_at(self.before)
+        if any(at >= now for at in written.values()):
+            now = int(await self.before.value(_NEXT_SECOND, "SELECT unix_timestamp()"))
+            written = await mariadb_tables.written_at(self.before)
+        return now, written
+
+    async def _compare(
+        self,
+        tables: Sequence[Table],
+        written: Mapping[str, int],
+        now: int,
+        meanwhile: _Changes,
+        *,
+        history: bool,
+    ) -> list[_Seen]:
+        """Read all tables in the first snapshot, and those in use also in the second one."""
+        later = await mariadb_tables.written_at(self.after)
+        busy = {name for name, at in later.items() if at >= now or at != written.get(name)}
+        in_use = busy | {name for name, at in later.items() if at > now - _LONG_AGO_S}
+        before, after = await together(
+            mariadb_tables.measure(self.before, tables, history=history),
+            mariadb_tables.measure(
+                self.after, [one for one in tables if one.name in in_use], history=history
+            ),
+        )
+        busy |= {name for name, found in after.items() if found != before[name]}
+        return [
+            _Seen(
+                table=one,
+                before=before[one.name],
+                after=after.get(one.name, before[one.name]),
+                changes=meanwhile if one.name in busy else _Changes(),
+            )
+            for one in tables
+        ]
+
+    async def _lost_history(self, tables: Sequence[Table]) -> list[str]:
+        """Return a flaw for each table whose history mariadb-dump can't write."""
+        version = version_numbers(await self.before.value("SELECT version()"))
+        if version < _FIRST_WITH_HISTORY:
+            return [
+                f"The history of table {self._title(one)} is not in the dump."
+                " Upgrade to MariaDB 10.11 or newer."
+                for one in tables
+                if one.period
+            ]
+        return [
+            f"The history of database {self.database} is not in the dump, because table {one.name}"
+            " is versioned by transaction ids. Version it by timestamps."
+            for one in tables
+            if one.has_transaction_ids
+        ]
+
+    def _flaws(self, seen: Sequence[_Seen]) -> list[str]:
+        changed = [
+            f"Table {self._title(one.table)} ({one.table.engine}) changed during the dump, so the"
+            f" dump is not consistent. Run: ALTER TABLE {self._title(one.table)} ENGINE=InnoDB;"
+            for one in seen
+            if not one.table.is_in_snapshots and not one.is_unchanged
+        ]
+        rounded = [
+            f"Column {column} of table {self._title(one.table)} has FLOAT values that the dump"
+            " rounds to 6 digits. Change its type to DOUBLE."
+            for one in seen
+            for column in dict.fromkeys((*one.before.rounded, *one.after.rounded))
+        ]
+        return changed + rounded
+
+    def _title(self, table: Table) -> str:
+        return f"{quoted(self.database)}.{table.name}"
+
+
+async def _changes(session: SqlSession) -> _Changes:
+    """Return how many rows the server has changed since its start."""
+    found = {name: int(value) for name, value in await session.rows(_CHANGES)}
+    return _Changes(
+        inserted=found["HANDLER_WRITE"],
+        updated=found["HANDLER_UPDATE"],
+        deleted=found["HANDLER_DELETE"],
+    )

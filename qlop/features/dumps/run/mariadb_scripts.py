@@ -1,0 +1,128 @@
+"""Choose the statements that a restore runs, from the scripts that mariadb-dump prints.
+
+The dump of a database is large, so sed filters it in the guest. The script of the accounts is small,
+and has one statement in each line.
+"""
+
+import re
+from collections.abc import Collection
+from typing import Final
+
+from qlop.features.dumps.run.database_server import TEST_ROLE
+from qlop.features.dumps.run.mariadb_tables import quoted
+
+_VIEWS: Final = "/^-- Final view structure for view /,$"
+TABLES: Final = f"{_VIEWS}d\n/^LOCK TABLES `.*` WRITE;$/d"
+"""A program for sed: everything but the views. With locks, a table could not use a sequence."""
+VIEWS: Final = rf"{_VIEWS}!{{/^\/\*M?![0-9]+ SET (@OLD_|NAMES )/!d}}"
+"""A program for sed: the views, and the settings of the session."""
+
+_NAME: Final = r"`(?:[^`]|``)*+`"
+_ACCOUNT: Final = rf"{_NAME}(?:@{_NAME})?"
+_USER: Final = re.compile(rf"CREATE USER IF NOT EXISTS ({_ACCOUNT})")
+_GRANT: Final = re.compile(rf"GRANT ((?:{_NAME}|[^`])+?) TO ({_ACCOUNT}|PUBLIC)")
+_UNWANTED: Final = ("/*M!100005 GRANT ", "GRANT PROXY ON ``@", "GRANT PROXY ON ''@")
+"""The first is repeated by a later line. The others are from MariaDB's installer, for root: 10.11.18
+writes single quotes."""
+
+
+def renaming(original: str, name: str) -> str:
+    """Return a program for sed that makes a dump of ``original`` a harmless copy called ``name``.
+
+    Events are disabled. The bodies of triggers and routines stay as they are.
+    """
+    old, new = _pattern(quoted(original)), re.sub(r"[\\/&]", r"\\\g<0>", quoted(name))
+    typed = rf'({old}|"?{_pattern(original)}"?)\s*\.\s*'
+    return rf"""
+/^(INSERT INTO `|\()/b
+s/^ALTER DATABASE {old} /ALTER DATABASE {new} /
+/^  `/s/((next|last|set)val\(){old}\./\1{new}./g
+/^\/\*!50106 CREATE\*\//s/ PRESERVE ENABLE / PRESERVE DISABLE /
+/^\/\*!50001 VIEW /{{
+    s/{old}(\.`[^`]+`[.(])/{new}\1/g
+    s/((from|join) \(*|(next|last|set)val\(){old}\./\1{new}./g
+}}
+/^\/\*!50003 CREATE\*\//{{
+    :header
+    /EACH\s+ROW/I!{{N; b header
+    }}
+    s/(50003 TRIGGER\s+(IF\s+NOT\s+EXISTS\s+)?){typed}/\1/I
+    s/((INSERT|UPDATE|DELETE)\s+ON\s+){typed}/\1/I
+}}"""
+
+
+def as_invoker(but: Collection[str]) -> str:
+    """Return a program for sed that lets views run as their reader, ``but`` for these definers."""
+    kept = "|".join(map(_pattern, but)) or "nobody"
+    return rf"""
+/^\/\*!50013 DEFINER=({kept}) /!s/^(\/\*!50013 .* SQL SECURITY) DEFINER /\1 INVOKER /"""
+
+
+def accounts(script: str, present: str, own: str) -> list[str]:
+    """Return the lines of ``script`` that the server needs.
+
+    ``present`` is the same script of that server. The account ``own`` of qlop is not changed.
+    """
+    done = set(present.split("\n"))
+    return [
+        line
+        for line in script.split("\n")
+        if not line.startswith(_UNWANTED)
+        and _grantee(line) != own
+        and not (line in done and (_grantee(line) or "SET DEFAULT ROLE" in line))
+    ]
+
+
+def test_accounts(script: str, present: str) -> list[str]:
+    """Return statements that create the missing accounts, locked and marked, with their privileges."""
+    existing = set(_accounts_in(present))
+    new = dict.fromkeys(one for one in _accounts_in(script) if one not in existing)
+    created = [
+        f"CREATE USER {one} ACCOUNT LOCK; GRANT {TEST_ROLE} TO {one};"
+        if re.fullmatch(f"{_NAME}@{_NAME}", one)
+        else f"CREATE ROLE {one}; GRANT {TEST_ROLE} TO {one};"
+        for one in new
+    ]
+    roles = [
+        line
+        for line in script.split("\n")
+        if (found := _GRANT.match(line)) and found[1] in new and found[2] in new
+    ]
+    return [f"CREATE ROLE {TEST_ROLE};", *created, *roles, *privileges_of(script, new)]
+
+
+def privileges(lines: Collection[str]) -> list[str]:
+    """Return the lines that grant privileges on databases and their objects."""
+    return [
+        line
+        for line in lines
+        if (found := _GRANT.match(line))
+        and not re.fullmatch(_NAME, found[1])
+        and not found[1].startswith("PROXY ")
+    ]
+
+
+def privileges_of(script: str, wanted: Collection[str]) -> list[str]:
+    """Return the lines of ``script`` that grant privileges to the accounts ``wanted``."""
+    return [line for line in privileges(script.split("\n")) if _grantee(line) in wanted]
+
+
+def account(user: str, host: str) -> str:
+    """Return an account as a dump writes it. A role has no host."""
+    return f"{quoted(user)}@{quoted(host)}" if host else quoted(user)
+
+
+def _accounts_in(script: str) -> list[str]:
+    found = (
+        user[1] if (user := _USER.match(line)) else _grantee(line) for line in script.split("\n")
+    )
+    return [one for one in dict.fromkeys(found) if one not in {"", "PUBLIC", quoted(TEST_ROLE)}]
+
+
+def _grantee(line: str) -> str:
+    found = _GRANT.match(line)
+    return found[2] if found else ""
+
+
+def _pattern(text: str) -> str:
+    return re.sub(r"[][\\/.^$*+?(){}|]", r"\\\g<0>", text)

@@ -1,0 +1,274 @@
+"""Dump and restore databases of PostgreSQL.
+
+A snapshot is exported, so that the checksums are those of exactly what is dumped.
+"""
+
+import json
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from typing import Final
+
+from typing_extensions import override
+
+from qlop.features.dumps.run import postgresql_scripts, postgresql_tables, sql_session
+from qlop.features.dumps.run.database_server import (
+    EXPAND,
+    IDLE_TIMEOUT_S,
+    LONGEST_S,
+    TEST_ROLE,
+    DatabaseServer,
+    DumpedDatabase,
+    Load,
+    Purpose,
+    Store,
+    Survey,
+    checked,
+    exchange,
+    feed_of,
+    store_output,
+    together,
+)
+from qlop.features.dumps.run.failure import DumpError
+from qlop.features.dumps.run.sql_session import Contents, SqlSession, unhex
+from qlop.ports import GuestShell
+
+OLDEST: Final = 13
+_MAINTENANCE: Final = "postgres"
+"""A database that exists on each server."""
+_LOCK_WAIT: Final = "60s"
+"""How long to wait for somebody who changes a table. A dump must not wait all night."""
+_SETTINGS: Final = (
+    "SET client_encoding = 'UTF8'",
+    "SET standard_conforming_strings = on",
+    "SET statement_timeout = 0",
+    f"SET lock_timeout = '{_LOCK_WAIT}'",
+    "SET row_security = off",  # An error is better than a count of some rows.
+    "SET idle_in_transaction_session_timeout = 0",
+    "SET default_transaction_read_only = off",
+    *postgresql_tables.SETTINGS,
+)
+_DATABASES: Final = """
+SELECT encode(convert_to(datname, 'UTF8'), 'hex') FROM pg_database
+WHERE datallowconn AND NOT datistemplate ORDER BY datname
+"""
+_ACCOUNTS_SCRIPT: Final = (
+    f"set -o pipefail; pg_dumpall --no-password --globals-only --database={_MAINTENANCE}"
+    ' | grep --invert-match --fixed-strings -e "ROLE $1;" -e "ROLE $1 WITH"'
+)
+"""All roles but the one that dumps. Where dumps are restored, it has more privileges, and would
+lose them."""
+_TEST_ACCOUNTS: Final = f"""
+SELECT encode(convert_to(quote_ident(r.rolname), 'UTF8'), 'hex')
+FROM pg_auth_members JOIN pg_roles r ON r.oid = member JOIN pg_roles mark ON mark.oid = roleid
+WHERE mark.rolname = '{TEST_ROLE}' AND NOT r.rolcanlogin
+"""
+_DEFINITIONS: Final = f'{{ {EXPAND} || true; }} | pg_restore --schema-only --file=- "$@"'
+"""pg_restore reads only the beginning of the dump for this."""
+_PROVIDERS: Final = {"i": "icu", "b": "builtin"}
+
+
+@dataclass(frozen=True, slots=True)
+class Postgresql(DatabaseServer):
+    """PostgreSQL in a guest, by the programs and the account of the SSH user there."""
+
+    shell: GuestShell
+    idle_timeout_s: float = IDLE_TIMEOUT_S
+
+    @override
+    async def version(self) -> str:
+        async with self._connected(_MAINTENANCE) as session:
+            return await _version(session)
+
+    @override
+    async def survey(self) -> Survey:
+        async with self._connected(_MAINTENANCE) as session:
+            version = await _version(session)
+            found = [unhex(row[0]) for row in await session.rows(_DATABASES)]
+            is_empty = not await postgresql_tables.tables(session)
+            role = await session.value("SELECT quote_ident(current_user)")
+        databases = tuple(one for one in found if one != _MAINTENANCE or not is_empty)
+        return Survey(version=version, databases=databases, own_account=role)
+
+    @override
+    async def dump(self, database: str, store: Store) -> DumpedDatabase:
+        async with self._connected(database) as session:
+            await session.rows("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+            snapshot = await session.value("SELECT pg_export_snapshot()")
+            properties = await session.value(
+                "SELECT to_json(d) FROM pg_database d WHERE datname = current_database()"
+            )
+            command = (
+                "pg_dump", "--no-password", "--format=custom", "--compress=0", f"--snapshot={snapshot}",
+                f"--lock-wait-timeout={_LOCK_WAIT}", f"--dbname={_connection(database)}",
+            )  # fmt: skip
+            tables = await postgresql_tables.lock(session)
+            found, _ = await together(
+                postgresql_tables.measure_and_unlock(session, tables),
+                store_output(self.shell, command, store, self.idle_timeout_s),
+            )
+        return DumpedDatabase(
+            rows={table: (one.rows, one.rows) for table, one in found.items()},
+            checksums={table: one.checksum for table, one in found.items()},
+            properties=properties,
+        )
+
+    @override
+    async def dump_accounts(self, survey: Survey, store: Store) -> None:
+        await store_output(
+            self.shell,
+            ("bash", "-c", _ACCOUNTS_SCRIPT, "pg_dumpall", survey.own_account),
+            store,
+            self.idle_timeout_s,
+        )
+
+    @override
+    async def create_accounts(self, script: str, purpose: Purpose) -> None:
+        async with self._connected(_MAINTENANCE) as session:
+            server = postgresql_scripts.Server(
+                roles=await _names(session, "rolname", "pg_roles"),
+                tablespaces=await _names(session, "spcname", "pg_tablespace"),
+                own_role=await session.value("SELECT quote_ident(current_user)"),
+                version=int(await session.value("SHOW server_version_num")) // 10_000,
+            )
+        await self._run(_MAINTENANCE, postgresql_scripts.accounts(script, server, purpose))
+
+    @override
+    async def grant(self, script: str, purpose: Purpose) -> None:
+        """Do nothing: the dump of a database has its privileges."""
+
+    @override
+    async def drop_test_accounts(self) -> None:
+        async with self._connected(_MAINTENANCE) as session:
+            if TEST_ROLE in await _names(session, "rolname", "pg_roles"):
+                roles = {unhex(row[0]) for row in await session.rows(_TEST_ACCOUNTS)}
+                await session.rows(f"DROP ROLE {', '.join([*roles, TEST_ROLE])}")
+
+    @override
+    async def comments(self) -> Mapping[str, str]:
+        async with self._connected(_MAINTENANCE) as session:
+            found = await session.rows(
+                "SELECT encode(convert_to(datname, 'UTF8'), 'hex'), encode(convert_to(coalesce("
+                "shobj_description(oid, 'pg_database'), ''), 'UTF8'), 'hex') FROM pg_database"
+            )
+        return {unhex(name): unhex(comment) for name, comment in found}
+
+    @override
+    async def create(self, database: str, *, properties: str, comment: str) -> None:
+        options = " ".join(database_options(properties))
+        async with self._connected(_MAINTENANCE) as session:
+            await session.rows(f"CREATE DATABASE {_name(database)} TEMPLATE template0 {options}")
+            await session.rows(f"COMMENT ON DATABASE {_name(database)} IS {_text(comment)}")
+
+    @override
+    async def drop(self, database: str) -> None:
+        async with self._connected(_MAINTENANCE) as session:
+            await session.rows(f"DROP DATABASE {_name(database)} WITH (FORCE)")
+
+    @override
+    async def load(self, load: Load) -> None:
+        command = [
+            "pg_restore", "--no-password", "--exit-on-error", f"--dbname={_connection(load.name)}",
+            *(["--no-subscriptions"] if load.purpose is Purpose.TEST else []),
+            *([] if await self._uses_tablespaces(load) else ["--no-tablespaces"]),
+        ]  # fmt: skip
+        result = await exchange(self.shell, f'{EXPAND} | "$@"', *command, feed=load.feed)
+        checked("pg_restore", result)
+
+    async def _uses_tablespaces(self, load: Load) -> bool:
+        """Return whether tables go to their tablespaces. This needs all of them on the server."""
+        if load.purpose is Purpose.TEST:
+            return False
+        script = f"{_DEFINITIONS} | sed -n 's/^SET default_tablespace = \\(.*\\);$/\\1/p'"
+        wanted = checked("pg_restore", await exchange(self.shell, script, feed=load.feed))
+        async with self._connected(_MAINTENANCE) as session:
+            existing = await _names(session, "spcname", "pg_tablespace")
+        return {*wanted.splitlines()} <= {"''", *existing}
+
+    @override
+    async def finish(self, load: Load) -> None:
+        # No schema can have this name, so only the statements about the database are printed.
+        only_database = ("--create", "--schema=pg_none")
+        result = await exchange(self.shell, _DEFINITIONS, *only_database, feed=load.feed)
+        script = checked("pg_restore", result)
+        await self._run(load.name, postgresql_scripts.database(script, load.purpose))
+
+    @override
+    async def contents(self, database: str, *, like: Mapping[str, str]) -> Contents:
+        async with self._connected(database) as session:
+            return await postgresql_tables.measure(
+                session, await postgresql_tables.tables(session), like=like
+            )
+
+    async def _run(self, database: str, statements: Sequence[str]) -> None:
+        """Run ``statements``. The first error ends this."""
+        command = ("psql", "-Xqw", "--set=ON_ERROR_STOP=1", f"--dbname={_connection(database)}")
+        result = await exchange(self.shell, '"$@"', *command, feed=feed_of("\n".join(statements)))
+        checked("psql", result)
+
+    @asynccontextmanager
+    async def _connected(self, database: str) -> AsyncIterator[SqlSession]:
+        command = (
+            "psql", "--no-psqlrc", "--no-password", "--no-align", "--tuples-only", "--quiet",
+            "--field-separator=\t", "--set=ON_ERROR_STOP=1", f"--dbname={_connection(database)}",
+        )  # fmt: skip
+        async with sql_session.connected(
+            self.shell,
+            command,
+            _SETTINGS,
+            program="psql",
+            idle_timeout_s=self.idle_timeout_s,
+            timeout_s=LONGEST_S,
+        ) as session:
+            yield session
+
+
+async def _version(session: SqlSession) -> str:
+    number = int(await session.value("SHOW server_version_num"))
+    if number // 10_000 < OLDEST:
+        raise DumpError(
+            f"PostgreSQL {number // 10_000} is not supported. Dumps need PostgreSQL {OLDEST}"
+            " or newer. Upgrade the server, or use only backups of the guest."
+        )
+    return f"{number // 10_000}.{number % 10_000}"
+
+
+async def _names(session: SqlSession, column: str, table: str) -> frozenset[str]:
+    """Return the names in a column of a catalog, quoted like in a dump."""
+    query = f"SELECT encode(convert_to(quote_ident({column}), 'UTF8'), 'hex') FROM {table}"
+    return frozenset(unhex(row[0]) for row in await session.rows(query))
+
+
+def database_options(properties: str) -> list[str]:
+    """Return the options that create a database like the one with these ``properties``.
+
+    They are a row of ``pg_database``, whose columns differ between versions.
+
+    Raises:
+        DumpError: if they are invalid.
+    """
+    try:
+        row = json.loads(properties)
+        options = [f"ENCODING {row['encoding']}"]
+        options += [f"LC_COLLATE {_text(row['datcollate'])} LC_CTYPE {_text(row['datctype'])}"]
+        provider = _PROVIDERS.get(row.get("datlocprovider", "c"))
+        if provider is not None:
+            locale = row.get("datlocale") or row.get("daticulocale")
+            options.append(f"LOCALE_PROVIDER {provider} {provider}_LOCALE {_text(locale)}")
+    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+        raise DumpError("The properties of the database in dump.json are invalid.") from None
+    return options
+
+
+def _connection(database: str) -> str:
+    """Return a connection string: a bare name with ``=`` in it would be read as one."""
+    escaped = database.replace("\\", "\\\\").replace("'", "\\'")
+    return f"dbname='{escaped}'"
+
+
+def _name(name: str) -> str:
+    return '"' + name.replace('"', '""') + '"'
+
+
+def _text(text: str) -> str:
+    return "'" + text.replace("'", "''") + "'"

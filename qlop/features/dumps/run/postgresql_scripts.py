@@ -1,0 +1,85 @@
+"""Choose the statements that a restore runs, from the scripts that PostgreSQL's programs print."""
+
+import re
+from dataclasses import dataclass
+from typing import Final
+
+from qlop.features.dumps.run.database_server import TEST_ROLE, Purpose
+
+_NAME: Final = r'(?:"(?:[^"]|"")*"|[^\s";]+)'
+_PART: Final = re.compile(r"""\s+|(?:--|\\).*|((?:'[^']*'|"[^"]*"|[^;'"])*+;)|(?s:.+)""")
+"""Space, a comment, a command of psql, a statement, or the rest if its statement has no end."""
+_ROLE: Final = re.compile(
+    rf"(?:CREATE ROLE|ALTER ROLE|COMMENT ON ROLE|GRANT {_NAME} TO) ({_NAME})"
+)
+_TABLESPACE: Final = re.compile(rf"CREATE TABLESPACE ({_NAME})")
+_GRANTOR: Final = re.compile(rf" GRANTED BY {_NAME};$")
+_FIRST_WITH_STRICT_GRANTORS: Final = 16
+_DATABASE: Final = re.compile(
+    rf"((?:ALTER|ALTER ROLE {_NAME} IN|COMMENT ON|(?:GRANT|REVOKE) [A-Z, ]+ ON) DATABASE ){_NAME}"
+)
+_SESSION: Final = (
+    "SET client_encoding",
+    "SET standard_conforming",
+    "SET SESSION",
+    "RESET SESSION",
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Server:
+    """The server that gets accounts. Names are quoted like in a dump."""
+
+    roles: frozenset[str]
+    tablespaces: frozenset[str]
+    own_role: str
+    version: int
+
+
+def accounts(script: str, server: Server, purpose: Purpose) -> list[str]:
+    """Return the statements of a script of pg_dumpall that ``server`` needs. None may fail."""
+    chosen, created = [], []
+    for statement in _statements(script):
+        role, tablespace = _ROLE.match(statement), _TABLESPACE.match(statement)
+        creates = statement.startswith("CREATE ROLE")
+        if role is None:
+            exists = tablespace is not None and tablespace[1] in server.tablespaces
+            is_wanted = statement.startswith(_SESSION) or (purpose is Purpose.USE and not exists)
+        elif role[1] in server.roles:
+            is_wanted = purpose is Purpose.USE and not creates and role[1] != server.own_role
+        else:
+            is_wanted = True
+            created += [role[1]] if creates else []
+        if is_wanted:
+            chosen.append(_for_version(statement, server.version))
+    if purpose is Purpose.USE:
+        return chosen
+    marks = [f"ALTER ROLE {one} NOLOGIN; GRANT {TEST_ROLE} TO {one};" for one in created]
+    return ["BEGIN;", f"CREATE ROLE {TEST_ROLE};", *chosen, *marks, "COMMIT;"]
+
+
+def database(script: str, purpose: Purpose) -> list[str]:
+    """Return the statements that give the connected database its owner, settings and privileges.
+
+    ``script`` is from ``pg_restore --create``. A test keeps the comment that marks its database.
+    """
+    chosen = []
+    for statement in _statements(script):
+        found = _DATABASE.match(statement)
+        if statement.startswith(_SESSION):
+            chosen.append(statement)
+        elif found and (purpose is Purpose.USE or not statement.startswith("COMMENT")):
+            chosen.append(f'{found[1]}:"DBNAME"{statement[found.end() :]}')
+    return chosen
+
+
+def _for_version(statement: str, version: int) -> str:
+    """Return a membership of an older server without its grantor, which a newer one may refuse."""
+    is_old = statement.startswith("GRANT") and " INHERIT " not in statement
+    if is_old and version >= _FIRST_WITH_STRICT_GRANTORS:
+        return _GRANTOR.sub(";", statement)
+    return statement
+
+
+def _statements(script: str) -> list[str]:
+    return [found for found in _PART.findall(script) if found]

@@ -1,0 +1,70 @@
+"""Find a managed guest for SSH commands, and its address."""
+
+from qlop.features.dumps.run.job import ReachableGuest
+from qlop.guests.ownership import ownership
+from qlop.model.desired.contact_address import static_address
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.ids import GuestName
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import PlanInput
+from qlop.ports import PortError, PveApi
+from qlop.pve.calls import read_calls
+from qlop.pve.parsers.parse_agent import parse_addresses
+from qlop.remote.login import login_to
+from qlop.settings.connections import GuestSshSettings
+
+
+def owned_guest(source: PlanInput, name: GuestName) -> ObservedGuest | str:
+    """Return the guest ``name`` if it is managed and runs, or the reason why it can't be used."""
+    want = source.desired.guests.get(name)
+    if want is None:
+        return f"Guest {name} is not in the manifests."
+    owners = ownership.identify(source.desired.cluster.name, source.observed, source.history)
+    guest = owners.owned.get((want.service, want.index))
+    if guest is None:
+        return f"No managed guest {name} was found. Run `qlop explain {name}`."
+    if guest.power is not Power.RUNNING:
+        return f"Guest {name} is not running ({guest.power.value})."
+    return guest
+
+
+def why_busy(source: PlanInput, name: GuestName, guest: ObservedGuest) -> str:
+    """Return the change that is in progress on a guest, empty if there is none."""
+    in_flight = source.history.inflight.get(name)
+    if in_flight is not None and in_flight.ended_at is None:
+        return f"Guest {name} is being changed: {in_flight.intended.summary}."
+    if guest.lock:
+        return f"Guest {name} is locked ({guest.lock})."
+    return ""
+
+
+async def reach(
+    api: PveApi, settings: GuestSshSettings, want: DesiredGuest, guest: ObservedGuest
+) -> ReachableGuest | str:
+    """Return the login to a running managed guest, or the reason why there is none."""
+    address = static_address(want) or await _own_address(api, guest)
+    if not address:
+        return f"The address of guest {want.name} is unknown. Write it in `networks`."
+    config = guest.config
+    return ReachableGuest(
+        login=login_to(
+            address,
+            settings,
+            name=want.name,
+        ),
+        macs=tuple(nic.mac for nic in config.value.nics.values())
+        if isinstance(config, Known)
+        else (),
+    )
+
+
+async def _own_address(api: PveApi, guest: ObservedGuest) -> str:
+    """Return the address that a guest itself reports, empty if it reports none."""
+    try:
+        said = await api.call(read_calls.guest_interfaces(guest.kind, guest.node, guest.vmid))
+    except PortError:
+        return ""
+    found = parse_addresses(guest.kind, said)
+    return found.value[0] if isinstance(found, Known) and found.value else ""

@@ -1,0 +1,399 @@
+"""Take, test and restore dumps, by schedule and on request.
+
+Dumps and cycles do not wait for each other. While a guest is dumped, the planner sees a running
+task on it, and holds its changes.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from functools import partial
+from pathlib import Path
+from typing import Any, Final, NoReturn, assert_never
+
+import structlog
+
+from qlop.features.dumps.plan import due
+from qlop.features.dumps.plan.due import Due
+from qlop.features.dumps.plan.former_folders import former_folders
+from qlop.features.dumps.run import process, reachable_guest
+from qlop.features.dumps.run.dump_state import DumpState
+from qlop.features.dumps.run.job import (
+    Access,
+    Job,
+    JobResult,
+    ReachableGuest,
+    RemoveExpired,
+    Report,
+    Restore,
+    Step,
+    TakeDump,
+    VerifyDump,
+)
+from qlop.features.dumps.run.take import missing_bytes
+from qlop.model.desired.features.dumps import DesiredDump
+from qlop.model.dump_status import (
+    DumpRequest,
+    DumpStatus,
+    DumpTask,
+    RestoreRequest,
+    TakeRequest,
+    VerifyRequest,
+)
+from qlop.model.event import Event, EventKind
+from qlop.model.history.backup_retention import Kept, approved_policy
+from qlop.model.ids import CycleId, GuestName, Upid
+from qlop.model.local_time import local_text
+from qlop.model.observed.state import ObservedGuest, ObservedTask
+from qlop.model.plan.plan import PlanInput
+from qlop.model.units import rounded_size
+from qlop.ports import Clock, ErrorKind, Ids, PortError, PveApi
+from qlop.settings.connections import DumpSettings, GuestSshSettings
+
+CHECK_EVERY: Final = timedelta(seconds=20)
+FIRST_CHECK: Final = timedelta(seconds=1)
+"""The interval until the first plan exists."""
+READ_EVERY: Final = timedelta(minutes=15)
+"""Somebody may delete dumps by hand, or a NAS may fail."""
+SHORT_PAUSE: Final = timedelta(minutes=1)
+"""The pause if a guest can't be used now, or a storage can't be read."""
+PLANNED_AT_MOST: Final = timedelta(minutes=1)
+PLANNED_POLL: Final = timedelta(seconds=0.2)
+TASKS_KEPT: Final = 100
+
+Work = Callable[[], Coroutine[Any, Any, object]]
+
+log = structlog.get_logger(__name__)
+
+
+def _ignore(_: str) -> None:
+    """Report nothing."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DumpAccess:
+    """The settings for access to guests and dumps."""
+
+    guests: GuestSshSettings
+    dumps: DumpSettings
+    locks: Path
+    """The directory for the locks."""
+
+    def of(self, name: str) -> Access:
+        """Return the files for the dumps called ``name``."""
+        return Access(
+            key_file=self.dumps.key_file,
+            sftp_key_file=self.dumps.sftp_key_file or self.guests.key_file,
+            sftp_known_hosts=self.dumps.sftp_known_hosts or self.guests.known_hosts,
+            lock_file=self.locks / f"dump-{name}.lock",
+        )
+
+
+@dataclass(slots=True, kw_only=True)
+class DumpRunner:
+    """Manages the dumps of all servers.
+
+    ``source`` returns the data of the last plan. ``access`` is None if the settings for
+    dumps are missing.
+    """
+
+    source: Callable[[], PlanInput | None]
+    api: PveApi
+    access: DumpAccess | None
+    clock: Clock
+    ids: Ids
+    on_event: Callable[[Event], None]
+    request_cycle: Callable[[], None]
+    do: Callable[[Job, Report], Awaitable[JobResult]] = process.run
+    _states: dict[str, DumpState] = field(default_factory=dict)
+    _busy: dict[GuestName, ObservedTask] = field(default_factory=dict)
+    _locks: dict[GuestName, asyncio.Lock] = field(default_factory=dict)
+    """Two tests at once in one guest would use the same database."""
+    _seen: dict[GuestName, ObservedGuest] = field(default_factory=dict)
+    """The last known state of guests. Dumps continue while PVE's API does not answer."""
+    _tasks: dict[str, DumpTask] = field(default_factory=dict)
+    _news: asyncio.Event = field(default_factory=asyncio.Event)
+
+    async def run(self) -> NoReturn:
+        """Take and test dumps when they are due. This never returns."""
+        async with asyncio.TaskGroup() as group:
+            while True:
+                self._news.clear()
+                for state in self._wanted():
+                    work = self._next(state) if state.is_idle else None
+                    if work is not None:
+                        state.work = group.create_task(self._guarded(state, work), name="dump")
+                pause = CHECK_EVERY if self.source() is not None else FIRST_CHECK
+                try:
+                    async with asyncio.timeout(pause.total_seconds()):
+                        await self._news.wait()
+                except TimeoutError:
+                    continue
+
+    def guest_tasks(self) -> tuple[ObservedTask, ...]:
+        """Return the guests that are busy with dumps, as tasks that the planner waits for."""
+        return tuple(self._busy.values())
+
+    def stored(self) -> Mapping[tuple[str, str], tuple[datetime, ...]]:
+        """Return when the dumps of each server were taken, if they were read."""
+        return {
+            (name, state.dump.retention.place): tuple(
+                dump.began_at for dump in state.archive.dumps
+            )
+            for name, state in self._states.items()
+            if state.archive is not None and not state.unread
+        }
+
+    def _approved(self, dump: DesiredDump) -> DesiredDump:
+        """Return a dump with the schedule and the retention that were approved last."""
+        source = self.source()
+        assert source is not None, "without a plan there are no dumps"
+        key = Kept.DUMP.of(dump.name)
+        approved = approved_policy(source.history.retentions, key, dump.retention)
+        keep = approved.keep.at_least(dump.keep)
+        return replace(dump, keep=keep, schedule=approved.follow(dump.schedule))
+
+    def statuses(self) -> tuple[DumpStatus, ...]:
+        """Return the status of the dumps of each server."""
+        return tuple(
+            DumpStatus(
+                name=state.dump.name,
+                guest=state.dump.guest,
+                zone=state.dump.schedule.zone,
+                max_data_loss=state.dump.max_data_loss,
+                dumps=state.archive.dumps if state.archive is not None else (),
+                doing=state.doing,
+                problem=self._missing_settings() or state.current_problem,
+                remarks=state.archive.problems if state.archive is not None else (),
+                missing_bytes=missing_bytes(state.archive) if state.archive is not None else 0,
+            )
+            for state in self._wanted()
+        )
+
+    def ask(self, request: DumpRequest, by: str) -> str:
+        """Start a dump or restore for a person as soon as possible, and return its number.
+
+        Raises:
+            PortError: if there is no such dump.
+        """
+        state = {one.dump.name: one for one in self._wanted()}.get(request.dump)
+        if state is None:
+            raise PortError(ErrorKind.NOT_FOUND, f"No DatabaseDump is called {request.dump}.")
+        if missing := self._missing_settings():
+            raise PortError(ErrorKind.INVALID, missing)
+        log.info("dump asked for", dump=request.dump, request=type(request).__name__, by=by)
+        number = self.ids.cycle_id()
+        self._tasks[number] = DumpTask(doing="waiting for other work with these dumps")
+        for old in [*self._tasks][:-TASKS_KEPT]:
+            del self._tasks[old]
+        state.requests.append((number, request))
+        self._news.set()
+        return number
+
+    def task(self, number: str) -> DumpTask | None:
+        """Return the state of a dump or restore, None if the number is unknown."""
+        return self._tasks.get(number)
+
+    def _missing_settings(self) -> str:
+        return "" if self.access is not None else "The settings guest_ssh and dumps are missing."
+
+    def _wanted(self) -> list[DumpState]:
+        """Return the dumps in the manifests. If a manifest has changed, its dumps are read again."""
+        source = self.source()
+        if source is None:
+            return []
+        for dump in source.desired.dumps:
+            state = self._states.get(dump.name)
+            if state is None or (state.dump != dump and state.is_idle):
+                requests = state.requests if state is not None else []
+                self._states[dump.name] = DumpState(dump, requests=requests)
+        return [self._states[dump.name] for dump in source.desired.dumps]
+
+    def _next(self, state: DumpState) -> Work | None:
+        """Return the next step, None if nothing is due."""
+        now = self.clock.now()
+        if self.access is None:
+            return None
+        if state.requests:
+            return partial(self._asked, state, *state.requests.pop(0))
+        if state.archive is None or state.unread or state.read_at is None:
+            is_recent = state.read_at is not None and now - state.read_at < SHORT_PAUSE
+            return None if is_recent else partial(self._job, state, ())
+        wanted = due.due(self._approved(state.dump), state.archive.dumps, now)
+        waits = state.retry_at is not None and now < state.retry_at and wanted is state.failed
+        if wanted is not Due.NOTHING and not waits:
+            state.wanted = wanted
+            return partial(self._take if wanted is Due.TAKE else self._test, state)
+        return partial(self._job, state, ()) if now - state.read_at >= READ_EVERY else None
+
+    async def _guarded(self, state: DumpState, work: Work) -> None:
+        """Run ``work``. A bug in it must not end the daemon."""
+        try:
+            await work()
+        except Exception as error:
+            log.exception("dump broke", dump=state.dump.name)
+            self._failed(state, state.wanted, f"Internal error of qlop: {error}. See its log.")
+        finally:
+            state.doing = ""
+            self._news.set()
+            self.request_cycle()
+
+    async def _asked(self, state: DumpState, number: str, request: DumpRequest) -> None:
+        """Run the request of a person, and store its result."""
+
+        def report(text: str) -> None:
+            self._tasks[number] = DumpTask(doing=text)
+
+        problem = "The work was interrupted."
+        try:
+            match request:
+                case TakeRequest():
+                    problem = await self._take(state, report) or await self._test(state, report)
+                case VerifyRequest():
+                    problem = await self._test(state, report)
+                case RestoreRequest():
+                    problem = await self._restore(state, request, report)
+                case _ as never:
+                    assert_never(never)
+        finally:
+            self._tasks[number] = DumpTask(doing="", has_ended=True, problem=problem)
+
+    async def _take(self, state: DumpState, report: Report = _ignore) -> str:
+        """Take a dump. Return the reason if this failed, otherwise an empty text."""
+        dump = state.dump
+        async with self._occupied(dump.guest) as guest:
+            if isinstance(guest, str):
+                return self._failed(state, Due.TAKE, guest, SHORT_PAUSE)
+            source = self.source()
+            clocks_agree = source is not None and not source.cluster_ahead
+            # By a wrong clock, dumps look older than they are.
+            steps: list[Step] = [TakeDump(source=guest)]
+            steps += [RemoveExpired()] if clocks_agree else []
+            result = await self._job(state, steps, report)
+        if result.problem:
+            return self._failed(state, Due.TAKE, result.problem)
+        return self._succeeded(state)
+
+    async def _test(self, state: DumpState, report: Report = _ignore) -> str:
+        """Test the newest dump. Return the reason if it is not verified, otherwise an empty text."""
+        async with self._occupied(state.dump.test_on) as guest:
+            result = await self._job(state, (VerifyDump(guest=guest),), report)
+        if result.problem:
+            return self._failed(state, Due.TEST, result.problem)
+        if result.archive is not None and result.archive.dumps:
+            dump = result.archive.dumps[-1]
+            text = f"{rounded_size(dump.size)} with {dump.row_count:,} rows restored completely"
+            self._emit(state, EventKind.DUMP_VERIFIED, text)
+        return self._succeeded(state)
+
+    async def _restore(self, state: DumpState, request: RestoreRequest, report: Report) -> str:
+        """Restore databases. Return the reason if this failed, otherwise an empty text."""
+        async with self._occupied(request.into) as guest:
+            if isinstance(guest, str):
+                return guest
+            result = await self._job(state, (Restore(request=request, guest=guest),), report)
+        if not result.problem:
+            names = ", ".join(new for _, new in request.databases)
+            at = local_text(request.began_at, state.dump.schedule.zone)
+            text = f"{names} in {request.into}, as of {at}"
+            self._emit(state, EventKind.DATABASE_RESTORED, text)
+        return result.problem
+
+    async def _job(
+        self, state: DumpState, steps: Sequence[Step], report: Report = _ignore
+    ) -> JobResult:
+        """Run ``steps`` in a separate process, and store the new list of dumps."""
+        source = self.source()
+        assert source is not None, "without a plan there are no dumps"
+        assert self.access is not None, "without settings nothing is begun"
+
+        def doing(text: str) -> None:
+            state.doing = text
+            report(text)
+            self.request_cycle()
+
+        job = Job(
+            cluster=source.desired.cluster.name,
+            dump=self._approved(state.dump),
+            access=self.access.of(state.dump.name),
+            steps=tuple(steps),
+            former_folders=former_folders(source, state.dump),
+        )
+        state.read_at = self.clock.now()
+        result = await self.do(job, doing)
+        state.read_at = self.clock.now()
+        state.archive = result.archive or state.archive
+        unread = result.problem if result.archive is None else ""
+        if unread and unread != state.unread and not steps:
+            self._emit(state, EventKind.DUMP_FAILED, unread)
+        state.unread = unread
+        return result
+
+    @asynccontextmanager
+    async def _occupied(self, name: GuestName) -> AsyncIterator[ReachableGuest | str]:
+        """Yield a guest that is not changed during the context, or the reason why there is none."""
+        async with self._locks.setdefault(name, asyncio.Lock()):
+            source = self.source()
+            assert source is not None, "without a plan there are no dumps"
+            want = source.desired.guests.get(name)
+            guest = reachable_guest.owned_guest(source, name)
+            if isinstance(guest, str) and not source.observed.complete:
+                guest = self._seen.get(name, guest)
+            if isinstance(guest, str) or want is None or self.access is None:
+                yield str(guest)
+                return
+            self._seen[name] = guest
+            self._busy[name] = task = ObservedTask(
+                upid=Upid(f"qlop:dump:{name}"),
+                node=guest.node,
+                verb="work with database dumps",
+                vmid=guest.vmid,
+                user="qlop",
+                started_at=self.clock.now(),
+            )
+            try:
+                source = await self._planned(task) or source
+                busy = reachable_guest.why_busy(source, name, guest)
+                yield busy or await reachable_guest.reach(
+                    self.api, self.access.guests, want, guest
+                )
+            finally:
+                del self._busy[name]
+
+    async def _planned(self, task: ObservedTask) -> PlanInput | None:
+        """Wait for a plan that includes ``task``, and return its data.
+
+        There is no new plan while PVE's API does not answer. Then qlop also changes no guest.
+        """
+        self.request_cycle()
+        waited = timedelta()
+        while waited < PLANNED_AT_MOST:
+            source = self.source()
+            if source is not None and task in source.observed.tasks:
+                return source
+            await self.clock.sleep(PLANNED_POLL)
+            waited += PLANNED_POLL
+        return None
+
+    def _succeeded(self, state: DumpState) -> str:
+        state.problem, state.failures, state.retry_at = "", 0, None
+        return ""
+
+    def _failed(
+        self, state: DumpState, what: Due, problem: str, pause: timedelta | None = None
+    ) -> str:
+        """Store the reason of a failure, and the time of the next attempt."""
+        if problem != state.problem:
+            self._emit(state, EventKind.DUMP_FAILED, problem)
+        state.failures += 1
+        state.problem, state.failed = problem, what
+        state.retry_at = self.clock.now() + (pause or due.pause_after(state.failures))
+        return problem
+
+    def _emit(self, state: DumpState, kind: EventKind, message: str) -> None:
+        at, cycle = self.clock.now(), CycleId("")
+        self.on_event(
+            Event(at=at, cycle=cycle, kind=kind, subject=state.dump.name, message=message)
+        )

@@ -1,0 +1,107 @@
+"""Take a dump of a database server."""
+
+from collections.abc import AsyncIterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+from urllib.parse import quote
+
+from qlop.features.dumps.run import encrypted_stream
+from qlop.features.dumps.run.archive import Archive, DumpFolder
+from qlop.features.dumps.run.database_server import DatabaseServer, Store
+from qlop.features.dumps.run.failure import DumpError
+from qlop.model.desired.features.dumps import DatabaseEngine
+from qlop.model.stored_dump import StoredDatabase, StoredDump, StoredFile
+from qlop.model.units import rounded_size
+
+SUFFIXES: Final = {DatabaseEngine.POSTGRESQL: "pgdump", DatabaseEngine.MARIADB: "sql"}
+ACCOUNTS: Final = "accounts.zst.age"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Request:
+    """What to dump. Without names in ``databases``, all databases."""
+
+    guest: str
+    engine: DatabaseEngine
+    databases: tuple[str, ...]
+    recipients: tuple[str, ...]
+
+
+async def take(request: Request, server: DatabaseServer, folder: DumpFolder) -> None:
+    """Add a dump to ``folder``.
+
+    Raises:
+        DumpError: if it failed. Its files are removed then.
+        PortError: if the guest or the storage does not respond.
+    """
+    _check_room(await folder.read(), folder)
+    survey = await server.survey()
+    databases = _chosen(request, survey.databases)
+    began_at = folder.now()
+    async with folder.new_dump() as path:
+        files: dict[str, StoredFile] = {}
+
+        def store_as(name: str) -> Store:
+            async def store(parts: AsyncIterator[bytes]) -> None:
+                async with folder.storage.create(f"{path}/{name}") as file:
+                    digest = await encrypted_stream.encrypt(parts, file.write, request.recipients)
+                files[name] = StoredFile(name=name, size=digest.size, sha256=digest.sha256)
+
+            return store
+
+        stored = []
+        for database in databases:
+            name = f"{quote(database, safe=' ')}.{SUFFIXES[request.engine]}.zst.age"
+            dumped = await server.dump(database, store_as(name))
+            stored.append(
+                StoredDatabase(
+                    name=database,
+                    file=files[name],
+                    rows=dumped.rows,
+                    properties=dumped.properties,
+                    checksums=dumped.checksums,
+                    comment=dumped.comment,
+                    flaws=dumped.flaws,
+                )
+            )
+        await server.dump_accounts(survey, store_as(ACCOUNTS))
+        dump = StoredDump(
+            guest=request.guest,
+            engine=request.engine,
+            server_version=survey.version,
+            began_at=began_at.replace(microsecond=0),
+            ended_at=folder.now(),
+            databases=tuple(stored),
+            accounts=files[ACCOUNTS],
+        )
+        await folder.finish(path, dump)
+
+
+def missing_bytes(archive: Archive) -> int:
+    """Return how much space is missing for a dump as large as the last one, 0 if it fits."""
+    if archive.free_bytes is None or not archive.dumps:
+        return 0
+    return max(0, archive.dumps[-1].size - archive.free_bytes)
+
+
+def _check_room(archive: Archive, folder: DumpFolder) -> None:
+    if missing := missing_bytes(archive):
+        raise DumpError(
+            f"{folder.storage.title} is too full: {rounded_size(missing)} are missing for a dump as"
+            f" large as the last one ({rounded_size(archive.dumps[-1].size)})."
+        )
+
+
+def _chosen(request: Request, existing: Sequence[str]) -> Sequence[str]:
+    """Return the databases to dump.
+
+    Raises:
+        DumpError: if one does not exist.
+    """
+    for name in request.databases:
+        if name not in existing:
+            raise DumpError(
+                f"Database {name} does not exist in guest {request.guest}. Its databases:"
+                f" {', '.join(existing) or 'none'}."
+            )
+    return request.databases or existing

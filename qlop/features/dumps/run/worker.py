@@ -1,0 +1,282 @@
+"""Run one job for dumps, as a separate process (``python -m``).
+
+A write to a dead network mount never returns, and threads can't be ended. A process can be
+abandoned. The daemon sends it a ``Job`` and receives the name of each step and a ``JobResult``.
+The process ends when the daemon does.
+"""
+
+import asyncio
+import fcntl
+import os
+import signal
+import socket
+import stat
+import sys
+import time
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import assert_never
+
+from qlop import age, workers
+from qlop.features.dumps.run.archive import DumpFolder
+from qlop.features.dumps.run.database_server import DatabaseServer
+from qlop.features.dumps.run.directory import Directory
+from qlop.features.dumps.run.failure import DumpError
+from qlop.features.dumps.run.job import (
+    Job,
+    JobResult,
+    ReachableGuest,
+    RemoveExpired,
+    Report,
+    Restore,
+    Step,
+    TakeDump,
+    VerifyDump,
+)
+from qlop.features.dumps.run.mariadb import Mariadb
+from qlop.features.dumps.run.postgresql import Postgresql
+from qlop.features.dumps.run.restore import Restorer
+from qlop.features.dumps.run.take import Request, take
+from qlop.model.desired.features.dumps import (
+    DatabaseEngine,
+    DesiredDump,
+    LocalFolder,
+    RemoteFolder,
+)
+from qlop.model.local_time import local_text
+from qlop.model.stored_dump import RestoreTest, StoredDump
+from qlop.ports import PortError
+from qlop.remote.guest_identity import check_guest
+from qlop.remote.guest_shell import SshGuestShell
+from qlop.remote.login import Login
+from qlop.remote.sftp import SftpFolder
+
+
+def main() -> None:
+    """Run the job that comes through the socket."""
+    signal.signal(
+        signal.SIGINT, signal.SIG_IGN
+    )  # The daemon handles Ctrl-C, and ends this process.
+    asyncio.run(_serve(socket.socket(fileno=int(sys.argv[1]))))
+
+
+async def _serve(channel: socket.socket) -> None:
+    reader, writer = await asyncio.open_connection(sock=channel)
+    job = await workers.received(reader)
+    assert isinstance(job, Job), "the daemon sends nothing else"
+    work = asyncio.create_task(run(job, lambda text: writer.write(workers.packed(text))))
+    ended = asyncio.create_task(reader.read())
+    await asyncio.wait({work, ended}, return_when=asyncio.FIRST_COMPLETED)
+    if work.done():
+        writer.write(workers.packed(work.result()))
+        await writer.drain()
+    os._exit(0)  # A thread may hang in a mount.
+
+
+async def run(job: Job, report: Report) -> JobResult:
+    """Run a job. Errors of guests and dumps are part of the result."""
+    problem = ""
+    try:
+        async with _folder(job) as folder:
+            try:
+                with _locked(job):
+                    for step in job.steps:
+                        await _do(step, job, folder, report)
+            except (DumpError, PortError) as error:
+                problem = str(error)
+            return JobResult(archive=await folder.read(), problem=problem)
+    except PortError as error:
+        return JobResult(archive=None, problem=problem or str(error))
+
+
+@contextmanager
+def _locked(job: Job) -> Iterator[None]:
+    """Make sure that no other process changes the same dumps.
+
+    The kernel frees the lock when the process ends. A process that hangs in a mount still holds it.
+
+    Raises:
+        DumpError: if another process has the lock.
+    """
+    if not job.steps:
+        yield
+        return
+    try:
+        file = job.access.lock_file.open("w")
+    except OSError as error:
+        message = f"The lock {job.access.lock_file} can't be written: {error.strerror}."
+        raise DumpError(message) from None
+    with file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            message = f"Another process still works on the dumps of {job.dump.name}."
+            raise DumpError(message) from None
+        yield
+
+
+@asynccontextmanager
+async def _folder(job: Job) -> AsyncIterator[DumpFolder]:
+    path = f"{job.cluster}/{job.dump.name}"
+    match job.dump.to:
+        case LocalFolder(path=root):
+            yield await DumpFolder(Directory(Path(root)), path, _now).moved_from(
+                job.former_folders
+            )
+        case RemoteFolder() as remote:
+            host = Login(
+                host=remote.host,
+                port=remote.port,
+                user=remote.user,
+                key_file=job.access.sftp_key_file,
+                known_hosts=job.access.sftp_known_hosts,
+            )
+            storage = SftpFolder(host, remote.path)
+            try:
+                yield await DumpFolder(storage, path, _now).moved_from(job.former_folders)
+            finally:
+                await storage.close()
+        case _ as never:
+            assert_never(never)
+
+
+async def _do(step: Step, job: Job, folder: DumpFolder, report: Report) -> None:
+    dump = job.dump
+    match step:
+        case TakeDump(source=guest):
+            report(f"dumping {dump.guest}")
+            request = Request(
+                guest=dump.guest,
+                engine=dump.engine,
+                databases=dump.databases,
+                recipients=(dump.test_recipient, dump.offline_recipient),
+            )
+            async with database_server(dump, guest) as server:
+                await take(request, server, folder)
+        case RemoveExpired():
+            await folder.remove_expired(dump.keep, dump.schedule.zone)
+        case VerifyDump(guest=guest):
+            await _test(job, guest, folder, report)
+        case Restore():
+            await _restore(job, step, folder, report)
+        case _ as never:
+            assert_never(never)
+
+
+async def _test(job: Job, guest: ReachableGuest | str, folder: DumpFolder, report: Report) -> None:
+    """Test the newest dump, and store the result with the dump.
+
+    A verified dump stays verified if another test can't begin.
+    """
+    dumps = (await folder.read()).dumps
+    if not dumps:
+        raise DumpError(f"There are no dumps of {job.dump.name}.")
+    test = (
+        guest
+        if isinstance(guest, str)
+        else await _timed_test(job, guest, folder, dumps[-1], report)
+    )
+    if isinstance(test, str):
+        if dumps[-1].is_restorable:
+            raise DumpError(f"The dump was not tested again: {test}")
+        test = RestoreTest(at=folder.now(), guest=job.dump.test_on, problem=test)
+    await folder.note_test(dumps[-1], test)
+    if test.problem:
+        raise DumpError(f"The dump is not verified: {test.problem}")
+
+
+async def _timed_test(
+    job: Job, guest: ReachableGuest, folder: DumpFolder, dump: StoredDump, report: Report
+) -> RestoreTest | str:
+    """Return the result of a test with its duration, or why the test could not begin."""
+    report(f"testing the dump in {job.dump.test_on}")
+    began = time.monotonic()
+    try:
+        async with database_server(job.dump, guest) as server:
+            restorer = _restorer(job, folder, dump, server, job.dump.test_on)
+            await restorer.check_same_version()
+            test = await restorer.test()
+    except (DumpError, PortError) as error:
+        return str(error)
+    return (
+        test if test.problem else replace(test, took=timedelta(seconds=time.monotonic() - began))
+    )
+
+
+async def _restore(job: Job, step: Restore, folder: DumpFolder, report: Report) -> None:
+    request = step.request
+    found = [one for one in (await folder.read()).dumps if one.began_at == request.began_at]
+    if not found:
+        at = local_text(request.began_at, job.dump.schedule.zone)
+        raise DumpError(f"There is no dump from {at}.")
+    databases = {one.name: one for one in found[0].databases}
+    if missing := [old for old, _ in request.databases if old not in databases]:
+        raise DumpError(f"The dump has no database {missing[0]}.")
+    async with database_server(job.dump, step.guest) as server:
+        restorer = _restorer(job, folder, found[0], server, request.into)
+        wanted = [(databases[old], new) for old, new in request.databases]
+        await restorer.restore(
+            wanted, replace=request.replace, accounts=request.accounts, report=report
+        )
+
+
+def _restorer(
+    job: Job, folder: DumpFolder, dump: StoredDump, server: DatabaseServer, guest: str
+) -> Restorer:
+    return Restorer(
+        folder=folder,
+        dump=dump,
+        server=server,
+        guest=guest,
+        key_file=private_key(job.access.key_file, job.dump.test_recipient),
+    )
+
+
+@asynccontextmanager
+async def database_server(
+    dump: DesiredDump, guest: ReachableGuest
+) -> AsyncIterator[DatabaseServer]:
+    """Yield the database server of a guest, after a check of the guest's identity."""
+    shell = SshGuestShell(guest.login)
+    try:
+        await check_guest(shell, guest.login.name, guest.macs)
+        match dump.engine:
+            case DatabaseEngine.POSTGRESQL:
+                yield Postgresql(shell)
+            case DatabaseEngine.MARIADB:
+                yield Mariadb(shell)
+            case _ as never:
+                assert_never(never)
+    finally:
+        await shell.close()
+
+
+def private_key(file: Path, recipient: str) -> str:
+    """Return the text of the key file, which must have the private key of ``recipient``.
+
+    Raises:
+        DumpError: if the file can't be used.
+    """
+    try:
+        mode, text = stat.S_IMODE(file.stat().st_mode), file.read_text(encoding="utf-8")
+        recipients = age.recipients_of(text)
+    except OSError as error:
+        raise DumpError(f"The key file {file} can't be read: {error.strerror}.") from None
+    except (ValueError, age.AgeError) as error:
+        raise DumpError(f"The key file {file} is not valid: {error}.") from None
+    if mode & stat.S_IRWXO:
+        raise DumpError(f"Every user can read the key file {file}. Run `chmod 600 {file}`.")
+    if recipient not in recipients:
+        raise DumpError(f"The key file {file} has no key of the recipient {recipient}.")
+    return text
+
+
+def _now() -> datetime:
+    return datetime.now(UTC)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,119 @@
+"""Show database dumps: time, size, and the result of the test."""
+
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+
+from qlop.model.dump_status import DumpStatus, DumpTask
+from qlop.model.local_time import local_text
+from qlop.model.stored_dump import StoredDump
+from qlop.model.units import format_span, rounded_size
+from qlop.text.json_value import Document, Plain, json_value
+from qlop.text.line import Line, Span, Tone, line, table
+
+
+def summary_rows(dumps: Sequence[DumpStatus], now: datetime) -> list[tuple[Span, ...]]:
+    """Return a row for each server: the age of the newest verified dump, and the current problem."""
+    return [(Span(one.name, Tone.STRONG), _age(one, now), _problem(one)) for one in dumps]
+
+
+def dumps_lines(dumps: Sequence[DumpStatus], now: datetime) -> list[Line]:
+    """Return all dumps of each server, the newest first."""
+    lines: list[Line] = []
+    for status in dumps:
+        problem = _problem(status)
+        lines.append(
+            line(Span(status.name, Tone.STRONG), f" ({status.guest}): ", _age(status, now))
+        )
+        lines += [line("  ", problem)] if problem.text else []
+        lines += [line("  ", Span(remark, Tone.WARN)) for remark in status.remarks]
+        flaws = status.dumps[-1].flaws if status.dumps else ()
+        lines += [line("  ", Span(flaw, Tone.BAD)) for flaw in flaws if flaw not in problem.text]
+        lines += table([_row(one, status.zone) for one in reversed(status.dumps)], indent="  ")
+        lines.append(line())
+    return lines[:-1] or [
+        line("No dumps: the manifests have no DatabaseDump, or the daemon only observes.")
+    ]
+
+
+def _age(status: DumpStatus, now: datetime) -> Span:
+    if status.verified_at is None:
+        return Span("no verified dump", Tone.BAD)
+    age = now - status.verified_at
+    minutes = timedelta(minutes=age // timedelta(minutes=1))
+    text = f"verified dump from {format_span(minutes)} ago"
+    if age > status.max_data_loss:
+        return Span(f"{text}, limit {format_span(status.max_data_loss)}", Tone.BAD)
+    return Span(text, Tone.GOOD)
+
+
+def _problem(status: DumpStatus) -> Span:
+    if status.doing:
+        return Span(status.doing, Tone.CHANGE)
+    if status.problem:
+        return Span(status.problem, Tone.BAD)
+    if status.missing_bytes:
+        missing = rounded_size(status.missing_bytes)
+        return Span(f"The next dump does not fit: {missing} are missing.", Tone.BAD)
+    return Span("")
+
+
+def _row(dump: StoredDump, zone: str) -> tuple[Span, ...]:
+    if dump.test is None:
+        result = Span("not verified yet", Tone.WARN)
+    elif dump.test.only_flaws:
+        result = Span(f"not verified, but restorable: {dump.flaws[0]}", Tone.BAD)
+    elif dump.test.problem:
+        result = Span(f"not verified: {dump.test.problem}", Tone.BAD)
+    else:
+        result = Span(f"verified in {dump.test.guest}", Tone.GOOD)
+    return (
+        Span(local_text(dump.began_at, zone)),
+        Span(rounded_size(dump.size)),
+        Span(f"{dump.row_count:,} rows"),
+        result,
+    )
+
+
+def summary_document(status: DumpStatus) -> Document:
+    """Return the status of the dumps of a server for JSON."""
+    return {
+        "name": status.name,
+        "guest": status.guest,
+        "zone": status.zone,
+        "verified_at": json_value(status.verified_at),
+        "max_data_loss": json_value(status.max_data_loss),
+        "doing": status.doing,
+        "problem": status.problem,
+        "missing_bytes": status.missing_bytes,
+    }
+
+
+def dumps_document(dumps: Sequence[DumpStatus]) -> list[Plain]:
+    """Return all dumps of each server for JSON, the oldest first."""
+    return [
+        summary_document(status)
+        | {"remarks": [*status.remarks], "dumps": [_dump_document(one) for one in status.dumps]}
+        for status in dumps
+    ]
+
+
+def _dump_document(dump: StoredDump) -> Document:
+    return {
+        "began_at": json_value(dump.began_at),
+        "ended_at": json_value(dump.ended_at),
+        "server_version": dump.server_version,
+        "size_bytes": dump.size,
+        "rows": dump.row_count,
+        "databases": [one.name for one in dump.databases],
+        "tables": sum(len(one.rows) for one in dump.databases),
+        "tables_with_checksum": sum(len(one.checksums) for one in dump.databases),
+        "verified": dump.is_verified,
+        "restorable": dump.is_restorable,
+        "flaws": [*dump.flaws],
+        "test": json_value(dump.test),
+    }
+
+
+def task_document(task: DumpTask) -> Document:
+    """Return the state of a dump or restore that a person started."""
+    return {"doing": task.doing, "has_ended": task.has_ended, "problem": task.problem}

@@ -1,0 +1,233 @@
+"""Keep configuration files in VMs as the manifests declare them.
+
+Each file has its own verdict, so an unreadable file never holds its guest: a hung guest must still
+be healed. A write is an action on the guest, so rollouts, approvals and suspensions apply to it.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from qlop.features.balancer.plan import balancer_certificates, balancer_routes
+from qlop.features.firewall.plan import balancer_lists
+from qlop.features.gateways.plan import vpn_peers
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, precondition_of, replica_of
+from qlop.guests.config import allowed_changes
+from qlop.guests.ownership.marks import config_of
+from qlop.model.action.action import WriteFile
+from qlop.model.desired.change_policy import ChangeMode
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest import agent_limits, vpn_routing
+from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_file import (
+    DesiredFile,
+    FileLocation,
+    file_subject,
+    is_ours,
+    version_of,
+)
+from qlop.model.guest.impact import Impact
+from qlop.model.history.records import EXPECTS_FILE
+from qlop.model.ids import GuestName, ObjectId
+from qlop.model.observed.reading import Absent, Known, Unknown
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import Change, ProposedAction
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.text import sentence
+
+
+def plan_files(builder: PlanBuilder) -> Mapping[ObjectId, GuestName]:
+    """Plan the files of all running guests. Return the files that differ, with their guests."""
+    differing: dict[ObjectId, GuestName] = {}
+    asked: set[FileLocation] = set()
+    for want, guest in _guests_with_files(builder):
+        writes = []
+        earlier: Held | None = None
+        service = builder.source.desired.services[want.service]
+        tied = balancer_certificates.tied_to_config(builder.source, service, guest)
+        for file in _in_order(service.files, tied):
+            if file.index not in {None, want.index}:
+                continue
+            subject = file_subject(want.name, file.path).object_id
+            location = FileLocation(vmid=guest.vmid, node=guest.node, path=file.path)
+            asked.add(location)
+            result = _needs(builder, want, file, location)
+            if isinstance(result, WriteFile):
+                result = _obstacle(builder, file, earlier) or result
+            if isinstance(result, WriteFile) and (config := tied.get(file.path)):
+                later = _needs(builder, want, config, replace(location, path=config.path))
+                if isinstance(later, Held):
+                    result = replace(later, message=f"Waiting for {config.path}. {later.message}")
+            if isinstance(result, Held) and file.is_generated and earlier is None:
+                earlier = replace(result, message=f"{file.path} comes first. {result.message}")
+            if isinstance(result, WriteFile):
+                writes.append(result)
+                differing[subject] = want.name
+            else:
+                builder.set_object_verdict(subject, result)
+        _add_writes(builder, want, guest, writes)
+    builder.ask(Questions(guest_files=frozenset(asked)))
+    return differing
+
+
+def set_verdicts(builder: PlanBuilder, differing: Mapping[ObjectId, GuestName]) -> None:
+    """Give each file that differs the final verdict of its guest: it is written, or waits."""
+    for subject, name in differing.items():
+        builder.set_object_verdict(subject, builder.verdicts[name].verdict)
+
+
+def next_write(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Proposal | None:
+    """Return the write of the first of ``files`` that differs in a guest, None if all match.
+
+    Unmanaged files are never written, so they don't count.
+    """
+    files = builder.source.desired.services[want.service].files
+    located = {
+        FileLocation(vmid=guest.vmid, node=guest.node, path=file.path): file
+        for file in files
+        if not file.is_generated
+    }
+    builder.ask(Questions(guest_files=frozenset(located)))
+    for location, file in located.items():
+        result = _compare(builder, want, file, location)
+        if isinstance(result, WriteFile):
+            return _allowed(builder, want, guest, [result])
+        if isinstance(result, Held) and result.reason is not Hold.NOT_OURS:
+            return Proposal(held=result)
+    return None
+
+
+def _guests_with_files(builder: PlanBuilder) -> Iterator[tuple[DesiredGuest, ObservedGuest]]:
+    desired = builder.source.desired
+    services = (service for service in desired.services.values() if service.files)
+    for name in sorted(name for service in services for name in service.guests):
+        want = desired.guests[name]
+        if guest := builder.running_guest(want):
+            yield want, guest
+
+
+def _in_order(files: Sequence[DesiredFile], tied: Mapping[str, DesiredFile]) -> list[DesiredFile]:
+    """Move each tied file directly before the file that it waits for, so that it delays no others."""
+    positions = {file.path: position for position, file in enumerate(files)}
+    return sorted(files, key=lambda file: positions[tied.get(file.path, file).path])
+
+
+def _needs(
+    builder: PlanBuilder, want: DesiredGuest, file: DesiredFile, location: FileLocation
+) -> Converged | Held | WriteFile:
+    service = builder.source.desired.services[want.service]
+    filled = balancer_lists.with_addresses(builder.source, service, file)
+    return filled if isinstance(filled, Held) else _compare(builder, want, filled, location)
+
+
+def _compare(
+    builder: PlanBuilder, want: DesiredGuest, file: DesiredFile, location: FileLocation
+) -> Converged | Held | WriteFile:
+    match builder.source.observed.guest_files.get(location, Unknown("not read yet")):
+        case Unknown(reason=reason):
+            return Held(
+                reason=Hold.OBSERVATION_INCOMPLETE,
+                message=sentence(f"The file could not be read: {reason}"),
+                remedy=agent_limits.remedy(reason, want.name)
+                or f"Check that the guest agent runs in {want.name}: `qlop doctor`.",
+            )
+        case Known(value=have) if not is_ours(have, file):
+            return Held(
+                reason=Hold.NOT_OURS,
+                message="The file exists and is not managed by qlop, so it is left as it is.",
+                remedy=f"To hand it over, move it away in {want.name}: `mv -i {file.path} /root/`.",
+            )
+        case Known(value=have) if have.version == version_of(file):
+            return Converged()
+        case found:
+            return WriteFile(
+                subject=want.name,
+                vmid=location.vmid,
+                kind=want.kind,
+                node=location.node,
+                file=file,
+                digest="" if isinstance(found, Absent) else found.value.digest,
+            )
+
+
+def _obstacle(builder: PlanBuilder, file: DesiredFile, earlier: Held | None) -> Held | None:
+    """Return why a file that differs can't be written, None if it can."""
+    for secret in file.secrets:
+        if reason := builder.source.unusable_secrets.get(secret):
+            return Held(
+                reason=Hold.SECRET_UNUSABLE,
+                message=f"The file is not written. {reason}",
+                remedy="`qlop doctor` checks all secrets.",
+            )
+    return earlier if file.is_generated else None
+
+
+def _add_writes(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, writes: list[WriteFile]
+) -> None:
+    """Add the writes, unless other changes of the guest come first.
+
+    Generated files don't wait for people: a pending reboot must not keep a removed peer in a VPN.
+    """
+    verdict = builder.verdicts[want.name].verdict
+    held = verdict if isinstance(verdict, Held) else None
+    if held is not None and held.reason in {Hold.APPROVAL, Hold.WINDOW}:
+        writes = [write for write in writes if write.file.is_generated]
+    elif not isinstance(verdict, Converged):
+        return
+    if writes:
+        # For the same reason, routes that need an approval come after the peers.
+        writes.sort(
+            key=lambda one: (
+                one.file.path == vpn_routing.RULES_PATH and bool(_risk(builder, want, one))
+            )
+        )
+        proposal = _allowed(builder, want, guest, writes)
+        proposal = replace(proposal, held=proposal.held or held)
+        builder.add_actions(want.name, guest.vmid, replica_of(want), proposal)
+
+
+def _risk(builder: PlanBuilder, want: DesiredGuest, write: WriteFile) -> str:
+    """Return how new routes of a VPN or ports of a balancer cut users off, empty if they don't."""
+    source = builder.source
+    location = FileLocation(vmid=write.vmid, node=write.node, path=write.file.path)
+    found = source.observed.guest_files[location]
+    if not isinstance(found, Known):
+        return ""
+    risk = vpn_routing.risk_of(found.value.routing, write.file.content)
+    return risk or balancer_lists.risk_of(
+        source, source.desired.services[want.service], found.value
+    )
+
+
+def _allowed(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, writes: Iterable[WriteFile]
+) -> Proposal:
+    """Return the writes in the order of the manifest, up to the first one that must wait."""
+    steps: tuple[ProposedAction, ...] = ()
+    warnings = builder.verdicts[want.name].warnings
+    for write in writes:
+        state = "differs from the manifest" if write.digest else "does not exist"
+        digest = version_of(write.file)
+        step = ProposedAction(
+            action=write,
+            reason=f"{write.file.path} {state}",
+            impact=Impact.HOT,
+            precondition=precondition_of(config_of(guest), Power.RUNNING),
+            expects={EXPECTS_FILE: digest},
+            changes=(
+                Change(field="sha256", old=write.digest[:12], new=digest[:12], impact=Impact.HOT),
+            ),
+        )
+        step = balancer_routes.with_routes(builder.source, write, step)
+        step, needs_approval = vpn_peers.with_peers(builder.source, write, step)
+        if risk := _risk(builder, want, write):
+            step, needs_approval = replace(step, reason=risk), True
+        allowed = allowed_changes.apply_policy(builder, want, step, want.change_policy.hot)
+        if needs_approval and allowed.steps:
+            allowed = allowed_changes.apply_policy(builder, want, step, ChangeMode.ASK)
+        steps, warnings = steps + allowed.steps, warnings + allowed.warnings
+        if allowed.held is not None:
+            return Proposal(steps=steps, held=allowed.held, warnings=warnings)
+    return Proposal(steps=steps, warnings=warnings)

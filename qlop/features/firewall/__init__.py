@@ -1,0 +1,1 @@
+"""Who may reach a service (``allowFrom``), and the probes that prove it."""

@@ -1,0 +1,148 @@
+"""Give load balancers the addresses that may use each published service.
+
+The guests of a service see only the balancer, so HAProxy has to refuse other clients. Its lists
+follow the valid version in PVE, which has passed its approval and its trial.
+"""
+
+from dataclasses import replace
+
+from qlop.features.firewall.plan import security_group
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.desired.features.balancer import CONFIG_FILE, Route
+from qlop.model.desired.features.firewall import (
+    EVERY_ADDRESS,
+    Access,
+    AccessMode,
+    canonical,
+    contains,
+)
+from qlop.model.desired.state import DesiredService
+from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_file import (
+    DesiredFile,
+    FileLocation,
+    ObservedFile,
+    ports_line,
+    version_of,
+)
+from qlop.model.ids import ServiceName
+from qlop.model.observed.firewall import ServiceFirewall
+from qlop.model.observed.reading import Known
+from qlop.model.plan.firewall import group_rule
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.renames import former_names
+
+
+def with_addresses(
+    source: PlanInput, service: DesiredService, file: DesiredFile
+) -> DesiredFile | Held:
+    """Return a file of a service as it must be written now, or why it must stay as it is."""
+    for route in service.balancer.routes if service.balancer is not None else ():
+        if file.path == route.allow_file:
+            if _has_former_group(source, route):
+                return _waiting(route, "have no valid version under this name yet")
+            if addresses := _approved(source, route):
+                lines = "".join(f"{address}\n" for address in addresses)
+                return replace(file, content=ports_line(route.listen, route.port) + lines)
+            return _waiting(route, "are unknown, or are being changed")
+        is_removed = (
+            route.service in source.history.security_groups
+            and not source.desired.services[route.service].access
+        )
+        if file.path == CONFIG_FILE and is_removed and _approved(source, route) != EVERY_ADDRESS:
+            return _waiting(route, "stay until their removal is approved")
+        if file.path == CONFIG_FILE and not source.desired.services[route.service].access:
+            for name in _former_groups(source, route):
+                return _waiting(
+                    replace(route, service=name), "stay until their removal is approved"
+                )
+    return file
+
+
+def risk_of(source: PlanInput, service: DesiredService, found: ObservedFile) -> str:
+    """Return the sources that new ports in ``publish`` would remove from a list, or empty text."""
+    for route in service.balancer.routes if service.balancer is not None else ():
+        if found.ports is not None and found.marked_path == route.allow_file:
+            old = _approved(source, replace(route, listen=found.ports[0], port=found.ports[1]))
+            new = _approved(source, route)
+            if lost := ", ".join(one for one in old if not contains(new, one)):
+                return f"{route.service} will refuse {lost}, because allowFrom lacks the new port of publish"
+    return ""
+
+
+def is_applied(builder: PlanBuilder, balancer: ServiceName, route: Route) -> bool:
+    """Return whether all running guests of a balancer use the approved list."""
+    source = builder.source
+    service = source.desired.services[balancer]
+    files = [
+        with_addresses(source, service, file)
+        for file in service.files
+        if file.path in {route.allow_file, CONFIG_FILE}
+    ]
+    return all(
+        isinstance(file, DesiredFile)
+        and isinstance(
+            found := source.observed.guest_files.get(
+                FileLocation(vmid=guest.vmid, node=guest.node, path=file.path)
+            ),
+            Known,
+        )
+        and found.value.version == version_of(file)
+        for guest in builder.guests_by_service.get(balancer, ())
+        if guest.power is Power.RUNNING
+        for file in files
+    )
+
+
+def _approved(source: PlanInput, route: Route) -> tuple[str, ...]:
+    """Return who may use a route. Empty if the rules are not exactly those that qlop has written."""
+    found = _firewall(source, route)
+    if found is None or found.version is None:
+        return ()
+    if not found.version.is_enforced:
+        return EVERY_ADDRESS
+    access = Access(mode=AccessMode.ENFORCE, allowed=tuple(security_group.allowed_now(found)))
+    if security_group.digest_of(access) != found.version.digest:
+        return ()
+    # After a change of ports, the valid version has the old ones until the trial has passed.
+    wanted = source.desired.services[route.service].access or access
+    declared = tuple(
+        address for one in filter(route.admits, wanted.allowed) for address in one.addresses
+    )
+    return canonical(
+        address
+        for one in access.allowed
+        for address in one.addresses
+        if route.admits(one) or contains(declared, address)
+    )
+
+
+def _has_former_group(source: PlanInput, route: Route) -> bool:
+    """Return whether the group or the service was renamed. The old rules may still be enforced."""
+    found = _firewall(source, route)
+    if found is None or found.version is None or found.version.number:
+        return False
+    rules = (rule for guest in found.guests.values() for rule in guest.rules)
+    has_rule = any(rule == group_rule(rule.get("action", "")) for rule in rules)
+    return bool(found.sets or has_rule or _former_groups(source, route))
+
+
+def _former_groups(source: PlanInput, route: Route) -> list[ServiceName]:
+    """Return the old names of a renamed service that still have a security group."""
+    names = former_names(source.orders.renames, route.service)
+    left = source.history.security_groups - source.desired.services.keys()
+    return [name for name in names if name in left]
+
+
+def _firewall(source: PlanInput, route: Route) -> ServiceFirewall | None:
+    reading = source.observed.firewalls.get(route.service)
+    return reading.found.value if reading and isinstance(reading.found, Known) else None
+
+
+def _waiting(route: Route, why: str) -> Held:
+    return Held(
+        reason=Hold.DEPENDENCY,
+        message=f"The file is not changed, because the firewall rules of {route.service} {why}.",
+        remedy=f"See `qlop explain access/{route.service}`.",
+    )

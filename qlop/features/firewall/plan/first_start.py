@@ -1,0 +1,73 @@
+"""Start a new guest of a service with enforced access only when it has its firewall rule.
+
+Guests that have run before do not wait: an unreadable firewall must not prolong an outage. Only a
+guest from a backup waits, if its rule names a group that was removed after a rename.
+"""
+
+from qlop.features.firewall.plan import former_groups, security_group
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.action.action import ReassignDisk, ShutdownGuest, StartGuest, Verb
+from qlop.model.desired.features.firewall import AccessMode
+from qlop.model.guest.guest import Power
+from qlop.model.observed.firewall import GuestFirewall, access_of, group_name
+from qlop.model.observed.reading import Known
+from qlop.model.plan.firewall import includes
+from qlop.model.plan.plan import PlanInput, PlannedAction
+from qlop.model.plan.verdict import Held, Hold
+
+
+def hold_unfiltered(builder: PlanBuilder) -> None:
+    """Hold these starts. In a replacement, the old guest keeps running and keeps its disks."""
+    starts = builder.first_actions(lambda planned: _starts_unfiltered(builder.source, planned))
+    for name, start in starts.items():
+        held = Held(
+            reason=Hold.DEPENDENCY,
+            message=f"The new guest {start.action.vmid} starts when it has its firewall rule.",
+            remedy=f"If this takes more than a minute: `qlop explain {access_of(start.service)}`.",
+        )
+        stops = (
+            one
+            for one in builder.actions[name]
+            if isinstance(one.action, ShutdownGuest | ReassignDisk)
+        )
+        builder.hold_from(name, next(stops, start).id, held)
+
+
+def _starts_unfiltered(source: PlanInput, planned: PlannedAction) -> bool:
+    service, vmid = source.desired.services.get(planned.service), planned.action.vmid
+    access = service.access if service and isinstance(planned.action, StartGuest) else None
+    if access is None or access.mode is not AccessMode.ENFORCE:
+        return False
+    # After a creation, a new plan decides about the start.
+    if not (source.history.never_ran(vmid) or _has_only_former_rule(source, planned)):
+        return False
+    reading = source.observed.firewalls.get(planned.service)
+    if reading is None or not isinstance(reading.found, Known):
+        return not _has_stopped_old_guest(source, planned)
+    version, guests = reading.found.value.version, reading.found.value.guests
+    is_attached = security_group.is_attached(
+        guests.get(vmid, GuestFirewall()), group_name(planned.service)
+    )
+    return not is_attached and (version is None or version.is_enforced)
+
+
+def _has_only_former_rule(source: PlanInput, start: PlannedAction) -> bool:
+    reading = source.observed.firewalls.get(start.service)
+    if reading is None or not isinstance(reading.found, Known):
+        return False
+    rules = reading.found.value.guests.get(start.action.vmid, GuestFirewall()).rules
+    existing = {*map(group_name, source.history.security_groups)}
+    removed = {*former_groups.names_of(source, start.service)} - existing
+    return any(includes(rule, group) for rule in rules[:1] for group in removed)
+
+
+def _has_stopped_old_guest(source: PlanInput, start: PlannedAction) -> bool:
+    """Return whether the outage of a replacement has begun. It begins after the rule was seen."""
+    last = source.history.ended.get(start.action.subject)
+    old = source.observed.guests.get(last.intended.vmid) if last is not None else None
+    if last is None or old is None or old.power is not Power.STOPPED:
+        return False
+    mark = old.config.value.mark if isinstance(old.config, Known) else None
+    if last.intended.verb is Verb.CONFIGURE and mark is not None and mark.line:
+        return mark.boots or mark.line[-1].vmid == start.action.vmid
+    return last.intended.verb in {Verb.SHUTDOWN, Verb.HAND_OVER}

@@ -1,0 +1,77 @@
+"""Find the security groups that services had before a rename, and when they may be removed."""
+
+from collections.abc import Iterator
+
+from qlop.features.firewall.plan import security_group
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.desired.features.firewall import AccessMode
+from qlop.model.desired.state import DesiredService
+from qlop.model.ids import ServiceName
+from qlop.model.observed.firewall import GuestFirewall, ServiceFirewall, Version, group_name
+from qlop.model.observed.reading import Known
+from qlop.model.plan.firewall import includes
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.renames import former_names
+
+
+def names_of(source: PlanInput, service: ServiceName) -> tuple[str, ...]:
+    """Return the names of the former groups. A guest from an old backup has a rule for one."""
+    return tuple(map(group_name, former_names(source.orders.renames, service)))
+
+
+def existing(builder: PlanBuilder) -> set[ServiceName]:
+    """Return the services for which PVE may have a group."""
+    source = builder.source
+    renamed = source.observed.firewalls if source.orders.renames else ()
+    former = (old for name in renamed for old in of_service(builder, name))
+    return {*source.history.security_groups, *former}
+
+
+def of_service(builder: PlanBuilder, service: ServiceName) -> Iterator[ServiceName]:
+    """Yield the former names of a service whose groups may exist, also after a lost journal."""
+    source = builder.source
+    found = _firewall(source, service)
+    rules = [rule for guest in found.guests.values() for rule in guest.rules] if found else []
+    for name in former_names(source.orders.renames, service):
+        is_named = any(includes(rule, group_name(name)) for rule in rules)
+        if name not in source.desired.services and (
+            is_named or name in source.history.security_groups
+        ):
+            yield name
+
+
+def owner_of(builder: PlanBuilder, name: ServiceName) -> ServiceName:
+    """Return the service whose guests use the group ``name`` today."""
+    services, renames = builder.source.desired.services, builder.orders.renames
+    if name in services or name in builder.guests_by_service:
+        return name
+    known = sorted({*services, *builder.guests_by_service})
+    return next((one for one in known if name in former_names(renames, one)), name)
+
+
+def hold(
+    builder: PlanBuilder, name: ServiceName, old: ServiceFirewall, service: DesiredService
+) -> Held | None:
+    """Return why the former group ``name`` stays, None if the new group filters all its guests."""
+    assert service.access is not None, "without allowFrom, a person decides about the removal"
+    new, group = _firewall(builder.source, service.name), group_name(service.name)
+    if new is not None and new.version is not None and new.version.number:
+        was_enforced = (old.version or Version()).is_enforced
+        is_weaker = was_enforced and not new.version.is_enforced
+        is_attached = all(
+            security_group.is_attached(new.guests.get(vmid, GuestFirewall()), group)
+            for vmid in old.guests
+        )
+        if is_attached and (not is_weaker or service.access.mode is AccessMode.REPORT):
+            return None
+    return Held(
+        reason=Hold.DEPENDENCY,
+        message=f"Security group {group_name(name)} stays until {group} filters all its guests.",
+        remedy=f"If this takes more than a few minutes: `qlop explain access/{service.name}`.",
+    )
+
+
+def _firewall(source: PlanInput, service: ServiceName) -> ServiceFirewall | None:
+    reading = source.observed.firewalls.get(service)
+    return reading.found.value if reading and isinstance(reading.found, Known) else None

@@ -1,0 +1,143 @@
+"""Read the firewall of a service, and the firewall log of a node.
+
+All functions raise ``PortError`` if PVE does not answer, or if an answer is invalid.
+"""
+
+import re
+from collections.abc import AsyncIterator, Mapping
+from datetime import datetime
+from ipaddress import ip_address, ip_network
+
+from qlop.features.firewall.run import firewall_calls as calls
+from qlop.model.ids import NodeName
+from qlop.model.observed.cluster_object import COMMENT, ObservedObject
+from qlop.model.observed.firewall import (
+    FirewallQuestion,
+    GuestFirewall,
+    LoggedConnection,
+    Rule,
+    ServiceFirewall,
+    access_of,
+    group_name,
+)
+from qlop.ports import ErrorKind, PortError, PveApi, PveCall
+from qlop.pve.parsers.payload import FormatError, row_of, rows_of, text
+
+LOG_LINES_MAX = 1_000_000
+LINE_CHARS_MAX = 1024
+
+_DERIVED = frozenset({"pos", "digest", "ipversion"})
+_LOGGED = re.compile(
+    r"\d+ \d+ (?i:GROUP-(?P<group>\S+)-IN) (?P<at>\S+ \S+) .*?\bSRC=(?P<source>\S+) DST=(?P<target>\S+)"
+    r" .*?\bPROTO=(?P<protocol>\w+)(?: SPT=\d+ DPT=(?P<port>\d+))?"
+)
+"""A line of pvefw-logger."""
+
+
+async def service_firewall(api: PveApi, question: FirewallQuestion) -> ServiceFirewall:
+    """Return the group, the IP sets and the guests of a service."""
+    name, subject = group_name(question.service), access_of(question.service)
+    comments = {row.get("group"): row.get(COMMENT, "") for row in await _rows(api, calls.GROUPS)}
+    group = (
+        ObservedObject(subject=subject, options={COMMENT: comments[name]})
+        if name in comments
+        else None
+    )
+    sets = {}
+    for row in await _rows(api, calls.SETS):
+        mark = ObservedObject(subject=subject, options=row).mark
+        if (
+            mark
+            and mark.object_id == subject.object_id
+            and row.get("name", "").startswith(f"{name}_")
+        ):
+            sets[row["name"]] = tuple(
+                sorted(map(_member, await _rows(api, calls.members(row["name"]))))
+            )
+    guests = {}
+    for guest in question.guests:
+        guests[guest.vmid] = GuestFirewall(
+            options=await options(api, calls.guest_options(guest)),
+            rules=(await rules(api, calls.guest_rules(guest)))[0],
+        )
+    return ServiceFirewall(
+        is_cluster_on=await is_cluster_on(api),
+        group=group,
+        rules=(await rules(api, calls.group_rules(name)))[0] if group else (),
+        sets=sets,
+        guests=guests,
+    )
+
+
+async def is_cluster_on(api: PveApi) -> bool:
+    """Return whether the firewall of the cluster is on. PVE may store a time instead of 1."""
+    return (await options(api, calls.CLUSTER_OPTIONS)).get("enable", "0") != "0"
+
+
+async def options(api: PveApi, call: PveCall) -> Mapping[str, str]:
+    """Return firewall options."""
+    try:
+        row = row_of(await api.call(call))
+        return {key: text(row, key) for key in row.keys() - _DERIVED}
+    except FormatError as error:
+        raise PortError(ErrorKind.INVALID, f"{call.path}: {error}") from error
+
+
+async def rules(api: PveApi, call: PveCall) -> tuple[tuple[Rule, ...], str]:
+    """Return a list of rules, and its digest."""
+    rows = await _rows(api, call)
+    found = ({"enable": "0", **{key: row[key] for key in row.keys() - _DERIVED}} for row in rows)
+    return tuple(found), rows[0].get("digest", "") if rows else ""
+
+
+async def logged(api: PveApi, node: NodeName, since: datetime) -> AsyncIterator[LoggedConnection]:
+    """Yield the connections that security groups have logged on a node."""
+    for start in range(0, LOG_LINES_MAX, calls.LOG_PAGE):
+        rows = await _rows(api, calls.log(node, since, start))
+        if not rows and not start:  # For an empty file, PVE answers with the line "no content".
+            raise PortError(ErrorKind.NOT_FOUND, "it does not exist. Check that pvefw-logger runs")
+        for row in rows:
+            if found := parse_log_line(row.get("t", "")):
+                yield found
+        if len(rows) < calls.LOG_PAGE:
+            return
+    raise PortError(ErrorKind.INVALID, f"it has more than {LOG_LINES_MAX} lines; use fewer --days")
+
+
+def parse_log_line(line: str) -> LoggedConnection | None:
+    """Return the connection in a line. None for other lines, broadcasts and multicasts."""
+    found = _LOGGED.match(line[:LINE_CHARS_MAX])
+    try:
+        if (
+            not found
+            or "MAC=ff:ff:ff:ff:ff:ff" in line
+            or ip_address(found["target"]).is_multicast
+        ):
+            return None
+        return LoggedConnection(
+            at=datetime.strptime(found["at"], "%d/%b/%Y:%H:%M:%S %z"),
+            group=found["group"],
+            source=str(ip_address(found["source"])),
+            protocol=found["protocol"].lower(),
+            port=int(found["port"] or 0),
+        )
+    except ValueError:
+        return None
+
+
+async def _rows(api: PveApi, call: PveCall) -> list[Mapping[str, str]]:
+    try:
+        rows = rows_of(await api.call(call))
+        return [{key: text(row, key) for key in row if key != "errors"} for row in rows]
+    except FormatError as error:
+        raise PortError(ErrorKind.INVALID, f"{call.path}: {error}") from error
+
+
+def _member(row: Mapping[str, str]) -> str:
+    """Return a member of a set with its prefix. Exclusions and aliases begin with ``!``."""
+    try:
+        return "!" * (row.get("nomatch") == "1") + str(
+            ip_network(row.get("cidr", ""), strict=False)
+        )
+    except ValueError:
+        return f"!{row.get('cidr')}"

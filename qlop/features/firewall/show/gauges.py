@@ -1,0 +1,34 @@
+"""The gauges of firewall rules and their probes."""
+
+from qlop.model.status import Status
+from qlop.text.gauge import Series, StatusGauge, timestamp
+
+
+def _paths(status: Status) -> Series:
+    for one in status.access:
+        if one.proof is not None:
+            yield (one.service, "proved"), len(one.proof.proved)
+            yield (one.service, "wrong"), len(one.proof.wrong)
+            yield (one.service, "unproven"), len(one.proof.unproven) + len(one.gaps)
+
+
+GAUGES = (
+    StatusGauge(
+        "access_enforced",
+        "1 if undeclared connections to the service are dropped.",
+        ("service",),
+        lambda status: (((one.service,), one.is_enforced) for one in status.access),
+    ),
+    StatusGauge(
+        "access_paths",
+        "Paths to the service, by the result of the last probes.",
+        ("service", "result"),
+        _paths,
+    ),
+    StatusGauge(
+        "access_internet_blocked_timestamp_seconds",
+        "When a probe last proved that the internet can't reach the service. 0: not proven.",
+        ("service",),
+        lambda status: (((one.service,), timestamp(one.blocked_at)) for one in status.access),
+    ),
+)

@@ -1,0 +1,1 @@
+"""VPN gateways and web application firewalls."""

@@ -1,0 +1,343 @@
+"""Heal guests whose health check has failed, if their manifests say so.
+
+This looks only at running guests that match their manifests. All others have other problems
+first. In the mode ``observe`` nothing is done: the journal gets a record of each step that was
+due. At most one guest in the cluster is healed at a time.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from qlop.features.healing.plan import next_step
+from qlop.features.healing.plan.healing_actions import healing_action
+from qlop.features.healing.plan.next_step import NextStep
+from qlop.features.healing.plan.shared_failure import COOLDOWN, SharedFailures
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, replica_of
+from qlop.guests.changes import power
+from qlop.guests.ownership.marks import config_of
+from qlop.model.action.traits import TRAITS, Downtime
+from qlop.model.desired import maintenance_times
+from qlop.model.desired.features.healing import HealingMode, HealingRule, StepKind
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition, Health
+from qlop.model.history.healing import HealingCase, Recovered, StepDue, StepTaken
+from qlop.model.history.records import EXPECTS_HEALING
+from qlop.model.ids import GuestName, VmId
+from qlop.model.local_time import utc_clock_text
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.verdict import Act, Converged, Held, Hold
+from qlop.model.text import sentence
+
+SILENCE = timedelta(minutes=2)
+"""How long a VM must have written and sent nothing before it is reset."""
+
+RESTARTING_TASKS = frozenset(
+    task
+    for traits in TRAITS.values()
+    if traits.brings_up or traits.downtime is Downtime.ALWAYS
+    for task in traits.tasks
+)
+"""Tasks in PVE after which a guest has been restarted."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class UnhealthyGuest:
+    """A guest with failed checks, and the rules for these checks."""
+
+    want: DesiredGuest
+    guest: ObservedGuest
+    health: Health
+    rules: tuple[HealingRule, ...]
+    steps: Sequence[StepTaken]
+    """The earlier steps of this case."""
+
+    @property
+    def mode(self) -> HealingMode:
+        """Return the mode, which is the same for all rules."""
+        return self.rules[0].mode
+
+
+def heal_guests(builder: PlanBuilder) -> None:
+    """Add the next steps for unhealthy guests, and say why others are not healed."""
+    _note_recoveries(builder)
+    found = sorted(_unhealthy_guests(builder), key=lambda one: (one.health.since, one.want.name))
+    failures = SharedFailures(builder) if found else None
+    being_healed = _being_healed(builder, found)
+    for unhealthy in found:
+        assert failures is not None, "there is an unhealthy guest"
+        held = _hold(builder, unhealthy, failures, being_healed)
+        if isinstance(held, Held):
+            _hold_guest(builder, unhealthy, held)
+        elif unhealthy.mode is HealingMode.OBSERVE:
+            _note_due(builder, unhealthy, held)
+        else:
+            being_healed = unhealthy.want.name
+            step = healing_action(unhealthy.want, unhealthy.guest, unhealthy.health, held)
+            replica = replica_of(unhealthy.want)
+            builder.add_actions(
+                unhealthy.want.name, unhealthy.guest.vmid, replica, Proposal(steps=(step,))
+            )
+
+
+def _note_recoveries(builder: PlanBuilder) -> None:
+    """Add a record for each guest that is healthy again after a step."""
+    source = builder.source
+    for replica, case in sorted(source.history.healing.items()):
+        guest = builder.ownership.owned.get(replica)
+        want = builder.wanted.get(replica)
+        health = source.observed.health.get(guest.vmid) if guest is not None else None
+        if (
+            case.steps
+            and case.recovered_at is None
+            and want is not None
+            and guest is not None
+            and health is not None
+            and health.condition is Condition.HEALTHY
+            and replica not in builder.in_flight
+        ):
+            builder.journal_notes.append(
+                Recovered(
+                    at=source.now,
+                    subject=want.name,
+                    service=want.service,
+                    index=want.index,
+                    was_restarted=_was_restarted(builder, guest.vmid, case),
+                )
+            )
+
+
+def _was_restarted(builder: PlanBuilder, vmid: VmId, case: HealingCase) -> bool:
+    return any(
+        task.vmid == vmid
+        and task.verb in RESTARTING_TASKS
+        and task.started_at >= case.steps[0].at - builder.source.cluster_ahead
+        for task in builder.source.observed.tasks
+    )
+
+
+def _unhealthy_guests(builder: PlanBuilder) -> list[UnhealthyGuest]:
+    """Return the unhealthy guests that run, match their manifests, and have rules."""
+    source, found = builder.source, []
+    for service in source.desired.services.values():
+        for name in service.guests if service.healing else ():
+            want = source.desired.guests[name]
+            guest = builder.ownership.owned.get(replica_of(want))
+            health = source.observed.health.get(guest.vmid) if guest is not None else None
+            if guest is None or health is None or health.condition is not Condition.UNHEALTHY:
+                continue
+            failed = {
+                check.check for check in health.checks if check.condition is Condition.UNHEALTHY
+            }
+            rules = tuple(rule for rule in service.healing if rule.check in failed)
+            acting = tuple(rule for rule in rules if rule.mode is HealingMode.ACT)
+            rules = acting or rules
+            is_converged = isinstance(builder.verdicts[name].verdict, Converged)
+            if not (rules and is_converged and guest.power is want.power is Power.RUNNING):
+                continue
+            case = source.history.healing.get(replica_of(want))
+            steps = next_step.steps_in(case, rules[0].mode, health.since)
+            found.append(
+                UnhealthyGuest(want=want, guest=guest, health=health, rules=rules, steps=steps)
+            )
+    return found
+
+
+def _being_healed(builder: PlanBuilder, found: Sequence[UnhealthyGuest]) -> GuestName | None:
+    """Return a guest with a running step, or one that may still recover from its last step."""
+    for subject, action in sorted(builder.source.history.inflight.items()):
+        if EXPECTS_HEALING in action.intended.expects:
+            return subject
+    for unhealthy in found:
+        end = next_step.recovery_end(unhealthy.rules[0], unhealthy.steps)
+        is_recovering = end is not None and builder.source.now < end
+        if unhealthy.mode is HealingMode.ACT and is_recovering:
+            return unhealthy.want.name
+    return None
+
+
+def _hold(
+    builder: PlanBuilder,
+    unhealthy: UnhealthyGuest,
+    failures: SharedFailures,
+    being_healed: GuestName | None,
+) -> Held | NextStep:
+    """Return the next step for a guest if it may be taken now, else the reason against it."""
+    reason = _reason_to_wait(builder, unhealthy, failures)
+    if reason:
+        return _waiting(unhealthy, reason)
+    chosen = next_step.next_step(unhealthy.rules, unhealthy.steps)
+    end = next_step.recovery_end(unhealthy.rules[0], unhealthy.steps)
+    if end is not None and builder.source.now < end:
+        builder.replan_at(end)
+        return _waiting(
+            unhealthy, f"qlop checks at {utc_clock_text(end)} whether the step has helped"
+        )
+    if chosen is None:
+        return _for_people(unhealthy, "All steps in its manifest were tried")
+    if chosen.not_before is not None and builder.source.now < chosen.not_before:
+        builder.replan_at(chosen.not_before)
+        until = utc_clock_text(chosen.not_before)
+        return _for_people(
+            unhealthy,
+            f"qlop made {next_step.STEPS_AN_HOUR} healing steps in an hour. Next step: {until}",
+        )
+    if unhealthy.mode is HealingMode.ACT and being_healed not in {None, unhealthy.want.name}:
+        builder.replan_at(builder.source.now)
+        return _waiting(unhealthy, f"{being_healed} is being healed first")
+    return _step_hold(builder, unhealthy, chosen) or chosen
+
+
+def _reason_to_wait(
+    builder: PlanBuilder, unhealthy: UnhealthyGuest, failures: SharedFailures
+) -> str:
+    """Return why no step may be taken now, empty if one may be.
+
+    Some reasons end with time, so the plan is then made again soon. The others end only if the
+    health or the configuration of a guest changes, and this leads to a new plan anyway.
+    """
+    source, want = builder.source, unhealthy.want
+    if source.machine.is_guest(unhealthy.guest, source.history.last_known):
+        return "qlop runs in this guest, and does not interrupt it"
+    if power.is_ha_managed(unhealthy.guest):
+        return "PVE HA controls this guest"
+    ready_at = _ready_at(builder, unhealthy)
+    if ready_at is not None:
+        builder.replan_at(source.now)
+        return f"it was started a short time ago, and has until {utc_clock_text(ready_at)} to get ready"
+    changing = _changing_guest(builder, want)
+    if changing is not None:
+        return f"{changing} of the same service is being changed"
+    dependency = failures.unhealthy_dependency(want)
+    if dependency is not None:
+        return f"it depends on {dependency}, which is not healthy"
+    group = failures.group_of(want)
+    if group:
+        builder.replan_at(source.now)
+        minutes = int(COOLDOWN.total_seconds() // 60)
+        return (
+            f"half of the guests {group} are not healthy, or were unhealthy within the last"
+            f" {minutes} minutes, so the cause is probably not in this guest"
+        )
+    rule = unhealthy.rules[0]
+    if any(
+        maintenance_times.is_open([window], (), source.cluster_now) for window in rule.not_during
+    ):
+        builder.replan_at(source.now)
+        return "its manifest forbids healing at this time (notDuring)"
+    delay = failures.neighbour_answers_after(want, uses_network=rule.uses_network)
+    if delay is None:
+        where = " in the same network" if rule.uses_network else ""
+        return f"no other guest{where} answers such a check, so qlop's connection may be the cause"
+    if source.now < unhealthy.health.since + delay:
+        builder.replan_at(source.now)
+        return "qlop first checks whether it can reach other guests"
+    return ""
+
+
+def _ready_at(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> datetime | None:
+    """Return until when a guest may be starting after a task in PVE, None if it is not."""
+    source = builder.source
+    ends = [
+        (task.ended_at or task.started_at) - source.cluster_ahead + unhealthy.rules[0].wait
+        for task in source.observed.tasks
+        if task.vmid == unhealthy.guest.vmid and task.verb in RESTARTING_TASKS
+    ]
+    return max((end for end in ends if end > source.now), default=None)
+
+
+def _changing_guest(builder: PlanBuilder, want: DesiredGuest) -> GuestName | None:
+    """Return a guest of the same service that is being changed."""
+    for name in builder.source.desired.services[want.service].guests:
+        other = builder.source.desired.guests[name]
+        is_changing = replica_of(other) in builder.in_flight or (
+            isinstance(builder.verdicts[name].verdict, Act)
+        )
+        if name != want.name and is_changing:
+            return name
+    return None
+
+
+def _step_hold(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep) -> Held | None:
+    """Return why this step must not be taken, None if it may be."""
+    if chosen.step.kind is StepKind.RESTART:
+        pending = sorted(config_of(unhealthy.guest).pending)
+        if pending:
+            why = (
+                f"A restart would also apply pending changes of {', '.join(pending)}, which are"
+                " not in its manifest"
+            )
+            return _for_people(unhealthy, why)
+    if chosen.step.kind is StepKind.RESET:
+        silent_s = builder.source.observed.silent_s.get(unhealthy.guest.vmid)
+        if silent_s is None or silent_s < SILENCE.total_seconds():
+            builder.replan_at(builder.source.now)
+            why = (
+                "The system may still be working. It used its disks or network in the last two"
+                " minutes, or PVE does not report this"
+            )
+            return _for_people(unhealthy, why)
+    return None
+
+
+def _waiting(unhealthy: UnhealthyGuest, reason: str) -> Held:
+    return Held(
+        reason=Hold.HEALING,
+        message=sentence(f"{_failure(unhealthy)} The guest is not restarted now: {reason}"),
+        remedy=f"To restart it yourself: `qlop restart {unhealthy.want.name}`.",
+    )
+
+
+def _for_people(unhealthy: UnhealthyGuest, reason: str) -> Held:
+    name = unhealthy.want.name
+    return Held(
+        reason=Hold.UNHEALTHY,
+        message=sentence(f"{_failure(unhealthy)} {reason}"),
+        remedy=f"Find the cause, or restart the guest: `qlop restart {name}`. If it does not react:"
+        f" `qlop restart {name} --reset`.",
+    )
+
+
+def _failure(unhealthy: UnhealthyGuest) -> str:
+    return sentence(f"Not healthy: {unhealthy.health.message}")
+
+
+def _hold_guest(builder: PlanBuilder, unhealthy: UnhealthyGuest, held: Held) -> None:
+    """Show why a guest is not healed. In the mode ``observe``, only a step that was due matters."""
+    if unhealthy.mode is HealingMode.ACT:
+        builder.hold(unhealthy.want.name, held)
+    elif unhealthy.steps:
+        last = unhealthy.steps[-1]
+        _add_note(builder, unhealthy.want, f"{last.step} was due at {utc_clock_text(last.at)}")
+
+
+def _note_due(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep) -> None:
+    """Record a step that is due in the mode ``observe``, unless somebody suspended the guest."""
+    want, orders = unhealthy.want, builder.orders
+    if orders.freezes or any(
+        order.scope.covers(want.name, want.service, (unhealthy.guest.node,))
+        for order in orders.suspensions
+    ):
+        return
+    builder.journal_notes.append(
+        StepDue(
+            at=builder.source.now,
+            subject=want.name,
+            service=want.service,
+            index=want.index,
+            check=chosen.rule.check,
+            step=chosen.step.text(),
+        )
+    )
+    _add_note(
+        builder, want, f"{chosen.step.text()} was due at {utc_clock_text(builder.source.now)}"
+    )
+
+
+def _add_note(builder: PlanBuilder, want: DesiredGuest, text: str) -> None:
+    verdict = builder.verdicts[want.name]
+    builder.verdicts[want.name] = replace(
+        verdict, verdict=Converged(note=f"{text}, but heal.mode is observe")
+    )

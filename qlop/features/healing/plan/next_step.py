@@ -1,0 +1,74 @@
+"""Choose the next step for an unhealthy guest, from the steps that were taken before.
+
+Each step is tried once, in the order of ``StepKind``. If the guest recovers and fails again within
+an hour, each step may be tried a second time, but not a third time.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from qlop.model.desired.features.healing import HealingMode, HealingRule, HealingStep, StepKind
+from qlop.model.history.healing import HealingCase, StepTaken
+
+TRIES_MAX = 2
+"""How often a step is tried in one case."""
+
+STEPS_AN_HOUR = 3
+"""How many steps a guest may have in an hour."""
+
+_ORDER = tuple(StepKind)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NextStep:
+    """The next step, and the rule that it belongs to. ``not_before``: the earliest time for it."""
+
+    rule: HealingRule
+    step: HealingStep
+    not_before: datetime | None = None
+
+
+def steps_in(case: HealingCase | None, mode: HealingMode, since: datetime) -> Sequence[StepTaken]:
+    """Return the steps for a guest that is unhealthy ``since`` then, without those of old cases.
+
+    Steps that were only due do not count for the mode ``act``, and the other way round.
+    """
+    if case is None or case.has_ended(since):
+        return ()
+    is_observed = mode is HealingMode.OBSERVE
+    return [step for step in case.steps if step.is_observed is is_observed]
+
+
+def next_step(rules: Sequence[HealingRule], steps: Sequence[StepTaken]) -> NextStep | None:
+    """Return the next step of the rules whose checks have failed, None if all were tried.
+
+    ``steps`` are the earlier steps of the case.
+    """
+    tries = Counter(step.step for step in steps)
+    failed = {step.step for step in steps if not step.has_helped}
+    choices = sorted(
+        ((rule, step) for rule in rules for step in rule.steps),
+        key=lambda choice: _ORDER.index(choice[1].kind),
+    )
+    for rule, step in choices:
+        if step.text() not in failed and tries[step.text()] < TRIES_MAX:
+            return NextStep(rule=rule, step=step, not_before=_not_before(rule, steps))
+    return None
+
+
+def recovery_end(rule: HealingRule, steps: Sequence[StepTaken]) -> datetime | None:
+    """Return until when the guest may recover after its last step, None if there is no step."""
+    if not steps:
+        return None
+    last = steps[-1]
+    return (last.ended_at or last.at) + rule.wait
+
+
+def _not_before(rule: HealingRule, steps: Sequence[StepTaken]) -> datetime | None:
+    """Return when the next step may be taken: after the last one, and within the limit."""
+    times = [recovery_end(rule, steps)]
+    if len(steps) >= STEPS_AN_HOUR:
+        times.append(steps[-STEPS_AN_HOUR].at + timedelta(hours=1))
+    return max((at for at in times if at is not None), default=None)

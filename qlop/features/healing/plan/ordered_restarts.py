@@ -1,0 +1,50 @@
+"""Restart guests because a person has ordered it."""
+
+from qlop.features.healing.plan.healing_actions import restart_action
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal
+from qlop.guests.preconditions import availability
+from qlop.model.desired.features.healing import HealingStep, StepKind
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.history.records import EXPECTS_ORDER
+from qlop.model.orders import Restart
+from qlop.model.plan.verdict import Held, Hold, held_in
+
+
+def plan_restarts(builder: PlanBuilder) -> None:
+    """Add the ordered restarts. Other changes of the same guest come first."""
+    for replica, order in sorted(builder.orders.restarts.items()):
+        want, guest = builder.wanted.get(replica), builder.ownership.owned.get(replica)
+        if (
+            want is None
+            or guest is None
+            or guest.vmid != order.vmid
+            or guest.power is not Power.RUNNING
+            or order.id in builder.source.history.restarted
+            or want.name in builder.actions
+            or replica in builder.in_flight
+            or availability.hold(builder, want.name, guest) is not None
+        ):
+            continue
+        if order.reset and guest.kind is GuestKind.CONTAINER:
+            builder.hold(want.name, _no_reset(order))
+            continue
+        step = restart_action(
+            want,
+            guest,
+            HealingStep(kind=StepKind.RESET if order.reset else StepKind.RESTART),
+            reason=f"ordered by {order.by}" + (f": {order.reason}" if order.reason else ""),
+            expects={EXPECTS_ORDER: order.id},
+            order=order.id,
+        )
+        held = held_in(builder.verdicts[want.name].verdict)
+        builder.add_actions(want.name, guest.vmid, replica, Proposal(steps=(step,), held=held))
+
+
+def _no_reset(order: Restart) -> Held:
+    return Held(
+        reason=Hold.UNSUPPORTED_CHANGE,
+        message="A container can't be reset, only restarted.",
+        remedy=f"Cancel the order with `qlop revoke {order.id}`, and restart the container"
+        " without --reset.",
+    )

@@ -1,0 +1,142 @@
+"""Find out whether something that many guests share has failed, and not one guest.
+
+If half of a group is unhealthy, the cause is probably the node, the network or qlop's own
+connection. Restarts would not help then, and would take down what still works.
+"""
+
+from collections import Counter
+from collections.abc import Iterator
+from datetime import timedelta
+from functools import cached_property
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import replica_of
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Nic, Power
+from qlop.model.guest.health import Check, Condition, HttpCheck, RunningCheck, TcpCheck, check_text
+from qlop.model.ids import GuestName, ServiceName
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedGuest
+
+COOLDOWN = timedelta(minutes=5)
+"""How long a guest still counts as unhealthy for its groups after it has recovered."""
+
+Network = tuple[str, str]
+"""A bridge and a VLAN."""
+
+
+class SharedFailures:
+    """The health of the groups that guests belong to: service, node, network and cluster."""
+
+    def __init__(self, builder: PlanBuilder) -> None:
+        self._builder = builder
+        desired = builder.source.desired
+        self._checked = {
+            want.name: guest
+            for want in desired.guests.values()
+            if want.power is Power.RUNNING
+            and desired.services[want.service].checks
+            and (guest := builder.ownership.owned.get(replica_of(want))) is not None
+        }
+
+    def group_of(self, want: DesiredGuest) -> str:
+        """Return the group of a guest in which half of the guests are unhealthy, or ""."""
+        totals, unhealthy = self._counts
+        return next(
+            (
+                group
+                for group in _groups(want, self._checked[want.name])
+                if unhealthy[group] > 1 and 2 * unhealthy[group] >= totals[group]
+            ),
+            "",
+        )
+
+    def unhealthy_dependency(self, want: DesiredGuest) -> GuestName | None:
+        """Return an unhealthy guest that ``want`` depends on, directly or through others."""
+        services = self._builder.source.desired.services
+        seen, rest = set[ServiceName](), sorted(services[want.service].depends_on)
+        while rest:
+            name = rest.pop()
+            if name in seen or name not in services:
+                continue
+            seen.add(name)
+            rest += sorted(services[name].depends_on)
+            for guest in services[name].guests:
+                if guest in self._checked and not self._is_healthy(guest, timedelta()):
+                    return guest
+        return None
+
+    def neighbour_answers_after(
+        self, want: DesiredGuest, *, uses_network: bool
+    ) -> timedelta | None:
+        """Return how long after a failure a neighbour proves that the path to it works.
+
+        A neighbour is a healthy guest in the same network with a check over the network or, for
+        checks of the guest agent, any guest with such a check. If the path was broken, its check
+        would have failed too after this time. None if there is no healthy neighbour.
+
+        A check of the guest itself that still succeeds, on another port, is such a proof too.
+        """
+        networks = _networks(self._checked[want.name])
+        times = (
+            check.failures * (check.interval + check.timeout)
+            for name, guest in self._checked.items()
+            if name == want.name or self._is_healthy(name, timedelta())
+            if not uses_network or networks & _networks(guest)
+            for check in self._succeeding_checks(name)
+            if isinstance(check, TcpCheck | HttpCheck) is uses_network
+            and not isinstance(check, RunningCheck)
+        )
+        return min(times, default=None)
+
+    def _succeeding_checks(self, name: GuestName) -> list[Check]:
+        source = self._builder.source
+        states = source.observed.health[self._checked[name].vmid].checks
+        others = {state.check for state in states if state.condition is not Condition.HEALTHY}
+        checks = source.desired.services[source.desired.guests[name].service].checks
+        return [check for check in checks if check_text(check) not in others]
+
+    @cached_property
+    def _counts(self) -> tuple[Counter[str], Counter[str]]:
+        """Return the number of all guests, and of unhealthy guests, in each group.
+
+        Guests are left out if they are probably unhealthy only because they depend on another one.
+        """
+        totals, unhealthy = Counter[str](), Counter[str]()
+        for name, guest in self._checked.items():
+            want = self._builder.source.desired.guests[name]
+            is_healthy = self._is_healthy(name, COOLDOWN)
+            if not is_healthy and self.unhealthy_dependency(want) is not None:
+                continue
+            groups = set(_groups(want, guest))
+            totals.update(groups)
+            unhealthy.update(() if is_healthy else groups)
+        return totals, unhealthy
+
+    def _is_healthy(self, name: GuestName, at_least: timedelta) -> bool:
+        """Return whether a guest is healthy, and no check has failed for some time."""
+        source = self._builder.source
+        health = source.observed.health.get(self._checked[name].vmid)
+        return (
+            health is not None
+            and health.condition is Condition.HEALTHY
+            and (health.recovered_at is None or source.now - health.recovered_at >= at_least)
+        )
+
+
+def _groups(want: DesiredGuest, guest: ObservedGuest) -> Iterator[str]:
+    """Yield the groups of a guest, as text for people."""
+    yield f"of service {want.service}"
+    yield f"on node {guest.node}"
+    for bridge, vlan in sorted(_networks(guest)):
+        yield f"in network {bridge}{f', VLAN {vlan}' if vlan else ''}"
+    yield "in the cluster"
+
+
+def _networks(guest: ObservedGuest) -> frozenset[Network]:
+    config = guest.config.value if isinstance(guest.config, Known) else None
+    return frozenset(map(_network, config.nics.values())) if config is not None else frozenset()
+
+
+def _network(nic: Nic) -> Network:
+    return nic.properties.get("bridge", ""), nic.properties.get("tag", "")

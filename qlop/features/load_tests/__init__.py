@@ -1,0 +1,1 @@
+"""Load tests with k6, which a change must pass."""

@@ -1,0 +1,148 @@
+"""Prepare the copies for a load test.
+
+Each stage gets a new copy, so that the first measurement leaves no data or cache for the second.
+The services that it depends on are copied once.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from qlop.features.files.plan import guest_files
+from qlop.features.load_tests.plan.due_test import ENDS_BY_ITSELF, DueTest, blocked, working
+from qlop.features.restore_tests.plan import try_commit
+from qlop.features.restore_tests.plan.wanted import TEST_MAX, WantedCopy, newest_backup
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import replica_of
+from qlop.guests.ownership.marks import config_of
+from qlop.model.desired.change_policy import UNUSED_GUEST_POLICY
+from qlop.model.desired.contact_address import gateway, static_address
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.desired.tried_commit import TriedCommit
+from qlop.model.guest.guest import Power
+from qlop.model.guest.restore_test_copy import Purpose, name_of_copy
+from qlop.model.history.load_tests import Stage
+from qlop.model.history.restore_tests import CopyChecked, TestResult
+from qlop.model.ids import GuestName
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.load_tests import Measurement
+from qlop.model.plan.verdict import Converged, Held, held_in
+
+
+def has_copies(builder: PlanBuilder, due: DueTest) -> bool:
+    """Return whether a copy was already restored for this test."""
+    return any(copy.run.startswith(_run(due)) for copy in builder.source.history.copies.values())
+
+
+def wanted(builder: PlanBuilder, due: DueTest) -> list[WantedCopy] | Held:
+    """Return the copies that should exist now, or why there can't be any.
+
+    The tested guest is the last one. It is copied when all others work.
+    """
+    copies = []
+    for want in (*_dependencies(builder, due), due.first):
+        guest = builder.ownership.owned.get(replica_of(want))
+        if guest is None or not isinstance(guest.config, Known):
+            return blocked(
+                f"{want.name} is missing or can't be read", f"See `qlop explain {want.name}`."
+            )
+        backup, problem = newest_backup(builder, want)
+        copy = WantedCopy(
+            original=want,
+            purpose=Purpose.LOAD_TEST,
+            run=_run(due) + (due.stage.value if want is due.first else ""),
+            asked_at=builder.source.now,
+            kept_until=builder.source.now + TEST_MAX,
+            reason=f"the load test of {due.service.name} needs a copy",
+            backup=backup.volume if backup is not None else "",
+            taken_at=backup.taken_at if backup is not None else builder.source.now,
+            problem=problem,
+            tested=due.service.name,
+            commit=_settings(due, guest) if want is due.first else None,
+        )
+        if problem is not None and copy.replica not in builder.ownership.copies:
+            return blocked(
+                f"{want.name} can't be copied: {problem[1]}", f"Make a backup of {want.name}."
+            )
+        copies.append(copy)
+    return copies if all(_works(builder, copy) for copy in copies[:-1]) else copies[:-1]
+
+
+def _run(due: DueTest) -> str:
+    return f"{due.service.name}/{due.service.tested_revision}/{due.run}/"
+
+
+def _dependencies(builder: PlanBuilder, due: DueTest) -> list[DesiredGuest]:
+    desired, names = builder.source.desired, set(due.service.depends_on)
+    while more := {other for name in names for other in desired.services[name].depends_on} - names:
+        names |= more
+    guests = (
+        desired.guests[guest] for name in sorted(names) for guest in desired.services[name].guests
+    )
+    return [want for want in guests if want.power is Power.RUNNING]
+
+
+def _settings(due: DueTest, guest: ObservedGuest) -> TriedCommit:
+    """Return the options of the manifest, or before the change those of the guest in use."""
+    after = try_commit.settings_in("", due.first)
+    if due.stage is Stage.AFTER:
+        return after
+    have = config_of(guest).in_effect
+    options = {key: have[key] for key in after.options if key in have}
+    return TriedCommit(id="", options=options, disks=(), memory_bytes=guest.memory_bytes)
+
+
+def _checked(builder: PlanBuilder, copy: WantedCopy) -> CopyChecked | None:
+    run = builder.source.history.copies.get(copy.replica)
+    exists = copy.replica in builder.ownership.copies
+    return run.checked if exists and run is not None and run.run == copy.run else None
+
+
+def _works(builder: PlanBuilder, copy: WantedCopy) -> bool:
+    checked = _checked(builder, copy)
+    return checked is not None and checked.result is TestResult.PASSED
+
+
+def next_step(
+    builder: PlanBuilder, due: DueTest, copies: Sequence[WantedCopy]
+) -> Measurement | Held:
+    """Return the measurement, or what it waits for. The copies must be planned already."""
+    for copy in copies:
+        name, checked = name_of_copy(copy.purpose, copy.original.name), _checked(builder, copy)
+        if checked is not None and checked.result is not TestResult.PASSED:
+            result = checked.result if copy.original is due.first else TestResult.NOT_VERIFIED
+            message = f"{name} does not work: {checked.message}"
+            record = due.beginning(builder, name, checked.vmid)
+            builder.journal_notes.append(
+                replace(record, at=builder.source.now, result=result, message=message)
+            )
+            return working(message)
+        if checked is None or not isinstance(builder.verdicts[name].verdict, Converged):
+            return _waiting_for(builder, name)
+    copy, network = copies[-1], builder.source.desired.cluster.test_network
+    assert network is not None, "without it the copies are held"
+    name, guest = (
+        name_of_copy(copy.purpose, due.first.name),
+        builder.ownership.copies[copy.replica],
+    )
+    if due.stage is Stage.AFTER:
+        want = replace(due.first, name=name, change_policy=UNUSED_GUEST_POLICY)
+        write = guest_files.next_write(builder, want, guest)
+        # Under load, the agent of the copy may be too slow to show the files again.
+        if write is not None and (write.steps or not due.is_measuring):
+            builder.add_actions(name, guest.vmid, copy.replica, write)
+            return _waiting_for(builder, name)
+    return Measurement(
+        record=due.beginning(builder, name, guest.vmid),
+        test=due.test,
+        address=static_address(due.first),
+        runner=(builder.source.observed.guests[network.runner].node, network.runner),
+        gateway=gateway(due.first),
+    )
+
+
+def _waiting_for(builder: PlanBuilder, name: GuestName) -> Held:
+    held = held_in(builder.verdicts[name].verdict)
+    if held is None or held.reason in ENDS_BY_ITSELF:
+        return working(f"qlop prepares the copy {name}")
+    return blocked(f"{name}: {held.message}", held.remedy)

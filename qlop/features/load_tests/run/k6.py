@@ -1,0 +1,104 @@
+"""Run k6 in a VM through its guest agent, and read the usage of the tested guest meanwhile."""
+
+import asyncio
+import contextlib
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from datetime import timedelta
+from statistics import fmean
+
+from qlop.features.load_tests.run import k6_script
+from qlop.model.desired.features.load_tests import OVERTIME
+from qlop.model.history.load_tests import LoadTested
+from qlop.model.history.restore_tests import TestResult
+from qlop.model.observed.usage import Load
+from qlop.model.plan.load_tests import Measurement
+from qlop.ports import Clock, CommandResult, PortError, PveApi
+from qlop.pve.calls import action_calls, read_calls
+from qlop.pve.parsers.parse_agent import parse_process_id, parse_program_result
+from qlop.pve.parsers.parse_usage import parse_guest_load
+from qlop.pve.reads.live_guest import value_of
+
+POLL = timedelta(seconds=2.5)
+USAGE_EVERY_S = 10
+"""PVE updates its figures every ten seconds."""
+USAGE_FROM_S = 20
+"""Earlier figures include time before the test."""
+FAILURES_MAX = 5
+"""After this many failed calls in a row, qlop stops waiting for the result."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class K6:
+    """Makes measurements. Their start and stop go through ``recorded``, for the audit trail."""
+
+    api: PveApi
+    recorded: PveApi
+    clock: Clock
+
+    async def measure(self, measurement: Measurement, why_stop: Callable[[], str]) -> LoadTested:
+        """Return the result. k6 is stopped as soon as ``why_stop`` returns a reason."""
+        runner = measurement.runner
+        loads: list[Load] = []
+        try:
+            start = action_calls.agent_exec(
+                *runner, k6_script.start(measurement), k6_script.files(measurement)
+            )
+            pid = value_of(parse_process_id(await self.recorded.call(start)))
+            ended = await self._follow(measurement, pid, loads, why_stop)
+        except PortError as error:
+            ended = f"guest {runner[1]} can't run k6: {error}"
+        if isinstance(ended, str):
+            with contextlib.suppress(PortError):  # Then k6 ends by itself.
+                await self.recorded.call(
+                    action_calls.agent_exec(*runner, k6_script.stop(measurement))
+                )
+            return replace(measurement.record, result=TestResult.NOT_VERIFIED, message=ended)
+        record = k6_script.judged(measurement, ended)
+        if record.figures is None or not loads:
+            return record
+        memory = fmean(load.memory_used_bytes / load.memory_bytes for load in loads)
+        figures = replace(
+            record.figures, cpu=fmean(load.cpu for load in loads), memory=memory or None
+        )
+        return replace(record, figures=figures)
+
+    async def _follow(
+        self, measurement: Measurement, pid: int, loads: list[Load], why_stop: Callable[[], str]
+    ) -> CommandResult | str:
+        """Return the output of k6, or why it has to be stopped.
+
+        Raises:
+            PortError: if the agent does not answer several times.
+        """
+        loop, failures = asyncio.get_running_loop(), 0
+        began, usage_at = loop.time(), float(USAGE_FROM_S)
+        limit_s = (measurement.test.duration + OVERTIME).total_seconds()
+        while (elapsed := loop.time() - began) < limit_s:
+            if reason := why_stop():
+                return f"qlop stopped it. {reason}"
+            try:
+                call = action_calls.agent_exec(
+                    *measurement.runner, k6_script.keep_running(measurement)
+                )
+                signal = value_of(parse_process_id(await self.api.call(call)))
+                await self.clock.sleep(POLL)
+                await self._result(measurement, signal)  # The agent keeps it until it is read.
+                if (ended := await self._result(measurement, pid)) is not None:
+                    return ended
+                if elapsed >= usage_at:
+                    usage_at = elapsed + USAGE_EVERY_S
+                    loads += parse_guest_load(
+                        await self.api.call(read_calls.resources()), measurement.record.vmid
+                    )
+                failures = 0
+            except PortError:
+                failures += 1
+                if failures >= FAILURES_MAX:
+                    raise
+                await self.clock.sleep(POLL)
+        return f"k6 did not end within {limit_s:.0f} s"
+
+    async def _result(self, measurement: Measurement, pid: int) -> CommandResult | None:
+        answer = await self.api.call(read_calls.agent_exec_status(*measurement.runner, pid))
+        return value_of(parse_program_result(answer))

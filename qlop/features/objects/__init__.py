@@ -1,0 +1,1 @@
+"""Objects of the whole cluster, such as pools."""

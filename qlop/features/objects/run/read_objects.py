@@ -1,0 +1,69 @@
+"""Read the kinds of cluster objects that a plan asks for.
+
+No list shows changes of these objects. So they are read again regularly, and after each change by
+qlop.
+"""
+
+from collections.abc import Iterable, Mapping
+from datetime import datetime, timedelta
+from functools import partial
+
+from qlop.model.ids import ObjectId
+from qlop.model.observed.cluster_object import ObservedObject, ObservedObjects
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.subject import SubjectKind
+from qlop.ports import PveApi
+from qlop.pve.calls import object_calls, read_calls
+from qlop.pve.parsers import parse, parse_objects
+from qlop.pve.reads import api_reads
+
+TIMEOUT_S = 5.0
+
+PERIOD = timedelta(minutes=2)
+"""After this time a change by hand is noticed."""
+
+
+class ObjectReader:
+    """Reads and keeps cluster objects as long as a plan asks for them."""
+
+    def __init__(self, api: PveApi) -> None:
+        self._api = api
+        self.found: Mapping[SubjectKind, ObservedObjects] = {}
+
+    def forget(self) -> None:
+        """Read everything again in the next observation."""
+        self.found = {}
+
+    async def read_due(self, now: datetime, wanted: Iterable[SubjectKind]) -> None:
+        """Read wanted kinds that are missing or old, and forget the others."""
+        kept = {
+            kind: known
+            for kind in wanted
+            if (known := self.found.get(kind)) is not None and now - known.read_at < PERIOD
+        }
+        due = sorted(set(wanted) - kept.keys(), key=lambda kind: kind.value)
+        if due:
+            given = await api_reads.ask(
+                self._api, read_calls.permissions(), parse.parse_permissions, TIMEOUT_S
+            )
+            for kind in due:
+                kept[kind] = ObservedObjects(
+                    read_at=now,
+                    found=await self._read(kind, given),
+                    lacking=parse_objects.missing_to_change(kind, given.value)
+                    if isinstance(given, Known)
+                    else "",
+                )
+        if kept != self.found:
+            self.found = kept
+
+    async def _read(
+        self, kind: SubjectKind, given: Known[Mapping[str, frozenset[str]]] | Unknown
+    ) -> Known[Mapping[ObjectId, ObservedObject]] | Unknown:
+        if isinstance(given, Unknown):
+            return given
+        lacking = parse_objects.missing_privilege(kind, given.value)
+        if lacking:
+            return Unknown(f"the token lacks {lacking}")
+        call, parse_answer = object_calls.listing(kind), partial(parse_objects.parse_objects, kind)
+        return await api_reads.ask(self._api, call, parse_answer, TIMEOUT_S)

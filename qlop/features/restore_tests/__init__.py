@@ -1,0 +1,1 @@
+"""Copies of guests on the closed test network: make, check and delete them."""

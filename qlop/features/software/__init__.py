@@ -1,0 +1,1 @@
+"""Playbooks, scripts and updates of packages in guests."""

@@ -1,0 +1,74 @@
+"""Hold a service after a failed run. Only a person, or another playbook, causes a new attempt."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from qlop.features.software.plan.run_steps import RunGuest
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, replica_of
+from qlop.guests.config import allowed_changes
+from qlop.model.action.action_id import approval_key
+from qlop.model.guest.software_run import RunKind, RunState, run_fingerprint
+from qlop.model.ids import GuestName
+from qlop.model.local_time import utc_text
+from qlop.model.orders import approval_id
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.text import sentence
+
+Failures = Mapping[GuestName, str]
+"""The guests of a service on which a run has failed, each with a sentence about it."""
+
+
+def failures(builder: PlanBuilder, guests: Sequence[RunGuest], kind: RunKind) -> Failures:
+    """Return where the present playbooks, or an update, have failed.
+
+    The journal still knows a failure after a rollback, and the guest after a loss of the journal.
+    """
+    service, found = guests[0].service, {}
+    provision = service.provision if kind is RunKind.PROVISION else None
+    fingerprint = run_fingerprint(kind, provision.digest if provision else "")
+    what = f"The run of {provision.title}" if provision else "The update of packages"
+    for one in guests:
+        run = one.runs.get(kind)
+        if (
+            run
+            and run.state is RunState.FAILED
+            and run_fingerprint(kind, run.basis) == fingerprint
+        ):
+            found[one.want.name] = run.at, run.error
+    for judged in builder.source.history.bad.get(service.name, ()):
+        if judged.fingerprint == fingerprint and judged.replica in builder.wanted:
+            found[builder.wanted[judged.replica].name] = judged.at, judged.reason
+    return {
+        name: sentence(f"{what} failed on {name} at {utc_text(at)}: {reason}")
+        for name, (at, reason) in sorted(found.items())
+    }
+
+
+def second_attempt(
+    builder: PlanBuilder, one: RunGuest, step: ProposedAction, failure: str
+) -> Proposal:
+    """Return the run if a person has approved it, else the hold of the guest on which it failed."""
+    proposal = allowed_changes.require_approval(builder, one.want, step)
+    if proposal.held is None or proposal.held.reason is not Hold.APPROVAL:
+        return proposal
+    key = approval_id(approval_key(step.action))
+    name, history = one.want.name, builder.source.history
+    if replica_of(one.want) in {*history.lost, *history.kept_snapshots}:
+        kept = ", ".join(sorted(history.leftovers.get(replica_of(one.want), ())))
+        failure += " The guest was not repaired." + (f" Snapshot {kept} is kept." if kept else "")
+    remedy = (
+        f"See `qlop output {name}`, and correct the cause. To try again: `qlop approve {key}`."
+    )
+    return replace(proposal, held=Held(reason=Hold.RUN_FAILED, message=failure, remedy=remedy))
+
+
+def hold_of_others(failed: Failures) -> Held:
+    """Return the hold of the other guests of the service."""
+    name, failure = next(iter(failed.items()))
+    return Held(
+        reason=Hold.ROLLOUT_STALLED,
+        message=f"{failure} The other guests of the service wait.",
+        remedy=f"For details: `qlop explain {name}`.",
+    )

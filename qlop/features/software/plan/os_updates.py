@@ -1,0 +1,140 @@
+"""Update the packages of guests in their window, one guest at a time.
+
+A check comes first, so that a guest without updates gets no snapshot and no interruption.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import timedelta
+
+from qlop.features.software.plan import failed_runs
+from qlop.features.software.plan.run_steps import RunGuest, run_step, with_snapshot
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal
+from qlop.guests.gates.rollout import not_ready_reason
+from qlop.model.action.action import UpdatePackages, Verb
+from qlop.model.desired.features.software import OsUpdates
+from qlop.model.guest.software_run import GuestRun, RunKind, RunState
+from qlop.model.history.trial import TrialRole
+from qlop.model.local_time import utc_text
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.text import after_colon, sentence
+from qlop.model.units import counted
+
+CHECK_VALID = timedelta(hours=12)
+"""With a nightly window, each guest is checked once a night."""
+CHECK_AGAIN = timedelta(minutes=30)
+"""The pause after a failed check."""
+
+
+def plan_update(
+    builder: PlanBuilder, one: RunGuest, guests: Sequence[RunGuest], failed: failed_runs.Failures
+) -> Proposal:
+    """Return the check or the update of a guest. ``guests`` are all those of its service."""
+    updates, check = one.service.os_updates, one.runs.get(RunKind.UPDATE_CHECK)
+    assert updates is not None, "only services with updates get here"
+    if failure := failed.get(one.want.name):
+        step = run_step(
+            one, RunKind.UPDATE, "the last attempt failed", basis=check.id if check else ""
+        )
+        allowed = failed_runs.second_attempt(builder, one, step, failure)
+        return _as_trial(builder, one, updates, step) if allowed.steps else allowed
+    if failed:
+        return Proposal(held=failed_runs.hold_of_others(failed))
+    is_open, held = builder.window(updates.windows)[0], _check_hold(one, check)
+    if is_open and _is_outdated(builder, check):
+        step = run_step(one, RunKind.UPDATE_CHECK, "the window for updates is open")
+        return Proposal(steps=(step,), held=held)
+    if check is None or held is not None:
+        return Proposal(held=held)
+    last = one.runs.get(RunKind.UPDATE)
+    is_installed = last is not None and last.basis == check.id
+    if is_installed or not (check.changes or (check.needs_reboot and updates.may_reboot)):
+        newest = last if last is not None and is_installed else check
+        waits = newest.needs_reboot and not updates.may_reboot
+        return Proposal(note=f"a reboot was required at {utc_text(newest.at)}" if waits else "")
+    reason = (
+        f"{counted(check.changes, 'update')} found" if check.changes else "a reboot is required"
+    )
+    if not is_open:
+        return Proposal(held=_missed_hold(reason, check))
+    if waiting := _turn_hold(builder, guests):
+        return Proposal(held=waiting)
+    return _as_trial(builder, one, updates, run_step(one, RunKind.UPDATE, reason, basis=check.id))
+
+
+def hold_further_updates(builder: PlanBuilder) -> None:
+    """Let one guest in the cluster install updates. A common window would otherwise trip the fuse."""
+    planned = builder.first_actions(lambda one: isinstance(one.action, UpdatePackages))
+    if not planned:
+        return
+    history = builder.source.history
+    running = [
+        name
+        for name, one in history.inflight.items()
+        if one.intended.verb is Verb.UPDATE_PACKAGES or one.intended.role is TrialRole.SNAPSHOT
+    ]
+    # A guest that has its snapshot comes first.
+    first = min(running or planned, key=lambda name: (len(builder.actions.get(name, ())), name))
+    held = Held(
+        reason=Hold.BUDGET,
+        message=f"The update waits for {first}: qlop updates one guest at a time.",
+        remedy="No action needed.",
+    )
+    for name in planned.keys() - {first}:
+        builder.hold_from(name, planned[name].id, held)
+
+
+def _is_outdated(builder: PlanBuilder, check: GuestRun | None) -> bool:
+    if check is None:
+        return True
+    valid = CHECK_AGAIN if check.state is RunState.FAILED else CHECK_VALID
+    builder.replan_at(check.at + valid)
+    return abs(builder.source.now - check.at) >= valid
+
+
+def _turn_hold(builder: PlanBuilder, guests: Sequence[RunGuest]) -> Held | None:
+    """Return why no guest of a service is updated now: all must be healthy and unchanged."""
+    for other in guests:
+        why = other.unread or not_ready_reason(builder, other.want)
+        if why:
+            message = f"The update waits, because {other.want.name} is not ready"
+            return Held(
+                reason=Hold.ROLLOUT,
+                message=sentence(f"{message}: {after_colon(why)}"),
+                remedy=f"For details: `qlop explain {other.want.name}`.",
+            )
+    return None
+
+
+def _as_trial(
+    builder: PlanBuilder, one: RunGuest, updates: OsUpdates, step: ProposedAction
+) -> Proposal:
+    if not updates.takes_snapshot:
+        return Proposal(steps=(replace(step, role=TrialRole.APPLY),))
+    proposal = with_snapshot(builder, one, step)
+    if proposal.held is None:
+        return proposal
+    remedy = "Make snapshots possible, or write snapshot: false in osUpdates."
+    return Proposal(held=replace(proposal.held, remedy=remedy))
+
+
+def _check_hold(one: RunGuest, check: GuestRun | None) -> Held | None:
+    if check is None or check.state is not RunState.FAILED:
+        return None
+    return Held(
+        reason=Hold.RUN_FAILED,
+        message=sentence(f"The check for updates failed at {utc_text(check.at)}: {check.error}"),
+        remedy=f"See `qlop output {one.want.name}`. qlop tries again while the window is open.",
+    )
+
+
+def _missed_hold(reason: str, check: GuestRun) -> Held:
+    return Held(
+        reason=Hold.ROLLOUT_STALLED,
+        message=f"The window closed before the guest was updated ({reason} at"
+        f" {utc_text(check.at)}).",
+        remedy="qlop tries again in the next window. It must be long enough, and all guests of"
+        " the service must be healthy and match their manifests.",
+    )

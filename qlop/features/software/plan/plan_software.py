@@ -1,0 +1,211 @@
+"""Add runs to the plan, between the other steps of the planner.
+
+``provision/GUEST`` and ``os-updates/GUEST`` have verdicts of their own. So drift, an unreadable
+record or a failed update is reported, and the guest is still healed and changed.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import timedelta
+
+from qlop.features.software.plan import failed_runs, os_updates, provision
+from qlop.features.software.plan.run_steps import RunGuest, run_guest
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, replica_of
+from qlop.model.action.action import CloneGuest, CreateGuest, Verb
+from qlop.model.desired.features.software import DesiredProvision
+from qlop.model.desired.state import DesiredService
+from qlop.model.guest import agent_limits
+from qlop.model.guest.guest import Power
+from qlop.model.guest.software_run import RunKind
+from qlop.model.history.folds.software_fold import EXPECTS_RUN
+from qlop.model.ids import GuestName, ObjectId
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.subject import Subject, SubjectKind
+from qlop.model.text import sentence
+
+BOOT = timedelta(minutes=3)
+"""For this time after a start, a silent guest has no verdict on its updates, like a stopped one."""
+
+_BUSY = Held(
+    reason=Hold.TASK_RUNNING,
+    message="A playbook, script or update is running in the guest.",
+    remedy="No action needed: qlop waits for its end.",
+)
+
+
+class SoftwarePlan:
+    """The runs of one plan. The planner calls the methods in their order."""
+
+    def __init__(self, builder: PlanBuilder) -> None:
+        self._builder = builder
+        services = builder.source.desired.services
+        names = sorted(name for name, one in services.items() if one.provision or one.os_updates)
+        self._services = [(services[name], [*_running(builder, services[name])]) for name in names]
+        self._waiting: dict[GuestName, Held] = {}
+        """Holds of guests that may still be healed."""
+        self._blocked: dict[GuestName, Held] = {}
+        """Holds because of another guest. That guest must not wait for them in a rollout."""
+        self._provisioned: list[tuple[RunGuest, DesiredProvision]] = []
+        self._as_guest: dict[ObjectId, GuestName] = {}
+
+    def plan_provision(self) -> None:
+        """Plan playbooks and scripts. They come before files, whose folders they may create."""
+        builder = self._builder
+        everyone = [one for _, guests in self._services for one in guests]
+        if everyone:
+            builder.ask(Questions(guest_runs=frozenset(one.place for one in everyone)))
+        for one in everyone:
+            _hold_if_busy(builder, one)
+        for service, guests in self._services:
+            if service.provision is not None:
+                _mark_creations(builder, service)
+                if guests:
+                    self._plan_service(guests, service.provision)
+
+    def plan_routine(self) -> None:
+        """Plan checks and updates for the guests that need nothing else, not even healing."""
+        builder = self._builder
+        _hold_if_idle(builder, self._waiting)
+        for one, wanted in self._provisioned:
+            self._add_routine(
+                SubjectKind.PROVISION, one, provision.plan_check(builder, one, wanted)
+            )
+        for service, guests in self._services:
+            if service.os_updates is None or not guests:
+                continue
+            failed = failed_runs.failures(builder, guests, RunKind.UPDATE)
+            for one in guests:
+                self._plan_update(one, guests, failed)
+
+    def hold_further_runs(self) -> None:
+        """Hold the runs that wait for a run in another guest. This comes after the other gates."""
+        if self._services:
+            os_updates.hold_further_updates(self._builder)
+            _hold_if_idle(self._builder, self._blocked)
+
+    def set_verdicts(self) -> None:
+        """Give each run that is due the final verdict of its guest: it starts, or waits."""
+        for subject, name in self._as_guest.items():
+            self._builder.set_object_verdict(subject, self._builder.verdicts[name].verdict)
+
+    def _plan_service(self, guests: Sequence[RunGuest], wanted: DesiredProvision) -> None:
+        builder = self._builder
+        failed = failed_runs.failures(builder, guests, RunKind.PROVISION)
+        unknown = provision.unknown_result(builder, guests)
+        for one in guests:
+            name, subject = one.want.name, _subject(SubjectKind.PROVISION, one)
+            reason = provision.reason_to_run(one, wanted, failed)
+            if one.unread and not one.is_new:
+                builder.set_object_verdict(subject, _unread(one))
+                continue
+            if not reason and not one.is_busy:
+                self._provisioned.append((one, wanted))
+                continue
+            self._as_guest[subject] = name
+            if not _is_idle(builder, name):
+                continue
+            if one.unread:
+                builder.replan_at(builder.source.now)
+                builder.hold(name, _unread(one))
+            elif failed and name not in failed:
+                self._blocked[name] = failed_runs.hold_of_others(failed)
+            elif unknown is not None and not one.is_new and name not in failed:
+                self._blocked[name] = unknown
+            else:
+                self._add(
+                    one, provision.plan_run(builder, one, wanted, reason, failed.get(name, ""))
+                )
+            if one.is_new and (held := self._blocked.get(name) or self._waiting.get(name)):
+                builder.hold(name, held)  # A restart would not help a guest without software.
+
+    def _plan_update(
+        self, one: RunGuest, guests: Sequence[RunGuest], failed: failed_runs.Failures
+    ) -> None:
+        builder, subject = self._builder, _subject(SubjectKind.OS_UPDATES, one)
+        trial, started = builder.trial(one.want, one.guest), builder.last_starts.get(one.want.name)
+        running = builder.in_flight.get(replica_of(one.want))
+        is_watched = trial and trial.run and trial.run.kind is RunKind.UPDATE
+        if (
+            is_watched
+            or one.is_busy
+            or (running and running.intended.verb is Verb.UPDATE_PACKAGES)
+        ):
+            self._as_guest[subject] = one.want.name
+        elif not one.unread:
+            proposal = os_updates.plan_update(builder, one, guests, failed)
+            self._add_routine(SubjectKind.OS_UPDATES, one, proposal)
+        elif not failed and started is not None and builder.source.now < started + BOOT:
+            builder.replan_at(started + BOOT)
+        else:
+            builder.set_object_verdict(subject, _unread(one))
+
+    def _add(self, one: RunGuest, proposal: Proposal) -> None:
+        builder, name = self._builder, one.want.name
+        for warning in proposal.warnings:
+            builder.warn(name, f"provision: {warning}")
+        if proposal.steps:
+            steps = Proposal(steps=proposal.steps, warnings=builder.verdicts[name].warnings)
+            builder.add_actions(name, one.guest.vmid, replica_of(one.want), steps)
+        elif proposal.held is not None:
+            self._waiting[name] = proposal.held
+
+    def _add_routine(self, kind: SubjectKind, one: RunGuest, proposal: Proposal) -> None:
+        subject, name = _subject(kind, one), one.want.name
+        self._builder.set_object_verdict(subject, proposal.held or Converged(note=proposal.note))
+        if proposal.steps and proposal.held is None:
+            self._as_guest[subject] = name
+        if proposal.steps and _is_idle(self._builder, name) and name not in self._blocked:
+            self._add(one, proposal)
+
+
+def _running(builder: PlanBuilder, service: DesiredService) -> Iterator[RunGuest]:
+    for name in service.guests:
+        want = builder.source.desired.guests[name]
+        if guest := builder.running_guest(want):
+            yield run_guest(builder, want, guest)
+
+
+def _mark_creations(builder: PlanBuilder, service: DesiredService) -> None:
+    """Let the journal record that new guests have no users before their first run."""
+    for name in builder.actions.keys() & service.guests:
+        builder.actions[name] = tuple(
+            replace(planned, expects={**planned.expects, EXPECTS_RUN: RunKind.PROVISION.value})
+            if isinstance(planned.action, CloneGuest | CreateGuest)
+            else planned
+            for planned in builder.actions[name]
+        )
+
+
+def _hold_if_busy(builder: PlanBuilder, one: RunGuest) -> None:
+    """Hold a guest with a run that the journal does not know, for example after its loss."""
+    if not one.is_busy or replica_of(one.want) in builder.in_flight:
+        return
+    builder.replan_at(builder.source.now)
+    if one.want.power is Power.RUNNING:  # A guest must not be able to prevent its shutdown.
+        builder.hold(one.want.name, _BUSY)
+
+
+def _hold_if_idle(builder: PlanBuilder, holds: dict[GuestName, Held]) -> None:
+    for name, held in holds.items():
+        if _is_idle(builder, name):
+            builder.hold(name, held)
+
+
+def _is_idle(builder: PlanBuilder, name: GuestName) -> bool:
+    return isinstance(builder.verdicts[name].verdict, Converged)
+
+
+def _subject(kind: SubjectKind, one: RunGuest) -> ObjectId:
+    return Subject(kind, one.want.name).object_id
+
+
+def _unread(one: RunGuest) -> Held:
+    way = "qlop can log in to" if one.place.address else "the guest agent runs in"
+    return Held(
+        reason=Hold.GUEST_UNREACHABLE,
+        message=sentence(f"The state of the software in the guest is unknown: {one.unread}"),
+        remedy=agent_limits.remedy(one.unread, one.want.name)
+        or f"If the guest has finished booting, check that {way} {one.want.name}.",
+    )

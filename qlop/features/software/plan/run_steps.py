@@ -1,0 +1,122 @@
+"""Describe a guest that gets runs, and return the actions of a run."""
+
+from dataclasses import dataclass, replace
+from datetime import timedelta
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.preconditions.readiness import is_unprovisioned
+from qlop.guests.rollback import rollback_snapshot
+from qlop.model.action.action import CheckSoftware, ProvisionGuest, RunAction, UpdatePackages
+from qlop.model.action.action_id import approval_key
+from qlop.model.desired.contact_address import static_address
+from qlop.model.desired.features.software import UPDATE_TIMEOUT
+from qlop.model.desired.state import DesiredGuest, DesiredService
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.software_run import GuestRuns, RunKind, RunPlace, RunState
+from qlop.model.history.folds import software_fold
+from qlop.model.history.records import EXPECTS_SNAPSHOT
+from qlop.model.history.trial import TrialRole
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.verdict import Held
+
+CHECK_TIMEOUT = timedelta(minutes=10)
+"""A guest is not healed during a check."""
+
+_ACTIONS: dict[RunKind, type[RunAction]] = {
+    RunKind.PROVISION: ProvisionGuest,
+    RunKind.DRIFT_CHECK: CheckSoftware,
+    RunKind.UPDATE: UpdatePackages,
+    RunKind.UPDATE_CHECK: CheckSoftware,
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunGuest:
+    """A managed guest with its records. ``unread`` says why they are unknown, else it is empty."""
+
+    want: DesiredGuest
+    service: DesiredService
+    guest: ObservedGuest
+    runs: GuestRuns
+    unread: str
+    is_new: bool
+    """qlop has created the guest, and its first run has not succeeded yet. It has no users."""
+
+    @property
+    def is_busy(self) -> bool:
+        """Return whether a run is in progress in the guest."""
+        return any(run.state is RunState.RUNNING for run in self.runs.values())
+
+    @property
+    def place(self) -> RunPlace:
+        """Return how to connect to the guest."""
+        guest, provision = self.guest, self.service.provision
+        place = RunPlace(name=self.want.name, vmid=guest.vmid, kind=guest.kind, node=guest.node)
+        if guest.kind is GuestKind.VM and not (provision and provision.over_ssh):
+            return place
+        macs = tuple(nic.mac for nic in config_of(guest).nics.values())
+        return replace(place, address=static_address(self.want), macs=macs)
+
+
+def run_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> RunGuest:
+    """Return a guest with its records. Those that a new guest has from its template don't count."""
+    found = builder.source.observed.guest_runs.get(guest.vmid, Unknown("not read yet"))
+    is_new, own_id = is_unprovisioned(builder, want, guest), config_of(guest).hardware_id
+    runs = found.value if isinstance(found, Known) else {}
+    return RunGuest(
+        want=want,
+        service=builder.source.desired.services[want.service],
+        guest=guest,
+        runs={kind: run for kind, run in runs.items() if run.hardware_id == own_id or not is_new},
+        unread=(found.reason or "no answer") if isinstance(found, Unknown) else "",
+        is_new=is_new,
+    )
+
+
+def run_step(
+    one: RunGuest, kind: RunKind, reason: str, *, basis: str = "", fallback: str = ""
+) -> ProposedAction:
+    """Return a run. qlop can't know what a playbook restarts, so it counts as downtime."""
+    is_check = _ACTIONS[kind] is CheckSoftware
+    provision = one.service.provision if kind in {RunKind.PROVISION, RunKind.DRIFT_CHECK} else None
+    timeout = provision.timeout if provision is not None else UPDATE_TIMEOUT
+    place, have = one.place, config_of(one.guest)
+    action = _ACTIONS[kind](
+        subject=place.name,
+        vmid=place.vmid,
+        kind=place.kind,
+        node=place.node,
+        run=kind,
+        after=one.runs[kind].id if kind in one.runs else "",
+        basis=basis,
+        fallback=fallback,
+        provision=provision,
+        timeout_s=int((min(timeout, CHECK_TIMEOUT) if is_check else timeout).total_seconds()),
+    )
+    return ProposedAction(
+        action=action,
+        reason=reason,
+        impact=Impact.NONE if is_check or one.is_new else Impact.DOWNTIME,
+        precondition=precondition_of(have, Power.RUNNING),
+        hardware_id=have.hardware_id,
+        expects={
+            software_fold.EXPECTS_ADDRESS: place.address,
+            software_fold.EXPECTS_MACS: " ".join(place.macs),
+        },
+    )
+
+
+def with_snapshot(builder: PlanBuilder, one: RunGuest, step: ProposedAction) -> Proposal:
+    """Return a snapshot and then the run as a trial, or why no snapshot is possible."""
+    name = f"qlop-{approval_key(step.action)[-8:]}"
+    have = config_of(one.guest)
+    snapshot = rollback_snapshot.prepare(builder, one.want, one.guest, have, None, name=name)
+    if isinstance(snapshot, Held):
+        return Proposal(held=snapshot)
+    expects = {**step.expects, EXPECTS_SNAPSHOT: name}
+    return Proposal(steps=(*snapshot, replace(step, role=TrialRole.APPLY, expects=expects)))

@@ -1,0 +1,165 @@
+"""Watch a guest after a run, and undo a run that failed or made the guest unhealthy.
+
+The disks are rolled back only if the manifest says so. Otherwise the previous playbooks run again.
+"""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from qlop.features.software.plan.run_steps import RunGuest, run_guest, run_step
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.preconditions.readiness import condition_of
+from qlop.guests.rollback import trial as trials
+from qlop.guests.rollback import undo
+from qlop.model.action.action import RebootGuest
+from qlop.model.desired.rollout import RollbackMode
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.software_run import GuestRun, RunKind, RunState
+from qlop.model.history.folds.software_fold import EXPECTS_RUN
+from qlop.model.history.trial import RunOnTrial, Trial, TrialResult, TrialRole
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.text import sentence
+
+LATE = timedelta(hours=1)
+"""If qlop was stopped or frozen for longer, a person decides about undoing: users went on working."""
+
+
+def plan_trial(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Proposal | None:
+    """Return the next step after a run on trial, None if the guest has no such trial."""
+    trial = builder.trial(want, guest)
+    if trial is None or trial.run is None:
+        return None
+    one = run_guest(builder, want, guest)
+    service = one.service
+    is_watched = (
+        service.os_updates is not None
+        if trial.run.kind is RunKind.UPDATE
+        else service.provision is not None and service.rollback.mode is RollbackMode.AUTO
+    )
+    if not is_watched:
+        result = TrialResult.LOST if trial.bad or trial.failed else TrialResult.GOOD
+        trials.judge(builder, want, trial, result, "the manifest no longer asks for a rollback")
+        return trials.verifying(
+            "The manifest no longer asks for a rollback. The guest is no longer watched."
+        )
+    if one.is_busy and not _is_late(builder, one, trial.run):
+        return trials.verifying("The run is still in progress.")
+    if trial.bad is not None:
+        return _undo(builder, one, trial, trial.run)
+    return _watch(builder, one, trial, trial.run)
+
+
+def _watch(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) -> Proposal:
+    record = _record(one, run)
+    if record is None and not one.unread:
+        # The run never began, or a person has restored the guest. Nothing is left to undo.
+        trials.judge(
+            builder, one.want, trial, TrialResult.RESTORED, "the guest does not have the run"
+        )
+        return trials.verifying(
+            "The guest has no record of the run. The guest is no longer watched."
+        )
+    if record is not None and record.state is RunState.FAILED:
+        trials.judge(builder, one.want, trial, TrialResult.BAD, record.error)
+        return trials.verifying(sentence(f"The run has failed: {record.error}"))
+    if record is not None and record.needs_reboot and not run.is_rebooted:
+        updates = one.service.os_updates
+        may_reboot = updates and updates.may_reboot and builder.window(updates.windows)[0]
+        if may_reboot and one.guest.power is Power.RUNNING:
+            return Proposal(steps=(_reboot(one, run),))
+    is_unhealthy = condition_of(builder, one.want)[0] is Condition.UNHEALTHY
+    if record is None and trial.failed and not is_unhealthy and not _is_late(builder, one, run):
+        return trials.verifying(sentence(f"The result of the run is unknown: {one.unread}"))
+    if record is None and trial.failed and not is_unhealthy:
+        trials.judge(builder, one.want, trial, TrialResult.BAD, f"no result: {one.unread}")
+        return trials.verifying("The result of the run is still unknown, so it counts as failed.")
+    return trials.watch(builder, one.want, trial, one.service)
+
+
+def _undo(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) -> Proposal:
+    assert trial.bad is not None
+    service, updates = one.service, one.service.os_updates
+    if trial.undone_at is not None:
+        return trials.await_recovery(builder, one.want, trial, service)
+    is_update = run.kind is RunKind.UPDATE
+    if is_update and _installed_nothing(builder, one, run):
+        trials.judge(builder, one.want, trial, TrialResult.RESTORED, "no package was installed")
+        return trials.verifying("The update has failed before it installed a package.")
+    if _is_late(builder, one, run):
+        undoing = Proposal()
+    elif bool(updates and updates.rolls_back) if is_update else service.rollback.disks:
+        with_disks = replace(service, rollback=replace(service.rollback, disks=True))
+        undoing = undo.undo_actions(one.want, one.guest, config_of(one.guest), trial, with_disks)
+    elif is_update:
+        undoing = Proposal()
+    elif one.unread and builder.source.now < trial.bad.at + service.rollback.watch:
+        builder.replan_at(builder.source.now)
+        undoing = trials.verifying(sentence(f"The run can't be undone yet: {one.unread}"))
+    else:
+        undoing = _previous_playbooks(one, run)
+    if undoing.steps or undoing.held is not None:
+        reason = f"the run failed: {trial.bad.reason}"
+        return replace(
+            undoing, steps=tuple(replace(step, reason=reason) for step in undoing.steps)
+        )
+    trials.judge(builder, one.want, trial, TrialResult.LOST, f"not undone: {trial.bad.reason}")
+    return trials.verifying("The run has failed, and is not undone.")
+
+
+def _installed_nothing(builder: PlanBuilder, one: RunGuest, run: RunOnTrial) -> bool:
+    """Return whether an update failed before it found packages. A rollback would only lose data.
+
+    An interrupted run has not recorded its number of packages.
+    """
+    record = _record(one, run)
+    return (
+        record is not None
+        and record.state is RunState.FAILED
+        and not record.changes
+        and not record.was_interrupted
+        and condition_of(builder, one.want)[0] is not Condition.UNHEALTHY
+    )
+
+
+def _previous_playbooks(one: RunGuest, run: RunOnTrial) -> Proposal:
+    """Return the run of the last good playbooks. It is tried only once."""
+    record = _record(one, run)
+    if record is None or record.fallback in {"", record.basis}:
+        return Proposal()
+    step = run_step(one, RunKind.PROVISION, "", basis=record.fallback, fallback=record.fallback)
+    return Proposal(steps=(replace(step, role=TrialRole.UNDO),))
+
+
+def _is_late(builder: PlanBuilder, one: RunGuest, run: RunOnTrial) -> bool:
+    limit = run.ends_by + one.service.rollback.watch + LATE
+    builder.replan_at(limit)
+    return builder.source.now >= limit
+
+
+def _record(one: RunGuest, run: RunOnTrial) -> GuestRun | None:
+    found = one.runs.get(run.kind)
+    return found if found is not None and found.id == run.id else None
+
+
+def _reboot(one: RunGuest, run: RunOnTrial) -> ProposedAction:
+    return ProposedAction(
+        action=RebootGuest(
+            subject=one.want.name,
+            vmid=one.guest.vmid,
+            kind=one.guest.kind,
+            node=one.guest.node,
+            grace_s=int(one.want.shutdown_timeout.total_seconds()),
+            applies=(f"update={run.id}",),
+        ),
+        reason="the updated packages require it",
+        impact=Impact.REBOOT,
+        precondition=precondition_of(config_of(one.guest), Power.RUNNING),
+        expects={EXPECTS_RUN: run.kind.value},
+        role=TrialRole.APPLY,
+    )

@@ -1,0 +1,66 @@
+"""Read the records of runs in the guests that a plan asks for."""
+
+import asyncio
+import contextlib
+from collections.abc import Collection, Mapping
+from datetime import datetime, timedelta
+
+from qlop.features.software.run.run_records import RunReader
+from qlop.model.guest.software_run import GuestRuns, RunPlace, RunState
+from qlop.model.ids import VmId
+from qlop.model.observed.reading import Known, Unknown
+from qlop.ports import PortError
+from qlop.pve.reads.guest_files import DEADLINE_S, PERIOD, RETRY
+
+SOON = timedelta(seconds=5)
+"""The pause while a run is in progress. Also after the first failed read: the guest may boot."""
+
+
+class GuestRunReader:
+    """Reads the records regularly, and after each action on their guest."""
+
+    def __init__(self, reader: RunReader) -> None:
+        self._reader = reader
+        self._read_at: dict[VmId, tuple[datetime, timedelta]] = {}
+        self._changed: set[VmId] = set()
+        self.found: Mapping[VmId, Known[GuestRuns] | Unknown] = {}
+
+    def forget(self, vmid: VmId) -> None:
+        """Read the records of a guest again in the next observation."""
+        self._changed.add(vmid)
+        self.found = {other: found for other, found in self.found.items() if other != vmid}
+
+    async def read_due(self, now: datetime, wanted: Collection[RunPlace]) -> None:
+        """Read the records that are missing or old, and forget those of other guests."""
+        if not wanted and not self.found:
+            return
+        places = {place.vmid: place for place in wanted}
+        self.found = {vmid: found for vmid, found in self.found.items() if vmid in places}
+        self._read_at = {vmid: self._read_at[vmid] for vmid in self.found}
+        old = sorted(
+            (at, vmid) for vmid, (at, pause) in self._read_at.items() if abs(now - at) >= pause
+        )
+        due = [*sorted(places.keys() - self.found.keys()), *(vmid for _, vmid in old)]
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(DEADLINE_S):
+                for vmid in due:
+                    await self._read(places[vmid], now, is_first=vmid == due[0])
+
+    async def _read(self, place: RunPlace, now: datetime, *, is_first: bool) -> None:
+        _, before = self._read_at.get(place.vmid, (now, SOON / 2))
+        pause = min(before * 2, RETRY)
+        # A slow guest must not always be read first.
+        found: Known[GuestRuns] | Unknown = Unknown(f"no answer in {DEADLINE_S:.0f} s")
+        if is_first:
+            self._read_at[place.vmid], self.found = (now, pause), {**self.found, place.vmid: found}
+        self._changed.discard(place.vmid)
+        try:
+            runs = await self._reader.runs(place)
+        except PortError as error:
+            found = Unknown(str(error))
+        else:
+            is_running = any(run.state is RunState.RUNNING for run in runs.values())
+            found, pause = Known(runs), SOON if is_running else PERIOD
+        if place.vmid in self._changed:
+            return  # An action has ended meanwhile, so the answer may be outdated.
+        self._read_at[place.vmid], self.found = (now, pause), {**self.found, place.vmid: found}

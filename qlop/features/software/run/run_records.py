@@ -1,0 +1,136 @@
+"""Read the records of runs in a guest. The guest is not trusted: invalid lines are left out."""
+
+import re
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+
+from qlop.model.guest.software_run import GuestRun, GuestRuns, RunKind, RunPlace, RunState
+from qlop.model.masking import Masker
+from qlop.model.observed.reading import Absent, Known
+from qlop.ports import ErrorKind, GuestLogins, PortError, PveApi
+from qlop.pve.calls import read_calls
+from qlop.pve.calls.software_scripts import RECORDS
+from qlop.pve.parsers import parse_agent
+
+READ_S = 20.0
+RECORDS_CHARS_MAX = 8192
+"""A guest has at most four records."""
+_INTERRUPTED = "it was interrupted, for example by a reboot or a full disk"
+ERROR_CHARS_MAX = 300
+
+_RECORD = re.compile(
+    rf"^(?P<kind>{'|'.join(kind.value for kind in RunKind)}) (?P<id>[0-9a-f]{{16}})"
+    r" at=(?P<at>[0-9]{1,10}) guest=(?P<guest>[!-~]*) basis=(?P<basis>[0-9a-f]*)"
+    r" fallback=(?P<fallback>[0-9a-f]*) (?P<pid>[0-9]{1,10}) (?P<state>running|succeeded|failed)"
+    r" (?P<changes>[0-9]{0,9}) (?P<reboot>[01]?) (?P<error>.*)",
+    re.MULTILINE,
+)
+_TASK = re.compile(r"(?:TASK|RUNNING HANDLER) \[(.*?)\] \*")
+_CAUSE = re.compile(r'"(?:msg|stderr)": "((?:[^"\\]|\\.)+)')
+
+
+def heading(kind: RunKind, run: GuestRun) -> str:
+    """Return the beginning of a record. The guest adds the process and the result."""
+    return (
+        f"{kind.value} {run.id} at={run.at.timestamp():.0f} guest={run.hardware_id}"
+        f" basis={run.basis} fallback={run.fallback}"
+    )
+
+
+def parse_records(text: str) -> GuestRuns:
+    """Return the runs in the file of records."""
+    return {
+        RunKind(found["kind"]): GuestRun(
+            id=found["id"],
+            at=datetime.fromtimestamp(int(found["at"]), UTC),
+            state=RunState(found["state"]),
+            hardware_id=found["guest"],
+            basis=found["basis"],
+            fallback=found["fallback"],
+            pid=int(found["pid"]),
+            changes=int(found["changes"] or 0),
+            needs_reboot=found["reboot"] == "1",
+            error=_summary(printable(found["error"])),
+        )
+        for found in _RECORD.finditer(text[:RECORDS_CHARS_MAX])
+    }
+
+
+def _summary(error: str) -> str:
+    """Return an error in a few words. Ansible prints a failed task with its whole result."""
+    task, causes = _TASK.match(error), _CAUSE.findall(error)
+    if causes:
+        error = ": ".join([f"task '{task[1]}'", *causes] if task else causes).replace("\\n", " ")
+    return error[:ERROR_CHARS_MAX].rstrip(": ")
+
+
+def printable(text: str) -> str:
+    """Return output without control characters, and without text that looks like a secret."""
+    return Masker().masked(re.sub(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]", "", text))
+
+
+async def read_through_agent(api: PveApi, place: RunPlace, path: str) -> str:
+    """Return the text of a file in a VM, empty if the file does not exist.
+
+    Raises:
+        PortError: if this is unknown.
+    """
+    try:
+        answer = await api.call(read_calls.agent_file(place.node, place.vmid, path))
+    except PortError as error:
+        if isinstance(parse_agent.parse_file_error(str(error)), Absent):
+            return ""
+        raise
+    found = parse_agent.parse_text(answer)
+    if not isinstance(found, Known):
+        raise PortError(ErrorKind.TRANSIENT, f"the guest agent gave an invalid answer for {path}")
+    return found.value
+
+
+@dataclass(frozen=True, slots=True)
+class RunReader:
+    """Reads in guests. ``logins`` is None without settings for SSH. Errors are ``PortError``."""
+
+    api: PveApi
+    logins: GuestLogins | None = None
+
+    async def runs(self, place: RunPlace) -> GuestRuns:
+        """Return the last runs of a guest. A run whose process is gone has failed."""
+        runs = parse_records(await self.text(place, RECORDS))
+        gone = [
+            run
+            for run in runs.values()
+            if run.state is RunState.RUNNING
+            and run.id not in await self.text(place, f"/proc/{run.pid}/cmdline")
+        ]
+        if gone:  # The run may have ended between the two reads.
+            runs = parse_records(await self.text(place, RECORDS))
+        return {
+            kind: replace(run, state=RunState.FAILED, error=_INTERRUPTED, was_interrupted=True)
+            if run in gone
+            else run
+            for kind, run in runs.items()
+        }
+
+    async def text(self, place: RunPlace, path: str) -> str:
+        """Return the text of a file, empty if the file does not exist."""
+        if not place.address:
+            return await read_through_agent(self.api, place, path)
+        command = as_root(("sh", "-c", 'test ! -e "$0" || cat "$0"', path))
+        async with self.required_logins()(place) as shell:
+            result = await shell.run(command, timeout_s=READ_S)
+        if result.status:
+            reason = " ".join(printable(result.errors).split())[:ERROR_CHARS_MAX]
+            raise PortError(ErrorKind.DENIED, f"{path} can't be read as root: {reason}")
+        return result.output
+
+    def required_logins(self) -> GuestLogins:
+        """Return what opens SSH connections."""
+        if self.logins is None:
+            raise PortError(ErrorKind.DENIED, "the setting guest_ssh is missing")
+        return self.logins
+
+
+def as_root(command: tuple[str, ...]) -> tuple[str, ...]:
+    """Return a command that uses sudo, unless the login is root."""
+    return "sh", "-c", 'test "$(id -u)" = 0 && exec "$@"; exec sudo -n "$@"', "qlop", *command

@@ -1,0 +1,118 @@
+"""Restore the owner mark of a guest that a person has identified.
+
+If the guest in use is missing, this may also be a guest that it had replaced.
+
+Only the mark is written. If the guest differs from its manifest, later cycles change it, with
+the usual approvals.
+"""
+
+from collections.abc import Iterable
+
+from qlop.guests.adoption import mark_write
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, replica_of
+from qlop.guests.existence import unreadable_guest
+from qlop.guests.ownership import ownership
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.replacement import handover
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.line import extended
+from qlop.model.guest.owner_mark import OwnerMark
+from qlop.model.ids import ReplicaId
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.orders import Claim
+from qlop.model.plan.plan import ProposedAction
+
+
+def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
+    """Plan the owner marks of guests that a person has identified; return the other guests."""
+    claims = {(order.service, order.index): order for order in builder.orders.claims.values()}
+    return [
+        want for want in missing if not _plan_guest(builder, want, claims.get(replica_of(want)))
+    ]
+
+
+def _plan_guest(builder: PlanBuilder, want: DesiredGuest, order: Claim | None) -> bool:
+    """Plan the owner mark of a guest; return False if no person has identified it."""
+    guest = builder.source.observed.guests.get(order.vmid) if order is not None else None
+    if order is None or guest is None or _is_outdated(builder, order):
+        return False
+    held = mark_write.hold(builder, guest)
+    if held is None:
+        have = config_of(guest)
+        if have.hardware_id != order.hardware_id or refusal(builder, want, guest):
+            return False  # Another guest has the VMID now, or the guest has an owner.
+        held = mark_write.length_hold(want, guest, have)
+        if held is None:
+            step = _step(
+                builder, want, guest, f"{order.by} said that guest {guest.vmid} is {want.name}"
+            )
+            builder.add_actions(want.name, guest.vmid, replica_of(want), Proposal(steps=(step,)))
+            return True
+    builder.set_verdict(want.name, guest.vmid, held)
+    return True
+
+
+def _is_outdated(builder: PlanBuilder, order: Claim) -> bool:
+    """Return whether another guest came into use after the order."""
+    found = builder.ownership.generations.get((order.service, order.index))
+    given = order.at + builder.source.cluster_ahead
+    return found is not None and any(
+        turn.vmid != order.vmid and turn.since is not None and turn.since > given
+        for turn in found.line
+    )
+
+
+def _step(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, reason: str
+) -> ProposedAction:
+    if guest in builder.ownership.predecessors.get(replica_of(want), ()):
+        return handover.begin_turn(builder, want, guest, reason)
+    mark = mark_for(builder, replica_of(want), guest, config_of(guest))
+    return mark_write.mark_step(want.name, guest, config_of(guest), mark, reason=reason)
+
+
+def refusal(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> str:
+    """Return why a person can't claim a guest: its owner. Empty if it has none."""
+    replica = ownership.replicas(builder.ownership).get(guest.vmid)
+    if replica == replica_of(want):
+        unread = unreadable_guest.hold(builder, replica)
+        return f"guest {unread[0].vmid} may still be in use, and can't be read" if unread else ""
+    if replica is not None:
+        return f"it is guest {replica[1]} of service {replica[0]}"
+    have = guest.config.value if isinstance(guest.config, Known) else None
+    mark = have.mark if have is not None else None
+    if have is None or mark is None or mark.cluster == builder.source.desired.cluster.name:
+        return ""
+    if (mark.vmid, mark.hardware_id) != (guest.vmid, have.hardware_id):
+        return ""
+    return f"it belongs to the qlop of cluster {mark.cluster}"
+
+
+def mark_for(
+    builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest, have: GuestConfig
+) -> OwnerMark:
+    """Return the owner mark that gives ``guest`` to ``replica``.
+
+    An old mark of the same replica keeps its source (``OwnerMark.build``).
+    """
+    cluster, old = builder.source.desired.cluster.name, have.mark
+    is_same = old is not None and (old.service, old.index) == replica
+    found = builder.ownership.generations.get(replica)
+    line = found.line if found is not None else ()
+    if found is None and is_same and old is not None and old.vmid == guest.vmid:
+        line = old.line
+    if line and line[-1].vmid != guest.vmid:
+        generation = found.next_generation if found is not None else line[-1].generation + 1
+        line = extended(line, generation, guest.vmid, builder.source.cluster_now)
+    return OwnerMark(
+        cluster=cluster,
+        service=replica[0],
+        index=replica[1],
+        vmid=guest.vmid,
+        hardware_id=have.hardware_id,
+        generation=line[-1].generation if line else 0,
+        build=old.build if is_same and old is not None else "",
+        line=line,
+    )

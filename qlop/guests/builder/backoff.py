@@ -1,0 +1,110 @@
+"""Hold an action after failures, longer each time."""
+
+import re
+from datetime import datetime, timedelta
+from shlex import quote
+
+from qlop.guests.builder import missing_privilege
+from qlop.model.action.action_id import subject_and_verb
+from qlop.model.desired.site_policy import Policy
+from qlop.model.guest import agent_limits
+from qlop.model.history.records import Failure, History, Repetition
+from qlop.model.ids import ActionId
+from qlop.model.local_time import utc_seconds_text
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.text import sentence
+
+MAX_DOUBLINGS = 16
+"""Limits the size of the numbers. The longest wait is reached much earlier."""
+
+UNSENT_MAX = timedelta(minutes=1)
+"""The longest wait for an action that could not be sent, so that it continues soon after an
+outage."""
+
+FREE_REPEATS = 3
+"""How often an action may be repeated without a wait, because people may undo it by hand."""
+
+
+def hold(
+    action: ActionId, history: History, policy: Policy, caller: str = ""
+) -> tuple[Held, datetime] | None:
+    """Return why an action must wait and until when, None if it never failed.
+
+    ``caller`` is the user or token of qlop in PVE.
+    """
+    _, verb = subject_and_verb(action)
+    waits: list[tuple[datetime, str]] = []
+    failure, unsent = history.failures.get(action), history.unsent.get(action)
+    if failure is not None:
+        at = failure.at + missing_privilege.PAUSE
+        refused = missing_privilege.hold(
+            verb, failure, caller, f"Next attempt: {utc_seconds_text(at)}."
+        )
+        if refused is not None:
+            return refused, at
+        message = f"{verb} failed {_times(failure)}. Last error: {failure.message}"
+        waits.append((retry_at(failure, policy), message))
+    if unsent is not None:
+        message = f"{verb} could not be sent, {_times(unsent)}. Last error: {unsent.message}"
+        waits.append((resend_at(unsent, policy), message))
+    if waits:
+        at, message = max(waits)
+        advice = agent_limits.remedy(message) or _snippet_remedy(message)
+        remedy = f"{advice} Next attempt: {utc_seconds_text(at)}."
+        return _held(sentence(message), remedy.lstrip()), at
+    repetition = history.repetitions.get(action)
+    if repetition is None:
+        return None
+    at, times = repeat_at(repetition, policy), times_text(repetition.count)
+    message = f"{verb} succeeded {times}, but something undid it each time."
+    return _held(message, f"Find out what undoes it. Next attempt: {utc_seconds_text(at)}."), at
+
+
+def _snippet_remedy(error: str) -> str:
+    """Return what to do if PVE misses a snippet (``activate_volume``, PVE/Storage/Plugin.pm)."""
+    found = re.search(r"volume '([^':]{1,100}:snippets/[^']{1,255})' does not exist", error)
+    if found is None:
+        return ""
+    return (
+        "Correct cloudInit, or copy the snippet to the node of the guest."
+        f" `pvesm path {quote(found[1])}` prints its path."
+    )
+
+
+def _held(message: str, remedy: str) -> Held:
+    return Held(reason=Hold.BACKOFF, message=message, remedy=remedy)
+
+
+def _times(failure: Failure) -> str:
+    return times_text(failure.count) + (" in a row" if failure.count > 1 else "")
+
+
+def times_text(count: int) -> str:
+    """Return a number of times in words: once, twice, 3 times."""
+    return {1: "once", 2: "twice"}.get(count, f"{count} times")
+
+
+def retry_at(failure: Failure, policy: Policy) -> datetime:
+    """Return when an action that failed may be tried again."""
+    return failure.at + _wait(failure.count, policy)
+
+
+def resend_at(unsent: Failure, policy: Policy) -> datetime:
+    """Return when an action that could not be sent may be tried again."""
+    return unsent.at + min(_wait(unsent.count, policy), UNSENT_MAX)
+
+
+def repeat_at(repetition: Repetition, policy: Policy) -> datetime:
+    """Return when an action that was undone may be repeated.
+
+    A guest may shut itself down after each start, or a script may reset an option. Without a
+    wait, qlop would change such a guest in every cycle.
+    """
+    if repetition.count < FREE_REPEATS:
+        return repetition.at
+    return repetition.at + _wait(repetition.count - FREE_REPEATS + 1, policy)
+
+
+def _wait(count: int, policy: Policy) -> timedelta:
+    doublings = min(count - 1, MAX_DOUBLINGS)
+    return min(policy.backoff_first * float(2**doublings), policy.backoff_max)

@@ -1,0 +1,101 @@
+"""Describe what a planning rule proposes, and turn it into planned actions."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+
+from qlop.guests.ownership.marks import config_of
+from qlop.model.action.action_id import action_id
+from qlop.model.action.traits import queues_of
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.ids import GuestName, ServiceName
+from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
+from qlop.model.plan.plan import OtherGuest, PlannedAction, Precondition, ProposedAction
+from qlop.model.plan.verdict import Held
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Proposal:
+    """The actions that a rule proposes for a guest, in order, and why others are held."""
+
+    steps: tuple[ProposedAction, ...] = ()
+    held: Held | None = None
+    note: str = ""
+    warnings: tuple[str, ...] = ()
+    """Differences that the manifest only reports (``changes: warn``)."""
+
+
+def precondition_of(
+    config: GuestConfig, power: Power | None = None, backup: ObservedBackup | None = None
+) -> Precondition:
+    """Return what must still be true of a managed guest when an action is sent."""
+    assert config.mark is not None, "only managed guests are changed"
+    return Precondition(
+        mark=config.mark, hardware_id=config.hardware_id, power=power, backup=backup
+    )
+
+
+def unchanged_guest(guest: ObservedGuest, power: Power | None = Power.STOPPED) -> OtherGuest:
+    """Return the state of another managed guest that an action requires."""
+    config = config_of(guest)
+    assert config.mark is not None, "an action can only require a managed guest"
+    return OtherGuest(
+        vmid=guest.vmid,
+        kind=guest.kind,
+        node=guest.node,
+        mark=config.mark,
+        hardware_id=config.hardware_id,
+        power=power,
+    )
+
+
+def relying_on(guest: ObservedGuest, step: ProposedAction) -> ProposedAction:
+    """Return an action that is only sent if another guest has not changed.
+
+    The list of guests is up to ten seconds old, so that guest may have changed since.
+    """
+    assert step.precondition is not None, "the action is on an existing guest"
+    power = guest.power if guest.power is not Power.UNKNOWN else None
+    return replace(
+        step, precondition=replace(step.precondition, other_guest=unchanged_guest(guest, power))
+    )
+
+
+def in_sequence(
+    steps: Iterable[ProposedAction], service: ServiceName, index: int, fingerprint: str = ""
+) -> tuple[PlannedAction, ...]:
+    """Return planned actions for one guest. Each action waits for the previous one."""
+    chain: list[PlannedAction] = []
+    for step in steps:
+        chain.append(
+            PlannedAction(
+                id=action_id(step.action),
+                action=step.action,
+                reason=step.reason,
+                impact=step.impact,
+                service=service,
+                index=index,
+                precondition=step.precondition,
+                queues=(*queues_of(step.action), *step.queues),
+                hardware_id=step.hardware_id,
+                expects=step.expects,
+                changes=step.changes,
+                after=(chain[-1].id,) if chain else (),
+                fingerprint=fingerprint,
+                role=step.role,
+                before=step.before,
+                prepares=step.prepares,
+                hints=step.hints,
+            )
+        )
+    return tuple(chain)
+
+
+def replica_of(guest: DesiredGuest) -> tuple[ServiceName, int]:
+    """Return a guest's service and index."""
+    return guest.service, guest.index
+
+
+def removed_guest_name(service: ServiceName, index: int) -> GuestName:
+    """Return the name of a managed guest that was removed from the manifests."""
+    return GuestName(f"{service}-{index}")

@@ -1,0 +1,1 @@
+"""Change an existing guest: its power, its node and its snapshots."""

@@ -1,0 +1,282 @@
+"""Migrate guests away from nodes on which they are not allowed."""
+
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from datetime import timedelta
+
+from qlop.guests.builder import backoff
+from qlop.guests.builder.capacity import Capacity, promised_bytes, storage_on
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal
+from qlop.guests.changes import replication_targets
+from qlop.guests.changes.power import is_ha_managed
+from qlop.guests.config import allowed_changes, node_check
+from qlop.guests.ownership import ownership
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.placement import choose_node
+from qlop.model.action.action import Action, MigrateGuest, MigrationMode
+from qlop.model.action.action_id import action_id
+from qlop.model.desired.change_policy import PLACEMENT
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.device import is_cloud_init_drive, is_local_path
+from qlop.model.guest.guest import Disk, GuestKind, Power
+from qlop.model.guest.impact import Impact
+from qlop.model.ids import GuestName, NodeName, StorageId
+from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.plan.plan import Precondition, ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+
+
+def plan_migration(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> Proposal:
+    """Return the migration of a managed guest, if its manifest forbids its present node.
+
+    A node is forbidden if it is not an allowed node, or runs a service from which the guest must
+    be kept apart. Preferred nodes and spreading only count for new guests.
+    """
+    observed, capacity = builder.source.observed, builder.capacity
+    reason = _reason(want, guest, capacity)
+    if not reason:
+        return Proposal()
+    held = _hold(builder, guest, have, reason)
+    if held is not None:
+        return Proposal(held=held)
+    target = _choose(builder, want, guest, have)
+    if isinstance(target, Held):
+        return Proposal(held=target)
+    step = migration_step(
+        want.name, guest, want.shutdown_timeout, observed=observed, target=target, reason=reason
+    )
+    proposal = allowed_changes.apply_policy(
+        builder, want, step, want.change_policy.of(PLACEMENT, step.impact)
+    )
+    if not proposal.steps:
+        return proposal
+    capacity.move_guest_away(guest.node, want.service)
+    capacity.add_guest(target, want.service, promised_bytes(guest, want))
+    for storage, size in bytes_copied(guest, have, observed, target).items():
+        on_target = storage_on(observed, storage, target)
+        if on_target is not None:
+            capacity.reserve_space(on_target, size)
+    return proposal
+
+
+def _reason(want: DesiredGuest, guest: ObservedGuest, capacity: Capacity) -> str:
+    if not choose_node.is_allowed(want, guest.node):
+        allowed = ", ".join(sorted(want.placement.allowed or ()))
+        return f"the guest is on {guest.node}, which is not an allowed node ({allowed})"
+    clashing = choose_node.conflicts(want, guest.node, capacity)
+    if clashing and min(clashing) < want.service:  # Only one of two services moves.
+        return f"the guest is on {guest.node} together with {', '.join(clashing)} (apartFrom)"
+    return ""
+
+
+def _hold(
+    builder: PlanBuilder, guest: ObservedGuest, have: GuestConfig, reason: str
+) -> Held | None:
+    if guest.power is Power.UNKNOWN:
+        return Held(
+            reason=Hold.POWER_UNKNOWN,
+            message=f"The guest can't be moved yet: {reason}, and it is unknown"
+            " whether it is running.",
+            remedy="Wait for the node's statistics.",
+        )
+    if is_ha_managed(guest):
+        return Held(
+            reason=Hold.HA_MANAGED,
+            message=f"The guest can't be moved by qlop: {reason}, but PVE HA controls"
+            " its placement.",
+            remedy="Move it with PVE HA, or remove it from HA.",
+        )
+    unread = ownership.unread_hold(
+        builder.ownership,
+        f"The guest is not moved ({reason}), because these guests may need the"
+        " memory of the other nodes.",
+    )
+    return (
+        unread
+        or local_device_hold(guest, have, builder.source.observed)
+        or replication_targets.unread_hold(builder, guest)
+    )
+
+
+def _choose(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> NodeName | Held:
+    observed, later = builder.source.observed, _last_resorts(builder, want, guest)
+    without_job: set[NodeName] = set()
+
+    def refuses(node: NodeName) -> choose_node.Refusal:
+        refusal = _refusal(builder, want, guest, have, node)
+        if refusal is not None and refusal[1] == replication_targets.NO_TARGET:
+            without_job.add(node)
+        is_later = any(node in nodes for nodes in later)
+        return refusal or ((Hold.NO_NODE, "is tried later") if is_later else None)
+
+    while True:
+        chosen = choose_node.choose(
+            want,
+            builder.source.desired.cluster,
+            observed,
+            builder.capacity,
+            refuses=refuses,
+            memory_bytes=promised_bytes(guest, want),
+        )
+        if not (isinstance(chosen, Held) and later):
+            break
+        del later[0]
+    if isinstance(chosen, Held) and without_job:
+        return replace(
+            chosen, remedy=replication_targets.remedy(guest, observed, min(without_job))
+        )
+    return chosen
+
+
+def _refusal(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    node: NodeName,
+) -> choose_node.Refusal:
+    observed, capacity = builder.source.observed, builder.capacity
+    if node == guest.node:
+        return Hold.NO_NODE, "is its present node"
+    refusal = node_check.refusal(want, node, capacity)
+    if refusal is not None:
+        return refusal
+    for disk in volumes(have):
+        assert disk.storage is not None
+        if storage_on(observed, disk.storage, node) is None:
+            return Hold.NO_STORAGE, f"has no active storage {disk.storage}"
+    is_live = mode_of(guest) is MigrationMode.ONLINE
+    if why := replication_targets.refusal(guest, observed, node, is_bound=is_live):
+        return Hold.NO_NODE, why
+    for storage, size in sorted(bytes_copied(guest, have, observed, node).items()):
+        on_target = storage_on(observed, storage, node)
+        if on_target is not None and size > max(0, capacity.storage_free(on_target)):
+            return Hold.NO_CAPACITY, f"does not have enough space on {storage}"
+    return None
+
+
+def _last_resorts(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> list[set[NodeName]]:
+    """Return the nodes to try only after all others: those without a job, then the failed ones."""
+    observed, nodes = builder.source.observed, builder.source.desired.cluster.nodes
+    step = migration_step(
+        want.name, guest, want.shutdown_timeout, observed=observed, target=guest.node, reason=""
+    )
+    jobs = replication_targets.jobs_of(guest, observed)
+    failed = [{node} for node in failed_targets(builder, step.action, nodes)]
+    return [{*nodes} - jobs.keys(), *failed] if jobs else failed
+
+
+def failed_targets(
+    builder: PlanBuilder, action: Action, nodes: Iterable[NodeName]
+) -> list[NodeName]:
+    """Return the nodes to which a migration has failed, by the time of its next attempt."""
+    assert isinstance(action, MigrateGuest)
+    failures, policy = builder.source.history.failures, builder.source.desired.cluster.policy
+    retries = {
+        node: backoff.retry_at(failure, policy)
+        for node in (nodes if failures else ())
+        if (failure := failures.get(action_id(replace(action, target=node))))
+    }
+    return sorted(retries, key=lambda node: (retries[node], node))
+
+
+def bytes_copied(
+    guest: ObservedGuest, have: GuestConfig, observed: Observed, target: NodeName | None = None
+) -> Mapping[StorageId, int]:
+    """Return how many bytes a migration copies to each storage: the sizes of the local disks.
+
+    Disks that are replicated to ``target`` do not count. Nor does the tiny cloud-init drive then.
+    """
+    has_copy = target is not None and target in replication_targets.nodes_with_copy(
+        guest, observed
+    )
+    sizes: Counter[StorageId] = Counter()
+    for disk in volumes(have):
+        if has_copy and (disk.is_cdrom or replication_targets.is_in_jobs(disk, guest, observed)):
+            continue
+        if disk.storage is not None and is_local(disk, guest.node, observed):
+            sizes[disk.storage] += disk.size_bytes or 0
+    return sizes
+
+
+def mode_of(guest: ObservedGuest) -> MigrationMode:
+    """Return how PVE migrates a guest in its present state."""
+    if guest.power is Power.STOPPED:
+        return MigrationMode.OFFLINE
+    return MigrationMode.RESTART if guest.kind is GuestKind.CONTAINER else MigrationMode.ONLINE
+
+
+def migration_step(
+    name: GuestName,
+    guest: ObservedGuest,
+    grace: timedelta,
+    *,
+    observed: Observed,
+    target: NodeName,
+    reason: str,
+) -> ProposedAction:
+    """Return the migration of a guest. A container may take ``grace`` to shut down."""
+    mode, have = mode_of(guest), config_of(guest)
+    action = MigrateGuest(
+        subject=name,
+        vmid=guest.vmid,
+        kind=guest.kind,
+        node=guest.node,
+        target=target,
+        mode=mode,
+        with_local_disks=any(is_local(disk, guest.node, observed) for disk in volumes(have)),
+        grace_s=int(grace.total_seconds()),
+    )
+    return ProposedAction(
+        action=action,
+        reason=reason,
+        impact=Impact.DOWNTIME if mode is MigrationMode.RESTART else Impact.HOT,
+        precondition=Precondition(mark=have.mark, hardware_id=have.hardware_id, power=guest.power),
+    )
+
+
+def local_device_hold(guest: ObservedGuest, have: GuestConfig, observed: Observed) -> Held | None:
+    """Return the hold of a guest with a directory, device or ISO file that only its node has."""
+    for disk in have.disks.values():
+        if is_local_path(disk) and disk.properties.get("shared") != "1":
+            why = f"{disk.slot} is a directory or device of {guest.node} ({disk.volume})"
+        elif (
+            disk.is_cdrom
+            and disk.storage is not None
+            and not is_cloud_init_drive(disk)
+            and is_local(disk, guest.node, observed)
+        ):
+            why = f"{disk.slot} contains {disk.volume}, which exists on {guest.node} only"
+        else:
+            continue
+        return Held(
+            reason=Hold.UNSUPPORTED_CHANGE,
+            message=f"The guest can't be moved: {why}.",
+            remedy="Remove it from the guest, or put it on a shared storage.",
+        )
+    return None
+
+
+def volumes(have: GuestConfig) -> tuple[Disk, ...]:
+    """Return the disks on storages. ISO files do not count, cloud-init drives do."""
+    return tuple(
+        disk
+        for disk in have.disks.values()
+        if disk.storage is not None and (not disk.is_cdrom or is_cloud_init_drive(disk))
+    )
+
+
+def is_local(disk: Disk, node: NodeName, observed: Observed) -> bool:
+    """Return whether a disk is on a storage that other nodes do not share."""
+    if disk.storage is None:
+        return False
+    storage = storage_on(observed, disk.storage, node)
+    return storage is None or not storage.shared

@@ -1,0 +1,135 @@
+"""Start guests that should run, and shut down guests that should not."""
+
+from datetime import timedelta
+from typing import assert_never
+
+from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.impact import Impact
+from qlop.model.ids import GuestName
+from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+
+_RECOVERED_HA_STATES = frozenset(
+    {
+        "started",
+        "request_start",
+        "request_start_balance",
+        "migrate",
+        "relocate",
+        "fence",
+        "recovery",
+    }
+)
+"""States in which PVE HA restarts a guest on another node. It does not in ``error`` or ``freeze``."""
+
+
+def plan_power(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> Proposal:
+    """Return the action that gives a managed guest the power state in its manifest.
+
+    Guests in PVE HA are held, because qlop and PVE HA would work against each other.
+    """
+    if guest.power is want.power:
+        return Proposal()
+    if guest.power is Power.UNKNOWN:
+        return Proposal(
+            held=Held(
+                reason=Hold.POWER_UNKNOWN,
+                message=f"Node {guest.node} does not report whether the guest is running.",
+                remedy="Wait for the node's statistics, or check the pvestatd service on"
+                " the node.",
+            )
+        )
+    if is_ha_managed(guest):
+        return Proposal(held=_ha_hold(want, guest))
+    match want.power:
+        case Power.RUNNING:
+            return Proposal(steps=(_start(want, guest, have),))
+        case Power.STOPPED:
+            return _stop(want, guest, have)
+        case Power.PAUSED | Power.SUSPENDED | Power.UNKNOWN:
+            return Proposal()
+        case _ as never:
+            assert_never(never)
+
+
+def shutdown(
+    subject: GuestName, guest: ObservedGuest, grace: timedelta, *, force_stop: bool
+) -> ShutdownGuest:
+    """Return the shutdown of a guest, which may take as long as ``grace``.
+
+    After that, PVE stops the guest by force if ``force_stop`` is set. If not, the shutdown fails.
+    """
+    return ShutdownGuest(
+        subject=subject,
+        vmid=guest.vmid,
+        kind=guest.kind,
+        node=guest.node,
+        grace_s=int(grace.total_seconds()),
+        force_stop=force_stop,
+    )
+
+
+def is_ha_managed(guest: ObservedGuest) -> bool:
+    """Return whether PVE HA controls the power and placement of a guest."""
+    return bool(guest.ha_state) and guest.ha_state != "ignored"
+
+
+def ha_id(guest: ObservedGuest) -> str:
+    """Return the name of a guest in PVE HA: ``vm:100``."""
+    return f"{'vm' if guest.kind is GuestKind.VM else 'ct'}:{guest.vmid}"
+
+
+def ha_recovery(guest: ObservedGuest) -> str:
+    """Return the remedy for a guest on an offline node if PVE HA recovers it, or an empty text."""
+    if guest.ha_state not in _RECOVERED_HA_STATES:
+        return ""
+    return (
+        "No action needed: PVE HA fences the node and starts this guest on"
+        " another one, which takes about two minutes. To follow the recovery:"
+        " `ha-manager status`."
+    )
+
+
+def _start(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> ProposedAction:
+    action_type = ResumeGuest if guest.power is Power.PAUSED else StartGuest
+    return ProposedAction(
+        action=action_type(subject=want.name, vmid=guest.vmid, kind=want.kind, node=guest.node),
+        reason=f"the guest is {guest.power.value}, should be running",
+        impact=Impact.HOT,
+        precondition=precondition_of(have, guest.power),
+    )
+
+
+def _stop(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> Proposal:
+    if guest.power is Power.SUSPENDED:
+        return Proposal()
+    if guest.power is Power.PAUSED and not want.may_stop:
+        # "VM is paused - cannot shutdown": `vm_shutdown` in PVE/API2/Qemu.pm.
+        return Proposal(
+            held=Held(
+                reason=Hold.INTERRUPTION_NEEDED,
+                message="The guest is paused, should be stopped. PVE can't shut down a"
+                " paused VM, only stop it by force.",
+                remedy="Resume or stop it by hand, or set spec.shutdown.thenStop: true.",
+            )
+        )
+    step = ProposedAction(
+        action=shutdown(want.name, guest, want.shutdown_timeout, force_stop=want.may_stop),
+        reason=f"the guest is {guest.power.value}, should be stopped",
+        impact=Impact.DOWNTIME,
+        precondition=precondition_of(have, guest.power),
+    )
+    return Proposal(steps=(step,))
+
+
+def _ha_hold(want: DesiredGuest, guest: ObservedGuest) -> Held:
+    return Held(
+        reason=Hold.HA_MANAGED,
+        message=f"The guest is {guest.power.value}, should be {want.power.value}. PVE HA"
+        f" controls its power (state: {guest.ha_state}).",
+        remedy="Change the state in PVE HA, or remove the guest from HA.",
+    )

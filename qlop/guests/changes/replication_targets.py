@@ -1,0 +1,87 @@
+"""Tell what the replication jobs of a guest mean for its migration (``PVE/QemuMigrate.pm``).
+
+The preconditions of a migration do not show these limits.
+"""
+
+from collections.abc import Mapping
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.ownership.marks import config_of
+from qlop.model.guest.guest import Disk, GuestKind
+from qlop.model.ids import NodeName, StorageId
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.replication import ReplicationJob
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.text import sentence
+
+NO_TARGET = "is not a replication target of the guest"
+
+
+def jobs_of(guest: ObservedGuest, observed: Observed) -> Mapping[NodeName, ReplicationJob]:
+    """Return the jobs of a guest by their targets. PVE reverses a job when the guest moves there."""
+    found = observed.replication
+    jobs = found.value.get(guest.vmid, ()) if isinstance(found, Known) else ()
+    return {
+        job.source if job.target == guest.node and job.source else job.target: job for job in jobs
+    }
+
+
+def nodes_with_copy(guest: ObservedGuest, observed: Observed) -> list[NodeName]:
+    """Return the nodes that have the replicated disks of a guest already."""
+    return sorted(
+        node
+        for node, job in jobs_of(guest, observed).items()
+        if job.synced_at is not None and not job.is_being_removed
+    )
+
+
+def is_replicable(storage: StorageId | None, guest: ObservedGuest, observed: Observed) -> bool:
+    """Return whether a job can copy the volumes of a guest on a storage."""
+    found = observed.storages.get((storage, guest.node)) if storage is not None else None
+    return found is not None and found.plugin == "zfspool" and not found.shared
+
+
+def is_in_jobs(disk: Disk, guest: ObservedGuest, observed: Observed) -> bool:
+    """Return whether the jobs of a guest, if it has any, copy a disk."""
+    return disk.properties.get("replicate") != "0" and is_replicable(disk.storage, guest, observed)
+
+
+def unread_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
+    """Ask for the current jobs if a guest may have some. Return a hold if they can't be read."""
+    observed = builder.source.observed
+    if not any(is_in_jobs(disk, guest, observed) for disk in config_of(guest).disks.values()):
+        return None
+    builder.ask(Questions(replication=True))
+    if not isinstance(observed.replication, Unknown):
+        return None
+    return Held(
+        reason=Hold.CONFIG_UNREAD,
+        message=sentence(
+            f"The guest is not moved, because its replication is unknown: {observed.replication.reason}"
+        ),
+        remedy="Check that `pvesr list` works on a node.",
+    )
+
+
+def refusal(guest: ObservedGuest, observed: Observed, node: NodeName, *, is_bound: bool) -> str:
+    """Return why PVE refuses a node, as a text after its name. Empty if it does not.
+
+    ``is_bound``: the guest can only go to a target of its jobs, as in a live migration.
+    """
+    jobs = jobs_of(guest, observed)
+    if node not in jobs:
+        return NO_TARGET if jobs and is_bound else ""
+    if jobs[node].is_being_removed and guest.kind is GuestKind.VM:
+        return f"is the target of replication job {jobs[node].id}, which PVE is still removing"
+    return ""
+
+
+def remedy(guest: ObservedGuest, observed: Observed, node: NodeName) -> str:
+    """Return how a node becomes a replication target of a guest."""
+    used = {job.id for job in jobs_of(guest, observed).values()}
+    name = next(
+        name for number in range(len(used) + 1) if (name := f"{guest.vmid}-{number}") not in used
+    )
+    return f"Add a replication job. Run on {guest.node}: `pvesr create-local-job {name} {node}`."

@@ -1,0 +1,181 @@
+"""Take the snapshots in a manifest, and delete snapshots of qlop that were removed from it."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.changes import snapshot_support
+from qlop.guests.config import allowed_changes
+from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
+from qlop.model.desired.scheduled_snapshot import is_scheduled
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.owner_mark import mark_text
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.units import counted
+
+
+def plan_snapshots(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    needed: Iterable[str],
+) -> Proposal:
+    """Return the snapshots to take and to delete. Those of other people, and ``needed``, stay."""
+    declared = want.snapshots
+    if not declared.keep and not declared.prune:
+        return Proposal()
+    if not isinstance(guest.snapshots, Known):
+        return Proposal(
+            held=Held(
+                reason=Hold.OBSERVATION_INCOMPLETE,
+                message="The snapshots of the guest could not be listed.",
+                remedy="Check that the node answers, and that the API token has VM.Audit"
+                " on this guest.",
+            )
+        )
+    existing = {snapshot.name: snapshot for snapshot in guest.snapshots.value}
+    for name in declared.keep:
+        if name in existing and existing[name].stage:
+            return Proposal(held=_incomplete_hold(guest, existing[name]))
+    missing = [name for name in declared.keep if name not in existing]
+    if missing and (held := _impossible_hold(builder, guest, have, missing[0])) is not None:
+        return Proposal(held=held)
+    memory = declared.memory and guest.kind is GuestKind.VM and guest.power is Power.RUNNING
+    steps = [
+        creation_step(
+            want,
+            guest,
+            have,
+            name,
+            memory=memory,
+            reason=f"snapshot {name} is in the manifest and does not exist",
+        )
+        for name in missing
+    ]
+    unwanted = sorted(existing.keys() - {*declared.keep, *needed}) if declared.prune else []
+    waiting: dict[str, Held] = {}
+    for name in unwanted:
+        if not existing[name].ours or (declared.schedule and is_scheduled(name)):
+            continue
+        step = deletion_step(
+            want,
+            guest,
+            have,
+            existing[name],
+            impact=Impact.DATA_LOSS,
+            reason=f"qlop created snapshot {name}, and it was removed from the manifest",
+        )
+        # No manifest ever named a scheduled snapshot, so `prune` alone is no word about it.
+        held = (
+            allowed_changes.require_approval(builder, want, step).held
+            if is_scheduled(name)
+            else None
+        )
+        if held is None:
+            steps.append(step)
+        else:
+            waiting[name] = held
+    return Proposal(steps=tuple(steps), held=_waiting_hold(waiting))
+
+
+def _waiting_hold(waiting: Mapping[str, Held]) -> Held | None:
+    """Return one hold for all snapshots whose deletion needs an approval."""
+    asked = {name: held.approval for name, held in waiting.items() if held.approval}
+    if not asked:
+        return next(iter(waiting.values()), None)
+    return Held(
+        reason=Hold.APPROVAL,
+        message=f"Waiting for an approval to delete {counted(len(asked), 'snapshot')}"
+        f" (impact: data loss): {', '.join(asked)}.",
+        remedy=f"To delete them: `qlop approve {' '.join(asked.values())}`. To keep them,"
+        " remove snapshots.prune from the manifest.",
+        approval=next(iter(asked.values())),
+    )
+
+
+def creation_step(
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    name: str,
+    *,
+    memory: bool,
+    reason: str,
+) -> ProposedAction:
+    """Return the action that takes a snapshot, with the memory of the VM if ``memory`` is set."""
+    assert have.mark is not None, "only managed guests are planned"
+    return ProposedAction(
+        action=CreateSnapshot(
+            subject=want.name,
+            vmid=guest.vmid,
+            kind=want.kind,
+            node=guest.node,
+            snapshot=name,
+            description=mark_text(have.mark),
+            memory=memory,
+        ),
+        reason=reason,
+        impact=Impact.HOT,
+        precondition=precondition_of(have),
+    )
+
+
+def deletion_step(
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    snapshot: ObservedSnapshot,
+    *,
+    impact: Impact,
+    reason: str,
+) -> ProposedAction:
+    """Return the action that deletes a snapshot."""
+    return ProposedAction(
+        action=DeleteSnapshot(
+            subject=want.name,
+            vmid=guest.vmid,
+            kind=want.kind,
+            node=guest.node,
+            snapshot=snapshot.name,
+            force=bool(snapshot.stage),
+        ),
+        reason=reason,
+        impact=impact,
+        precondition=precondition_of(have),
+    )
+
+
+def _impossible_hold(
+    builder: PlanBuilder, guest: ObservedGuest, have: GuestConfig, name: str
+) -> Held | None:
+    """Return the hold of a guest whose volumes can't have a snapshot, else None."""
+    unlimited = replace(guest, snapshots=Known(()))  # The manifest may name any number.
+    why = snapshot_support.refusal(
+        unlimited, have, builder.source.observed, builder.capacity, memory=False
+    )
+    if not why:
+        return None
+    return Held(
+        reason=Hold.UNSUPPORTED_CHANGE,
+        message=f"Snapshot {name} can't be taken: {why}.",
+        remedy="Move the volume to a storage with snapshots and free space, or remove"
+        " snapshots.keep from the manifest.",
+    )
+
+
+def _incomplete_hold(guest: ObservedGuest, snapshot: ObservedSnapshot) -> Held:
+    tool = "qm" if guest.kind is GuestKind.VM else "pct"
+    return Held(
+        reason=Hold.UNSUPPORTED_CHANGE,
+        message=f"Snapshot {snapshot.name} is incomplete ({snapshot.stage}), so nothing"
+        " can be rolled back to it.",
+        remedy=f"Delete it on {guest.node}: `{tool} delsnapshot {guest.vmid}"
+        f" {snapshot.name} --force`. qlop then creates it again.",
+    )

@@ -1,0 +1,271 @@
+"""Decide by the manifest which changes are made now, and which wait for a window or an approval."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from qlop.guests.builder import approvals
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, in_sequence
+from qlop.guests.config import (
+    combinations,
+    config_actions,
+    config_diff,
+    disk_growth,
+    drives,
+    node_check,
+    password,
+    root_only,
+    select_fields,
+    vm_hotplug,
+)
+from qlop.guests.ownership.ownership import needs_hardware_id
+from qlop.model.action.action import Verb, nodes_of, verb_of
+from qlop.model.action.action_id import approval_key
+from qlop.model.desired.change_policy import ChangeMode
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.impact import Impact
+from qlop.model.local_time import utc_text
+from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.orders import approval_id
+from qlop.model.plan.plan import Change, ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.text import sentence
+
+
+@dataclass(slots=True)
+class AllowedWrites:
+    """The writes to a guest that are allowed now, and why others are not."""
+
+    steps: list[ProposedAction] = field(default_factory=list)
+    holds: list[Held] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+    """Differences that the manifest only reports (``changes: warn``)."""
+    rebooting: set[str] = field(default_factory=set)
+    """Written fields that take effect with a reboot."""
+
+    def add(self, proposal: Proposal) -> None:
+        """Add the result for one action."""
+        self.steps += proposal.steps
+        self.warnings += proposal.warnings
+        if proposal.held is not None:
+            self.holds.append(proposal.held)
+
+
+def plan_writes(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> AllowedWrites:
+    """Return the writes to a guest that its manifest allows now.
+
+    Fields with the same policy are written together. Fields without a delay come first.
+    """
+    modes = dict(want.change_policy.fields)
+    want = drives.with_source_sizes(want, have, builder.templates)
+    want = drives.with_cloud_init_slot(want, have)
+    want, holds = password.without_unusable(builder.source, without_ignored(want, have), have)
+    diff = _difference(builder, want, guest, have)
+    writes = AllowedWrites(holds=holds)
+    if diff.changes or diff.grow or diff.holds:
+        _add_modes_by_impact(modes, want, guest, have, diff)
+    delayed = set(modes.values()) - {ChangeMode.DO, ChangeMode.IGNORE}
+    if delayed:
+        immediate = select_fields.only_fields(
+            want, have, lambda name: _has_mode(modes, name, ChangeMode.DO)
+        )
+        diff = _difference(builder, immediate, guest, have)
+    writes.steps += config_actions.steps_for(
+        want, guest, have, diff, builder.source.history, digest=have.digest
+    )
+    writes.holds += diff.holds
+    writes.rebooting |= _needing_reboot(diff)
+    if not needs_hardware_id(have):  # A new clone gets its hardware id before all other changes.
+        for mode in sorted(delayed, key=lambda mode: mode.value, reverse=True):
+            _plan_delayed(builder, writes, want, guest, have, modes=modes, mode=mode)
+    pool = config_actions.pool_step(want, guest, have)
+    pool_hold = node_check.pool_hold(want, builder.capacity) if pool is not None else None
+    if pool_hold is not None:
+        writes.holds.append(pool_hold)
+    elif pool is not None:
+        writes.add(apply_policy(builder, want, pool, want.change_policy.of("pool", Impact.NONE)))
+    return writes
+
+
+def _difference(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> config_diff.ConfigDiff:
+    """Return the differences of a guest, without changes that PVE or the node can't make."""
+    diff = config_diff.config_diff(want, guest, have)
+    node_check.hold_back_disks(diff, want, guest, have, builder.source.observed)
+    node_check.hold_back(diff, want, guest, have, builder.capacity)
+    vm_hotplug.hold_back(diff, guest, have, builder.capacity)
+    disk_growth.hold_back(builder, diff, want, guest)
+    root_only.hold_back(diff, want, guest, have)
+    combinations.hold_back(diff, want.kind, have)
+    return diff
+
+
+def without_ignored(want: DesiredGuest, have: GuestConfig) -> DesiredGuest:
+    """Return the desired guest without the fields that its manifest ignores."""
+    modes = want.change_policy.fields
+    if ChangeMode.IGNORE not in modes.values():
+        return want
+    return select_fields.only_fields(
+        want, have, lambda name: not _has_mode(modes, name, ChangeMode.IGNORE)
+    )
+
+
+def apply_policy(
+    builder: PlanBuilder, want: DesiredGuest, step: ProposedAction, mode: ChangeMode
+) -> Proposal:
+    """Return the action if the policy allows it now; otherwise why it waits, or a warning."""
+    if mode is ChangeMode.WARN:
+        return Proposal(warnings=(f"{step.reason} (changes: warn)",))
+    if mode is ChangeMode.IGNORE:
+        return Proposal()
+    if is_allowed_now(builder, want, step, mode):
+        return Proposal(steps=(step,))
+    hold = _window_hold if mode is ChangeMode.WINDOW else _approval_hold
+    return Proposal(held=hold(builder, want, step))
+
+
+def require_approval(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) -> Proposal:
+    """Return the action if a person has approved it. Not even an emergency replaces this."""
+    source = builder.source
+    if approvals.is_approved(builder.orders, source.history, step.action, source.now):
+        return Proposal(steps=(step,))
+    return Proposal(held=_approval_hold(builder, want, step))
+
+
+def is_allowed_now(
+    builder: PlanBuilder, want: DesiredGuest, step: ProposedAction, mode: ChangeMode
+) -> bool:
+    """Return whether an action with this policy is allowed now."""
+    if mode in {ChangeMode.DO, ChangeMode.WARN, ChangeMode.IGNORE}:
+        return mode is ChangeMode.DO
+    nodes = nodes_of(step.action)
+    if step.impact is not Impact.DATA_LOSS and any(
+        order.scope.covers(want.name, want.service, nodes) for order in builder.orders.emergencies
+    ):
+        return True
+    if mode is ChangeMode.WINDOW:
+        return builder.window(want.windows)[0]
+    source = builder.source
+    return approvals.is_approved(builder.orders, source.history, step.action, source.now)
+
+
+def _has_mode(modes: Mapping[str, ChangeMode], name: str, mode: ChangeMode) -> bool:
+    """Return whether a field has this policy. Properties inherit the policy of their option."""
+    found = modes.get(name) or modes.get(name.partition(".")[0]) or ChangeMode.DO
+    return found is mode
+
+
+def _add_modes_by_impact(
+    modes: dict[str, ChangeMode],
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    diff: config_diff.ConfigDiff,
+) -> None:
+    """Add the policy of each changed field that has none of its own. Its impact decides."""
+    policy = want.change_policy
+    properties = {name for name in policy.fields if "." in name}
+    if properties:
+        rest = select_fields.only_fields(want, have, lambda name: name not in properties)
+        diff = config_diff.config_diff(rest, guest, have)
+    for change in diff.changes:
+        if change.field == config_diff.OWNER_MARK or change.field in modes:
+            continue
+        mode = policy.of_write(change.field, change.impact)
+        if mode is not ChangeMode.DO:
+            modes[change.field] = mode
+    for slot, _, change in diff.grow:
+        if change.field not in modes and slot not in policy.fields:
+            modes[change.field] = policy.of_write(change.field, change.impact)
+
+
+def _plan_delayed(
+    builder: PlanBuilder,
+    writes: AllowedWrites,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    *,
+    modes: Mapping[str, ChangeMode],
+    mode: ChangeMode,
+) -> None:
+    """Add the writes of all fields with the same policy: a window, an approval, or a warning."""
+    part = select_fields.only_fields(want, have, lambda name: _has_mode(modes, name, mode))
+    diff = _difference(builder, part, guest, have)
+    if all(change.field == config_diff.OWNER_MARK for change in diff.changes):
+        diff.set.clear()  # The owner mark is never delayed.
+        diff.changes.clear()
+    if mode is ChangeMode.WARN:
+        changes = [*diff.changes, *(change for _, _, change in diff.grow)]
+        writes.warnings += [_warning(change) for change in changes]
+        writes.warnings += [held.message for held in diff.holds]
+        return
+    writes.holds += diff.holds
+    digest = "" if writes.steps else have.digest
+    steps = config_actions.steps_for(
+        part, guest, have, diff, builder.source.history, digest=digest
+    )
+    proposals = [apply_policy(builder, want, step, mode) for step in steps]
+    for proposal in proposals:
+        writes.add(proposal)
+    if any(proposal.steps for proposal in proposals):
+        writes.rebooting |= _needing_reboot(diff)
+
+
+def _needing_reboot(diff: config_diff.ConfigDiff) -> set[str]:
+    return {change.field for change in diff.changes if change.impact is Impact.REBOOT}
+
+
+def _warning(change: Change) -> str:
+    return f"{change.difference} (changes: warn)"
+
+
+def _window_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) -> Held:
+    _, opens_at = builder.window(want.windows)
+    message = f"Waiting for a maintenance window {_action_text(step)}"
+    if opens_at is None:
+        return Held(
+            reason=Hold.WINDOW,
+            message=f"{message}. No window is defined.",
+            remedy="Add policy.windows or spec.windows to the manifests, or set changes: do.",
+        )
+    return Held(
+        reason=Hold.WINDOW,
+        message=f"{message}. The next one opens at {utc_text(opens_at)}.",
+        remedy=" ".join(
+            (f"No action needed. To do it now: `qlop break-glass {want.name}`.", *step.hints)
+        ),
+    )
+
+
+def _approval_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) -> Held:
+    history = builder.source.history
+    approval = approvals.approval_of(builder.orders, history, step.action)
+    if approval is not None and approval.since is not None:
+        return approvals.later_hold(approval, _action_text(step))
+    (planned,) = in_sequence([step], want.service, want.index)
+    builder.awaiting_approval[planned.id] = planned
+    failure = history.failures.get(planned.id)
+    failed = f". The last attempt failed: {failure.message}" if failure is not None else ""
+    key = approval_id(approval_key(step.action))
+    return Held(
+        reason=Hold.APPROVAL,
+        message=sentence(f"Waiting for an approval {_action_text(step)}{failed}"),
+        remedy=f"See `qlop plan`, then run `qlop approve {key}`.",
+        approval=key,
+        repeats_request=failure is None,
+    )
+
+
+def _action_text(step: ProposedAction) -> str:
+    """Return an action for messages: ``to reboot the guest (impact: reboot): …``."""
+    verb, impact = verb_of(step.action), step.impact.name.lower().replace("_", " ")
+    what = {
+        Verb.SHUTDOWN: "shut down",
+        Verb.WRITE_FILE: "write a file in",
+        Verb.UPDATE_PACKAGES: "update",
+    }.get(verb, verb.value)
+    return f"to {what} the guest (impact: {impact}): {step.reason}"

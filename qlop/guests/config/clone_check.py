@@ -1,0 +1,142 @@
+"""Check before a clone whether the new guest can match its manifest.
+
+Without this check, qlop would create a guest that it can't complete.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from qlop.guests.config import combinations, config_diff, drives
+from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredNic
+from qlop.model.guest.device import CLOUD_INIT_VOLUME
+from qlop.model.guest.guest import GuestKind, Nic
+from qlop.model.guest.option import merged, render
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.verdict import Held, Hold
+
+_FOR_CLOUD_INIT = {"ciuser", "cipassword", "sshkeys", "cicustom", "nameserver", "searchdomain"}
+
+
+def hold(want: DesiredGuest, source: CloneSource, template: ObservedGuest) -> Held | None:
+    """Return why a clone of ``template`` can't match the manifest, None if it can."""
+    if not isinstance(template.config, Known):
+        return None
+    have = _without_removed_nics(want, _cloned(template.config.value, source))
+    diff = clone_diff(want, have)
+    combinations.hold_back(diff, want.kind, _with_nics(want, have))
+    # A disk that is too large (``Hold.DATA_LOSS``) does not matter: its size is a minimum.
+    holds = [held for held in diff.holds if held.reason is Hold.UNSUPPORTED_CHANGE]
+    holds += _empty_boot_disk(want, have)
+    if want.create_options:
+        holds.append(
+            Held(
+                reason=Hold.UNSUPPORTED_CHANGE,
+                message="PVE writes container.sshKeys only into a container from an archive.",
+                remedy="Put the keys into the template, and write container: {sshKeys: []}.",
+            )
+        )
+    if _lacks_cloud_init_drive(want, have):
+        holds.append(
+            Held(
+                reason=Hold.UNSUPPORTED_CHANGE,
+                message=f"Template {template.name} has no cloud-init drive, and"
+                " cloudInit.storage is missing in the manifest.",
+                remedy="Add cloudInit: {storage: …} to the manifest.",
+            )
+        )
+    if not holds:
+        return None
+    return Held(
+        reason=Hold.UNSUPPORTED_CHANGE,
+        message=f"Not created: a clone of template {template.name} could not match the"
+        f" manifest. {' '.join(held.message for held in holds)}",
+        remedy=" ".join(held.remedy for held in holds),
+    )
+
+
+def clone_diff(want: DesiredGuest, have: GuestConfig) -> config_diff.ConfigDiff:
+    """Return the differences between a new clone and its manifest, without NICs."""
+    diff = config_diff.ConfigDiff(sets_hardware_id=True, is_template=True)
+    config_diff.compare(diff, want, have, {"name", "hostname", "description"})
+    return diff
+
+
+def as_cloned(want: DesiredGuest, template: ObservedGuest) -> DesiredGuest:
+    """Return the guest with the NICs and snippets of its template, and only its new disks."""
+    if not isinstance(template.config, Known):
+        return want
+    have = template.config.value
+    nics = _with_nics(want, have).nics
+    snippets = [
+        found if not isinstance(found := options.get("cicustom", {}), str) else {}
+        for options in (want.options, have.options)
+    ]
+    return replace(
+        want,
+        disks=tuple(disk for disk in want.disks if disk.slot not in have.disks),
+        options={**want.options, "cicustom": merged(want.kind, "cicustom", *snippets)},
+        nics=tuple(
+            DesiredNic(slot=slot, mac=None, properties=nic.properties)
+            for slot, nic in nics.items()
+        ),
+    )
+
+
+def _with_nics(want: DesiredGuest, have: GuestConfig) -> GuestConfig:
+    """Return the configuration of a clone after its NICs are written."""
+    nics = {} if want.networks_declared else dict(have.nics)
+    for nic in want.nics:
+        old = have.nics[nic.slot].properties if nic.slot in have.nics else {}
+        properties = merged(want.kind, nic.slot, nic.properties, old)
+        nics[nic.slot] = Nic(slot=nic.slot, mac="", properties=properties)
+    return replace(have, nics=nics)
+
+
+def _without_removed_nics(want: DesiredGuest, have: GuestConfig) -> GuestConfig:
+    """Return the configuration with the boot order that PVE leaves when NICs are removed."""
+    removed = have.nics.keys() - _with_nics(want, have).nics.keys()
+    order = combinations.boot_order(have.options)
+    if removed.isdisjoint(order):
+        return have
+    boot = {"order": ";".join(name for name in order if name not in removed)}
+    return replace(have, options={**have.options, "boot": boot})
+
+
+def _empty_boot_disk(want: DesiredGuest, have: GuestConfig) -> Iterator[Held]:
+    """Yield the hold of a VM that would boot only from new, empty disks."""
+    order = combinations.boot_order(want.options)
+    new = {disk.slot for disk in want.disks if not disk.persistent} - have.disks.keys()
+    filled = sorted(
+        slot
+        for slot, disk in have.disks.items()
+        if not disk.is_cdrom and not slot.startswith(("efidisk", "tpmstate"))
+    )
+    if order and filled and new.issuperset(order):
+        yield Held(
+            reason=Hold.UNSUPPORTED_CHANGE,
+            message=f"bootOrder has only new, empty disks: {', '.join(order)}. The template has"
+            f" its data on {', '.join(filled)}.",
+            remedy=f"Write {filled[0]} in disks and in bootOrder.",
+        )
+
+
+def _cloned(have: GuestConfig, source: CloneSource) -> GuestConfig:
+    """Return the configuration of a new clone of a template."""
+    disks = dict(have.disks)
+    if source.full and source.storage is not None:
+        disks = {
+            slot: disk if disk.is_cdrom else replace(disk, storage=source.storage)
+            for slot, disk in disks.items()
+        }
+    return replace(have, disks=disks, unused={}, pending=frozenset())
+
+
+def _lacks_cloud_init_drive(want: DesiredGuest, have: GuestConfig) -> bool:
+    """Return whether a VM has cloud-init options but no drive that passes them to the guest."""
+    is_needed = want.kind is GuestKind.VM and any(
+        (key.startswith("ipconfig") or key in _FOR_CLOUD_INIT) and render(want.kind, key, value)
+        for key, value in want.options.items()
+    )
+    is_added = any(disk.volume == CLOUD_INIT_VOLUME for disk in want.disks)
+    return is_needed and not is_added and not drives.cloud_init_slot(have)

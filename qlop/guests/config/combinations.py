@@ -1,0 +1,123 @@
+"""Hold options that are invalid together with other options of the guest.
+
+The other option may be from the template, so the check of the manifest can't find these errors.
+PVE refuses such a write as a whole, or accepts it and can't start the guest any more.
+"""
+
+from collections.abc import Iterator, Mapping
+
+from qlop.guests.config import drives
+from qlop.guests.config.config_diff import ConfigDiff
+from qlop.model.guest import hotplug
+from qlop.model.guest.guest import GuestKind, OptionValue
+from qlop.model.guest.option import base_of, canonical
+from qlop.model.observed.state import GuestConfig
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.units import MIB, format_size
+
+Conflict = tuple[set[str], str, str]
+"""The options that do not fit together, the reason, and the remedy."""
+
+
+def hold_back(diff: ConfigDiff, kind: GuestKind, have: GuestConfig) -> None:
+    """Hold the writes that do not fit the rest of the guest, and keep the others."""
+    if not diff.set and not diff.delete:
+        return
+    conflicts = _vm_conflicts if kind is GuestKind.VM else _container_conflicts
+    for options, why, remedy in conflicts(diff, have):
+        if keys := options & {*diff.set, *diff.delete}:
+            message = f"{', '.join(sorted(keys))} not changed: {why}."
+            held = Held(reason=Hold.UNSUPPORTED_CHANGE, message=message, remedy=remedy)
+            diff.hold_back(keys, held)
+    diff.leave_out(set(_for_next_write(diff, kind, have)))
+
+
+def options_after(diff: ConfigDiff, have: GuestConfig) -> Mapping[str, OptionValue]:
+    """Return the options of a VM after the writes."""
+    kept = {key: value for key, value in have.options.items() if key not in diff.delete}
+    return kept | {key: canonical(GuestKind.VM, key, value) for key, value in diff.set.items()}
+
+
+def _vm_conflicts(diff: ConfigDiff, have: GuestConfig) -> Iterator[Conflict]:
+    """Yield the conflicts from ``update_vm_api`` and ``config_to_command`` (qemu-server)."""
+    yield from _memory_hotplug(options_after(diff, have))
+    after = options_after(diff, have)
+    if (balloon := _balloon_mib(after)) > (memory := hotplug.number(after, "memory")):
+        yield (
+            {"balloon", "memory"},
+            f"balloon {format_size(balloon * MIB)} is more than memory {format_size(memory * MIB)}",
+            "Write a lower balloon in the manifest, or balloon: none.",
+        )
+    if (vcpus := hotplug.number(after, "vcpus")) > (cores := hotplug.cores_of(after)):
+        yield (
+            {"vcpus", "cores", "sockets"},
+            f"PVE can't start a VM with {vcpus} vcpus and only {cores} cores",
+            "Write a lower cpu.vcpus in the manifest, or cpu.vcpus: none.",
+        )
+    cpu = after.get("cpu", "")
+    if after.get("kvm") == "0" and isinstance(cpu, Mapping) and cpu.get("cputype") == "host":
+        why = "the processor type host requires hardware virtualization"
+        yield {"cpu", "kvm"}, why, "Write kvm: true in the manifest, or another cpu.type."
+    for key, value in sorted(after.items()):
+        is_express = isinstance(value, Mapping) and value.get("pcie") == "1"
+        if is_express and not drives.is_q35(after.get("machine")):
+            why = f"{key} is a PCI Express device, which requires q35"
+            yield {"machine"}, why, "Write machine: q35 in the manifest."
+    devices = {*after, *have.disks, *have.nics} - {*diff.delete}
+    if lacking := [name for name in boot_order(after) if name not in devices]:
+        yield (
+            {"boot"},
+            f"the guest has no {', '.join(lacking)} to boot from",
+            "Add the device, or remove it from bootOrder.",
+        )
+
+
+def _memory_hotplug(after: Mapping[str, OptionValue]) -> Iterator[Conflict]:
+    if "memory" not in hotplug.features(after):
+        return
+    keys, why = {"hotplug", "memory", "numa"}, "PVE can't start a VM with memory hotplug and"
+    if conflict := hotplug.memory_conflict(after):
+        yield keys, f"{why} {conflict}", "Remove memory from hotplug in the manifest."
+    elif missing := " and ".join(hotplug.memory_requirements(after)):
+        yield keys, f"{why} these values", f"Write {missing} in the manifest."
+
+
+def _container_conflicts(diff: ConfigDiff, have: GuestConfig) -> Iterator[Conflict]:
+    """Yield the conflicts from ``update_pct_config`` (pve-container)."""
+    unprotects = diff.set.get("protection") == "0" or "protection" in diff.delete
+    if have.options.get("protection") == "1" and not unprotects:
+        yield (
+            _volumes(diff),
+            "PVE refuses changes of the volumes of a protected container",
+            "Write protection: false in the manifest until the change is made.",
+        )
+
+
+def _for_next_write(diff: ConfigDiff, kind: GuestKind, have: GuestConfig) -> Iterator[str]:
+    """Yield the options that must wait until the other options are written."""
+    if kind is GuestKind.CONTAINER:
+        yield from _volumes(diff) if have.options.get("protection") == "1" else ()
+        return
+    # PVE compares the new memory with the old balloon, even if that is removed.
+    after = options_after(diff, have)
+    if "balloon" in diff.delete and _balloon_mib(have.options) > hotplug.number(after, "memory"):
+        yield from ("memory", "hotplug") if "memory" in diff.set else ()
+    # PVE pins the machine for Windows only if the same write does not contain it.
+    machine = diff.set.get("machine", "").partition(",")[0]
+    if machine in {"pc", "q35"} and drives.is_windows(diff.set.get("ostype")):
+        yield "ostype"
+
+
+def boot_order(options: Mapping[str, OptionValue]) -> list[str]:
+    """Return the devices from which a VM boots."""
+    boot = options.get("boot", "")
+    return [] if isinstance(boot, str) else [*filter(None, boot.get("order", "").split(";"))]
+
+
+def _balloon_mib(options: Mapping[str, OptionValue]) -> int:
+    value = str(options.get("balloon", ""))
+    return int(value) if value.isdecimal() else 0
+
+
+def _volumes(diff: ConfigDiff) -> set[str]:
+    return {key for key in diff.set if base_of(key) in {"rootfs", "mp"}}

@@ -1,0 +1,30 @@
+"""Complete the options of a guest that PVE creates without a template."""
+
+from dataclasses import replace
+
+from qlop.guests.config import combinations, drives
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import OptionValue
+from qlop.model.guest.option import base_of, merged
+
+_BUSES = ("ide", "scsi", "virtio", "sata")
+"""PVE boots from the first disk in this order (``get_default_bootdevices``, PVE/QemuServer.pm)."""
+
+
+def completed(want: DesiredGuest) -> DesiredGuest:
+    """Return the guest without empty options, and with its cloud-init slot and boot order."""
+    options: dict[str, OptionValue] = {
+        key: found
+        for key, value in want.options.items()
+        if (found := value if isinstance(value, str) else merged(want.kind, key, value, {}))
+    }
+    image = drives.image_disk(want)
+    if image is not None and not combinations.boot_order(options):
+        slots = [disk.slot for disk in want.disks if disk.volume is None]
+        first = min(
+            (slot for slot in slots if base_of(slot) in _BUSES),
+            key=lambda slot: (_BUSES.index(base_of(slot)), len(slot), slot),
+        )
+        if first != image.slot:
+            options["boot"] = {"order": image.slot}
+    return drives.with_cloud_init_slot(replace(want, options=options), None)

@@ -1,0 +1,54 @@
+"""Decide when the cloud-init password of a VM is written."""
+
+from dataclasses import replace
+
+from qlop.guests.config import config_diff
+from qlop.model.action.action import ConfigureGuest
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.impact import Impact
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.state import GuestConfig
+from qlop.model.plan.plan import PlanInput, ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.secret import PASSWORD_OPTION, in_option
+
+
+def without_unusable(
+    source: PlanInput, want: DesiredGuest, have: GuestConfig
+) -> tuple[DesiredGuest, list[Held]]:
+    """Return the guest without a new password that can't be read, and the hold for it.
+
+    All other changes go on. Above all, the guest is still started.
+    """
+    value = want.options.get(PASSWORD_OPTION)
+    secret = in_option(value)
+    reason = source.unusable_secrets.get(secret) if secret is not None else None
+    if reason is None or value == have.options.get(PASSWORD_OPTION):
+        return want, []
+    held = Held(
+        reason=Hold.SECRET_UNUSABLE,
+        message=f"The password is not written. {reason}",
+        remedy="`qlop doctor` checks all secrets.",
+    )
+    options = {key: one for key, one in want.options.items() if key != PASSWORD_OPTION}
+    return replace(want, options=options), [held]
+
+
+def projected_after_create(
+    want: DesiredGuest, vmid: VmId, node: NodeName
+) -> tuple[ProposedAction, ...]:
+    """Return the write of the password after the creation of a VM. It is only shown.
+
+    PVE hashes a password only in a change (``update_vm_api``, PVE/API2/Qemu.pm). So the call that
+    creates a VM does not contain it.
+    """
+    value = want.options.get(PASSWORD_OPTION)
+    if not isinstance(value, str) or not value:
+        return ()
+    written = {PASSWORD_OPTION: value}
+    action = ConfigureGuest(
+        subject=want.name, vmid=vmid, kind=want.kind, node=node, digest="", set=written
+    )
+    change = config_diff.change_of(PASSWORD_OPTION, "", value, Impact.NONE)
+    reason = f"the manifest sets {PASSWORD_OPTION}"
+    return (ProposedAction(action=action, reason=reason, impact=Impact.NONE, changes=(change,)),)

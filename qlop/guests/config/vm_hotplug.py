@@ -1,0 +1,97 @@
+"""Decide whether a VM can grow while it runs, and which setting would make that possible."""
+
+from collections.abc import Collection
+
+from qlop.guests.builder.capacity import Capacity
+from qlop.guests.config import combinations
+from qlop.guests.config.config_diff import ConfigDiff
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest import hotplug
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.impact import Impact
+from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.units import GIB
+
+_CPU_OPTIONS = frozenset({"sockets", "cores", "vcpus"})
+
+
+def hold_back(
+    diff: ConfigDiff, guest: ObservedGuest, have: GuestConfig, capacity: Capacity
+) -> None:
+    """Hold the writes that PVE can't plug in."""
+    if guest.kind is not GuestKind.VM or not diff.set:
+        return
+    hot = {change.field for change in diff.changes if change.impact is Impact.HOT}
+    hot &= diff.set.keys()
+    if "vcpus" in hot:
+        _hold_vcpus(diff, have)
+    if "memory" in hot:
+        _hold_memory(diff, guest, have, capacity)
+
+
+def _hold_vcpus(diff: ConfigDiff, have: GuestConfig) -> None:
+    wanted, cores = hotplug.number(diff.set, "vcpus"), hotplug.cores_of(have.in_effect)
+    if wanted <= cores:
+        return
+    if wanted <= hotplug.cores_of({**have.options, **diff.set}):
+        diff.leave_out({"vcpus"})  # They are plugged in after the reboot that adds the cores.
+        return
+    held = Held(
+        reason=Hold.UNSUPPORTED_CHANGE,
+        message=f"vcpus not changed: {wanted} are wanted, and the VM has only {cores} cores.",
+        remedy="Raise cpu.cores first. That needs a reboot.",
+    )
+    diff.hold_back({"vcpus"}, held)
+
+
+def _hold_memory(
+    diff: ConfigDiff, guest: ObservedGuest, have: GuestConfig, capacity: Capacity
+) -> None:
+    wanted = hotplug.number(diff.set, "memory")
+    if hotplug.plugged_mib({**have.in_effect, "memory": str(wanted)}) != wanted:
+        if "memory" not in hotplug.features(combinations.options_after(diff, have)):
+            diff.leave_out({"memory"})  # PVE would round it up, until a reboot ends the hotplug.
+        return
+    grows = wanted > hotplug.number(have.in_effect, "memory")
+    # The free memory is what remains when all guests match their manifests.
+    if grows and (missing := -capacity.memory_free(guest.node)) > 0:
+        held = Held(
+            reason=Hold.NO_CAPACITY,
+            message=f"memory not changed: node {guest.node} would lack {missing / GIB:.1f}GiB"
+            " for its guests.",
+            remedy="Move a guest to another node, or write less memory in the manifest.",
+        )
+        diff.hold_back({"memory"}, held)
+
+
+def reboot_hints(
+    want: DesiredGuest, have: GuestConfig, pending: Collection[str]
+) -> tuple[str, ...]:
+    """Return the settings with which the ``pending`` options would have needed no reboot."""
+    if want.kind is not GuestKind.VM:
+        return ()
+    after = {**have.options, **want.options}
+    enabled, hints = hotplug.features(after), []
+    running = (have.disks.keys() | have.nics.keys()) - have.pending_new
+    added = [key for key in pending if key not in running and key not in after]
+    needed = {hotplug.feature_for(key) for key in added} - {""}
+    lines = []
+    if "memory" in pending and "memory" not in enabled:
+        if conflict := hotplug.memory_conflict(after):
+            hints.append(f"Memory can't be added to a running VM with {conflict}.")
+        else:
+            needed.add("memory")
+            lines += hotplug.memory_requirements(after)
+    if _CPU_OPTIONS.intersection(pending):
+        needed.add("cpu")
+        cores = hotplug.cores_of(after)
+        if (hotplug.number(after, "vcpus") or cores) == cores:
+            lines += [f"cpu.vcpus: {cores}", "a higher cpu.cores as the limit for cpu.vcpus"]
+    if needed - enabled:
+        lines.insert(0, f"hotplug: [{', '.join(sorted(enabled | needed))}]")
+    if lines:
+        hints.append(f"To grow without a reboot next time, write {'; '.join(lines)}.")
+    if any(key.startswith(("sata", "ide")) for key in added):
+        hints.append("Only scsi and virtio disks can be added to a running VM.")
+    return tuple(hints)

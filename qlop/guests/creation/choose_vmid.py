@@ -1,0 +1,120 @@
+"""Choose a VMID for a new guest that has no backups or disks of an earlier guest.
+
+A guest with such a VMID would inherit the old backups, and the retention would delete them.
+"""
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import replica_of
+from qlop.guests.creation import vmid_owner
+from qlop.guests.existence import last_seen
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.ids import StorageId, VmId
+from qlop.model.observed.vmid_uses import NOT_READ, VmidUses
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Held, Hold
+
+
+def choose(builder: PlanBuilder, want: DesiredGuest) -> VmId | Held:
+    """Return the VMID for a new guest, or why no VMID is available."""
+    uses = builder.source.observed.vmid_uses or NOT_READ
+    if want.vmid is not None:
+        return _declared(builder, want, want.vmid, uses)
+    builder.ask(Questions(vmid_uses=True))
+    reserved = builder.source.history.reservations.get(replica_of(want))
+    low, high = want.vmid_range
+    if (
+        reserved is not None
+        and low <= reserved.vmid <= high
+        and builder.is_free(reserved.vmid)
+        and reserved.vmid not in uses.volumes
+        and reserved.vmid not in uses.in_jobs
+    ):
+        return unread_hold(builder, reserved.vmid, _storages(want)) or reserved.vmid
+    if vmid := builder.free_vmid(low, high):
+        return unread_hold(builder, vmid, _storages(want)) or vmid
+    return Held(
+        reason=Hold.NO_FREE_VMID,
+        message=f"Every VMID from {low} to {high} is in use, by a guest or by the backups,"
+        " disks or backup jobs of a deleted one.",
+        remedy="Give the service or the cluster a larger vmidRange.",
+    )
+
+
+def _storages(want: DesiredGuest) -> set[StorageId]:
+    """Return the storages that the manifest names for the disks of a guest."""
+    named = (getattr(want.source, "storage", None), *(disk.storage for disk in want.disks))
+    return {storage for storage in named if storage is not None}
+
+
+def unread_hold(
+    builder: PlanBuilder, vmid: VmId, storages: set[StorageId] | None = None
+) -> Held | None:
+    """Ask for the leftovers of a VMID, and return a hold while they are unknown.
+
+    Disks count on ``storages``, by default on all.
+    """
+    builder.ask(Questions(vmid_uses=True, vmids=frozenset({vmid})))
+    uses = builder.source.observed.vmid_uses or NOT_READ
+    why = "; ".join(uses.gaps(vmid, storages))
+    if not why:
+        return None
+    builder.vmids.add(vmid)  # The next guest asks for another one.
+    return Held(
+        reason=Hold.NO_FREE_VMID,
+        message=f"qlop can't check which VMIDs are free: {why}. Backups of a deleted guest may be"
+        " there, and a new guest with its VMID would inherit them.",
+        remedy=_unread_remedy(uses, storages),
+    )
+
+
+def _unread_remedy(uses: VmidUses, storages: set[StorageId] | None) -> str:
+    """Return how to go on. A storage that the guest needs for its disks can't be disabled."""
+    silent = uses.unread_backups | uses.unread_disks.keys()
+    if needed := silent & (storages or set()):
+        return (
+            f"Bring storage {', '.join(sorted(needed))} back, or name another one in the manifest."
+        )
+    names = sorted(silent if storages is None else uses.unread_backups)
+    if not names:
+        return "No action needed: qlop reads the lists again within a minute."
+    commands = ", ".join(f"`pvesm set {name} --disable 1`" for name in names)
+    return (
+        "Bring the storage back. To go on without it, choose a vmidRange that no deleted guest has"
+        f" used. Then run on a node: {commands}. Enable the storage again when it is back."
+    )
+
+
+def _declared(builder: PlanBuilder, want: DesiredGuest, vmid: VmId, uses: VmidUses) -> VmId | Held:
+    """Return the VMID in the manifest, or why it can't be used.
+
+    A backup job may contain it already. Backups and disks of an earlier guest of the same replica
+    do not count.
+    """
+    other = builder.source.observed.guests.get(vmid)
+    if other is not None or not builder.is_free(vmid):
+        user = vmid_owner.text(builder, other) if other else "a guest that is being created"
+        return Held(
+            reason=Hold.NOT_OURS,
+            message=f"VMID {vmid} is used by {user}.",
+            remedy="Choose another vmid in the manifest.",
+        )
+    if _belonged_to(builder, want, vmid):
+        return vmid
+    unread, remains = unread_hold(builder, vmid, _storages(want)), uses.volumes.get(vmid)
+    if remains is None:
+        return unread or vmid
+    return Held(
+        reason=Hold.NO_FREE_VMID,
+        message=f"VMID {vmid} still has {'a backup' if remains.is_backup else 'a disk'} of a"
+        f" deleted guest, {remains.volume}. A new guest with this VMID would inherit it.",
+        remedy="Choose another vmid in the manifest, or delete what is left under this one.",
+    )
+
+
+def _belonged_to(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> bool:
+    """Return whether an earlier guest of the same replica had this VMID."""
+    vanished = last_seen.vanished(builder).get(replica_of(want))
+    reserved = builder.source.history.reservations.get(replica_of(want))
+    return (vanished is not None and vanished.guest.vmid == vmid) or (
+        reserved is not None and reserved.vmid == vmid
+    )

@@ -1,0 +1,147 @@
+"""Decide whether a missing guest may be created, and with which VMID."""
+
+from dataclasses import replace
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, replica_of
+from qlop.guests.config import node_check
+from qlop.guests.creation import backup_content, choose_vmid, creation_actions
+from qlop.guests.existence import (
+    interrupted_creation,
+    missing_guest,
+    possible_duplicate,
+    unreadable_guest,
+    unrecorded_creation,
+)
+from qlop.guests.ownership import ownership
+from qlop.guests.placement import choose_node
+from qlop.guests.rollback import bad_revision
+from qlop.model.desired.state import BackupSource, DesiredGuest
+from qlop.model.guest.line import Line, extended
+from qlop.model.ids import NodeName, VmId
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Held, Hold
+
+
+def plan_guest(builder: PlanBuilder, want: DesiredGuest) -> None:
+    """Plan the creation of a missing guest, or hold it with the reason."""
+    unreadable = unreadable_guest.hold(builder, replica_of(want))
+    if unreadable is not None:
+        builder.set_verdict(want.name, unreadable[0].vmid, unreadable[1])
+        return
+    found = builder.ownership.generations.get(replica_of(want))
+    if found is not None and any(old.vmid == want.vmid for old in found.predecessors):
+        want = replace(want, vmid=None)
+    proposal = creation(builder, want, generation=found.next_generation if found else 0)
+    builder.add_actions(want.name, None, replica_of(want), proposal)
+
+
+def creation(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    *,
+    generation: int = 0,
+    reason: str = "",
+    only_on: NodeName | None = None,
+) -> Proposal:
+    """Return the actions that create a guest, or why it may not be created.
+
+    ``generation``, ``reason`` and ``only_on`` are for a guest that replaces another one.
+    ``only_on`` is the only node that has the persistent disks.
+    """
+    held = existence_hold(builder, want, generation)
+    if held is not None:
+        return Proposal(held=held)
+    builder.ask(Questions(configurations=frozenset(builder.lookalikes.maybe_edited(want))))
+    held = _backup_hold(builder, want)
+    if held is not None:
+        return Proposal(held=held)
+    vmid = choose_vmid.choose(builder, want)
+    if isinstance(vmid, Held):
+        return Proposal(held=vmid)
+    held = bad_revision.creation_hold(builder, want) or node_check.pool_hold(
+        want, builder.capacity
+    )
+    if held is not None:
+        return Proposal(held=held)
+    request = creation_actions.CreationRequest(
+        cluster=builder.source.desired.cluster.name,
+        guest=want,
+        vmid=vmid,
+        observed=builder.source.observed,
+        templates=builder.templates,
+        capacity=builder.capacity,
+        generation=generation,
+        line=_line(builder, want, generation, vmid),
+        reason=reason,
+    )
+
+    agreed = builder.source.placements.get(want.name)
+
+    def refuses(node: NodeName) -> choose_node.Refusal:
+        if agreed is not None and node != agreed:
+            return Hold.NO_NODE, f"is not the agreed node ({agreed})"
+        if only_on is not None and node != only_on:
+            return Hold.NO_NODE, f"does not have the persistent disks, which are on {only_on}"
+        return creation_actions.refusal(request, node)
+
+    node = choose_node.choose(
+        want,
+        builder.source.desired.cluster,
+        builder.source.observed,
+        builder.capacity,
+        refuses=refuses,
+        memory_bytes=creation_actions.memory_needed(want),
+    )
+    builder.vmids.add(vmid)
+    if isinstance(node, Held):
+        return Proposal(held=node)
+    return creation_actions.propose_creation(request, node)
+
+
+def _backup_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
+    """Return why a guest can't be created from a backup, None if it can, or has another source."""
+    if not isinstance(want.source, BackupSource):
+        return None
+    content = backup_content.content_of(builder, want.source.volume)
+    if isinstance(content, Held) or content.kind is want.kind:
+        return content if isinstance(content, Held) else None
+    return Held(
+        reason=Hold.NO_TEMPLATE,
+        message=f"The backup {want.source.volume} contains a {content.kind.name.lower()}, and the"
+        f" manifest has type: {want.kind.name.lower()}.",
+        remedy="Choose another backup, or correct the type.",
+    )
+
+
+def _line(builder: PlanBuilder, want: DesiredGuest, generation: int, vmid: VmId) -> Line:
+    """Return the line for the mark of a new guest. A successor is not in it before its turn."""
+    owners, replica = builder.ownership, replica_of(want)
+    if replica in owners.owned:
+        return ownership.generations(owners, replica, owners.owned[replica]).line
+    found = owners.generations.get(replica)
+    return extended(found.line, generation, vmid, builder.source.cluster_now) if found else ()
+
+
+def existence_hold(builder: PlanBuilder, want: DesiredGuest, generation: int) -> Held | None:
+    """Return why the guest may exist already, None if it certainly does not."""
+    replica = replica_of(want)
+    duplicates = builder.ownership.duplicates.get(replica)
+    if duplicates is not None:
+        return Held(
+            reason=Hold.DUPLICATE_MARK,
+            message=f"Guests {', '.join(map(str, duplicates))} have the same identity, {want.name}.",
+            remedy="Remove the owner mark (the last line of the notes) from all but one of them.",
+        )
+    unrecorded = unrecorded_creation.hold(builder, want)
+    if unrecorded is not None:
+        return unrecorded
+    leftover = interrupted_creation.find(builder, replica)
+    if leftover is not None:
+        return interrupted_creation.hold(leftover)
+    return (
+        builder.renamed.get(want.name)
+        or possible_duplicate.hold(builder, want, generation=generation)
+        or missing_guest.hold(builder, want)
+        or ownership.unread_hold(builder.ownership, f"One of them may be {want.name}.")
+    )

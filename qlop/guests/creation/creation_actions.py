@@ -1,0 +1,419 @@
+"""Return the actions that create a guest: clone or create, then configure, resize and start."""
+
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+
+from qlop.guests.builder.capacity import THIN_PLUGINS, Capacity, queue_of, storage_on
+from qlop.guests.builder.proposal import Proposal
+from qlop.guests.config import (
+    clone_check,
+    config_actions,
+    config_diff,
+    disk_growth,
+    drives,
+    new_guest,
+    node_check,
+    password,
+    root_only,
+)
+from qlop.guests.creation import restored_disks, restored_options, root_restore
+from qlop.guests.placement import choose_node, find_template
+from qlop.model.action.action import CloneGuest, CreateGuest, Creation, RestoreGuest, StartGuest
+from qlop.model.desired.source_name import source_name
+from qlop.model.desired.state import (
+    ArchiveSource,
+    BackupSource,
+    CloneSource,
+    DesiredDisk,
+    DesiredGuest,
+    EmptySource,
+    ExistingSource,
+    Identity,
+    ImageSource,
+    IsoSource,
+    Source,
+)
+from qlop.model.guest.device import CLOUD_INIT_VOLUME, new_disk_text, nic_text
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.line import Line
+from qlop.model.guest.option import render
+from qlop.model.guest.owner_mark import (
+    OPEN_HARDWARE_ID,
+    OwnerMark,
+    derived_mac,
+    derived_uuid,
+    signed_description,
+)
+from qlop.model.ids import ClusterName, NodeName, StorageId, VmId
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.verdict import Hold
+from qlop.model.secret import PASSWORD_OPTION
+from qlop.model.units import GIB
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CreationRequest:
+    """A guest to create, and the state of the cluster."""
+
+    cluster: ClusterName
+    guest: DesiredGuest
+    vmid: VmId
+    observed: Observed
+    templates: tuple[ObservedGuest, ...]
+    capacity: Capacity
+    generation: int = 0
+    line: Line = ()
+    reason: str = ""
+    """Why the guest is created; empty if it is simply missing."""
+    over_remains: bool = False
+    """The VMID has the empty VM of an interrupted restore."""
+    last_node: NodeName | None = None
+    """Where a missing guest was last seen."""
+
+
+def propose_creation(request: CreationRequest, node: NodeName) -> Proposal:
+    """Return the actions that create a guest on the chosen node."""
+    guest = request.guest
+    request.capacity.add_guest(node, guest.service, memory_needed(guest))
+    for name, size in sorted(_bytes_needed(request, node).items()):
+        storage = storage_on(request.observed, name, node)
+        if storage is not None:
+            request.capacity.reserve_space(storage, size)
+    if isinstance(guest.source, CloneSource):
+        return _clone(request, node, guest.source)
+    if isinstance(guest.source, BackupSource):
+        return _restore(request, node, guest.source)
+    return _create(request, node)
+
+
+def refusal(request: CreationRequest, node: NodeName) -> choose_node.Refusal:
+    """Return why the guest can't be created on ``node``, None if it can."""
+    guest = request.guest
+    if isinstance(guest.source, CloneSource):
+        found = find_template.find(guest, guest.source, node, request.observed, request.templates)
+        if isinstance(found, str):
+            return Hold.NO_TEMPLATE, found
+        guest = clone_check.as_cloned(guest, found)
+    if isinstance(guest.source, BackupSource):
+        content = _restored(request, guest.source).content
+        if content.node not in {None, node}:
+            return Hold.NO_TEMPLATE, f"does not have the backup, which is on {content.node}"
+        home = _node_with_devices(request, guest.source)
+        if home not in {None, node}:
+            return Hold.NO_NODE, f"does not have its devices and directories, which are on {home}"
+    missing = node_check.file_refusal(guest, node, request.capacity) or node_check.refusal(
+        guest, node, request.capacity
+    )
+    if missing is not None:
+        return missing
+    for name, needed in sorted(_bytes_needed(request, node).items()):
+        storage = storage_on(request.observed, name, node)
+        text = node_check.storage_refusal(guest, name, storage)
+        if text or storage is None:
+            return Hold.NO_STORAGE, text
+        free = max(0, request.capacity.storage_free(storage))
+        if needed > free:
+            return (
+                Hold.NO_CAPACITY,
+                f"has {free / GIB:.1f}GiB left on {name}, {needed / GIB:.1f}GiB are needed",
+            )
+    return None
+
+
+def _node_with_devices(request: CreationRequest, source: BackupSource) -> NodeName | None:
+    """Return the node whose devices or directories a restored guest uses, if it is available."""
+    content = _restored(request, source).content
+    replaced = request.observed.guests.get(source.replaces) if source.replaces else None
+    home = replaced.node if replaced is not None else request.last_node
+    if home is None or content.node not in {None, home} or not root_restore.is_tied(content):
+        return None
+    is_allowed = choose_node.is_allowed(request.guest, home)
+    is_usable = not choose_node.unavailable(home, request.observed, request.capacity)
+    return home if is_allowed and is_usable else None
+
+
+def memory_needed(guest: DesiredGuest) -> int:
+    """Return the memory in bytes that a new guest needs on its node."""
+    return guest.memory_bytes if guest.power is Power.RUNNING else 0
+
+
+def _hardware_id(request: CreationRequest) -> str:
+    guest = request.guest
+    if isinstance(guest.source, BackupSource):
+        return restored_options.hardware_id(_restored(request, guest.source))
+    if guest.kind is GuestKind.VM:
+        replica = (request.cluster, guest.service, guest.index, request.vmid)
+        return f"uuid:{derived_uuid(*replica, request.generation)}"
+    if guest.nics:
+        first = min(guest.nics, key=lambda nic: int(nic.slot.removeprefix("net")))
+        mac = first.mac or _mac(request, first.slot)
+        return f"mac:{mac.lower()}"
+    return OPEN_HARDWARE_ID
+
+
+def _restored(request: CreationRequest, source: BackupSource) -> restored_options.RestoredGuest:
+    content = request.observed.backup_contents.get(source.volume)
+    assert isinstance(content, Known), "a node is chosen only if the backup was read"
+    return restored_options.RestoredGuest(
+        cluster=request.cluster,
+        guest=request.guest,
+        vmid=request.vmid,
+        generation=request.generation,
+        identity=source.identity,
+        content=content.value,
+    )
+
+
+def _mac(request: CreationRequest, slot: str) -> str:
+    guest = request.guest
+    replica = (request.cluster, guest.service, guest.index, request.vmid)
+    return derived_mac(*replica, slot, generation=request.generation)
+
+
+def _description(request: CreationRequest) -> str:
+    """Return the notes of the guest with its owner mark."""
+    guest = request.guest
+    text = guest.options.get("description", "")
+    assert isinstance(text, str)
+    mark = OwnerMark(
+        cluster=request.cluster,
+        service=guest.service,
+        index=guest.index,
+        vmid=request.vmid,
+        hardware_id=_hardware_id(request),
+        generation=request.generation,
+        build=_build(guest.source),
+        line=request.line,
+        login=_restored_login(request),
+    )
+    return signed_description(text, mark)
+
+
+def _restored_login(request: CreationRequest) -> str:
+    """Return which password is in the backup. To write it again would run cloud-init again."""
+    source = request.guest.source
+    if not isinstance(source, BackupSource):
+        return ""
+    mark = _restored(request, source).content.config.mark
+    return mark.login if mark is not None else ""
+
+
+def _build(source: Source) -> str:
+    if isinstance(source, BackupSource) and source.identity is not Identity.NEW:
+        return source.build
+    return source_name(source)
+
+
+def _display_name(guest: DesiredGuest) -> str:
+    key = "name" if guest.kind is GuestKind.VM else "hostname"
+    value = guest.options.get(key, guest.name)
+    assert isinstance(value, str)
+    return value
+
+
+def _clone(request: CreationRequest, node: NodeName, source: CloneSource) -> Proposal:
+    guest = request.guest
+    template = find_template.find(guest, source, node, request.observed, request.templates)
+    assert isinstance(template, ObservedGuest), "the node was chosen because it has a template"
+    held = clone_check.hold(guest, source, template)
+    if held is not None:
+        return Proposal(held=held)
+    action = CloneGuest(
+        subject=guest.name,
+        vmid=request.vmid,
+        kind=guest.kind,
+        node=template.node,
+        source=template.vmid,
+        target=node,
+        full=source.full,
+        name=_display_name(guest),
+        description=_description(request),
+        storage=source.storage if source.full else None,
+        pool=guest.pool,
+    )
+    return _with_following(
+        request,
+        node,
+        action,
+        storages=[source.storage] if source.storage else find_template.sizes(template),
+        following=config_actions.projected_after_clone(guest, request.vmid, node, template),
+        have=template.config.value if isinstance(template.config, Known) else None,
+    )
+
+
+def _restore(request: CreationRequest, node: NodeName, source: BackupSource) -> Proposal:
+    restored = _restored(request, source)
+    layout = restored_disks.layout(restored.content, source.storage, request.guest.disks)
+    description = {"description": _description(request)}
+    action = RestoreGuest(
+        subject=request.guest.name,
+        vmid=request.vmid,
+        kind=request.guest.kind,
+        node=node,
+        volume=source.volume,
+        params={**restored_options.options(restored), **layout.mounts, **description},
+        storage=layout.storage,
+        over_remains=request.over_remains,
+    )
+    held = root_restore.hold(action, restored, request.observed, request.capacity.token_rights)
+    if held is not None:
+        return Proposal(held=held)
+    storages = set(layout.targets.values())
+    return _with_following(
+        request, node, action, storages=storages, following=(), have=restored.content.config
+    )
+
+
+def _create(request: CreationRequest, node: NodeName) -> Proposal:
+    guest = request.guest
+    for disk in guest.disks:
+        if held := drives.exclusion_hold(guest.kind, disk):
+            return Proposal(held=held)
+    storages = frozenset(_bytes_needed(request, node))
+    action = CreateGuest(
+        subject=guest.name,
+        vmid=request.vmid,
+        kind=guest.kind,
+        node=node,
+        params=_create_params(request),
+        storages=storages,
+    )
+    following = (
+        *_grow_image(request, node),
+        *password.projected_after_create(guest, request.vmid, node),
+    )
+    return _with_following(
+        request, node, action, storages=storages, following=following, have=None
+    )
+
+
+def _with_following(
+    request: CreationRequest,
+    node: NodeName,
+    action: Creation,
+    *,
+    storages: Iterable[StorageId],
+    following: Iterable[ProposedAction],
+    have: GuestConfig | None,
+) -> Proposal:
+    """Return a creation, the actions that follow it, and the start of the guest.
+
+    ``have`` is the configuration that a clone inherits.
+    """
+    guest = request.guest
+    queues = [
+        queue_of(storage)
+        for name in sorted(storages)
+        if (storage := storage_on(request.observed, name, node)) is not None
+    ]
+    step = ProposedAction(
+        action=action,
+        reason=request.reason or f"{guest.name} does not exist",
+        impact=Impact.NONE,
+        queues=tuple(queues),
+        hardware_id=_hardware_id(request),
+    )
+    held = root_only.start_hold(guest, have)
+    start: tuple[ProposedAction, ...] = ()
+    if guest.power is Power.RUNNING and held is None:
+        start = (
+            ProposedAction(
+                action=StartGuest(
+                    subject=guest.name, vmid=request.vmid, kind=guest.kind, node=node
+                ),
+                reason="the manifest says power: running",
+                impact=Impact.HOT,
+            ),
+        )
+    return Proposal(steps=(step, *following, *start), held=held)
+
+
+def _create_params(request: CreationRequest) -> Mapping[str, str]:
+    guest = new_guest.completed(request.guest)
+    params = {key: render(guest.kind, key, value) for key, value in guest.options.items()}
+    params.update(guest.create_options)
+    params["description"] = _description(request)
+    if guest.kind is GuestKind.VM:
+        params["name"] = _display_name(guest)
+        params["smbios1"] = f"uuid={_hardware_id(request).removeprefix('uuid:')}"
+    else:
+        params["hostname"] = _display_name(guest)
+    if guest.pool is not None:
+        params["pool"] = guest.pool
+    for nic in guest.nics:
+        mac = nic.mac or ""
+        if not mac and guest.kind is GuestKind.CONTAINER:
+            mac = _mac(request, nic.slot)
+        params[nic.slot] = nic_text(guest.kind, mac, nic.properties)
+    for disk in guest.disks:
+        params[disk.slot] = _disk_param(disk, guest)
+    match guest.source:
+        case ArchiveSource(volume=volume):
+            params["ostemplate"] = volume
+        case IsoSource(volume=volume, slot=slot):
+            params[slot] = f"{volume},media=cdrom"
+        case CloneSource() | ImageSource() | BackupSource() | EmptySource() | ExistingSource():
+            pass
+    for key in (*root_only.missing(guest, None), PASSWORD_OPTION):
+        params.pop(key, None)
+    return params
+
+
+def _disk_param(disk: DesiredDisk, guest: DesiredGuest) -> str:
+    properties = dict(disk.properties)
+    if disk.format is not None:
+        properties["format"] = disk.format
+    if isinstance(guest.source, ImageSource) and disk is drives.image_disk(guest):
+        properties["import-from"] = guest.source.volume
+        return new_disk_text(str(disk.storage), 0, properties)
+    return config_diff.new_disk_value(disk, properties)
+
+
+def _grow_image(request: CreationRequest, node: NodeName) -> tuple[ProposedAction, ...]:
+    guest = request.guest
+    disk = drives.image_disk(guest)
+    if disk is None or disk.size_bytes is None:
+        return ()
+    action = disk_growth.resize(guest, request.vmid, node, disk.slot, disk.size_bytes)
+    return (
+        ProposedAction(
+            action=action, reason="the image is smaller than the disk", impact=Impact.NONE
+        ),
+    )
+
+
+def _bytes_needed(request: CreationRequest, node: NodeName) -> Mapping[StorageId, int]:
+    """Return the space that a creation needs on each storage that it uses.
+
+    New disks on thin storages need none. A full clone needs the space of the template's disks on
+    any storage.
+    """
+    guest, source = request.guest, request.guest.source
+    if isinstance(source, BackupSource):
+        content = _restored(request, source).content
+        layout = restored_disks.layout(content, source.storage, guest.disks)
+        before = (request.last_node or node) if source.identity is Identity.SAME else None
+        return restored_disks.bytes_needed(request.observed, layout, node, returns_from=before)
+    needed: Counter[StorageId] = Counter()
+    cloned_slots: frozenset[str] = frozenset()
+    if isinstance(source, CloneSource):
+        template = find_template.find(guest, source, node, request.observed, request.templates)
+        if isinstance(template, ObservedGuest):
+            cloned_slots = find_template.slots(template)
+            for name, size in find_template.sizes(template).items():
+                if source.full:
+                    needed[source.storage or name] += size
+                else:
+                    needed[name] += 0
+    for disk in guest.disks:
+        if disk.storage is None or disk.slot in cloned_slots:
+            continue
+        storage = storage_on(request.observed, disk.storage, node)
+        is_thin = storage is not None and storage.plugin in THIN_PLUGINS
+        is_empty = is_thin or disk.volume == CLOUD_INIT_VOLUME
+        needed[disk.storage] += 0 if is_empty else (disk.size_bytes or 0)
+    return needed

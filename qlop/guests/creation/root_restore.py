@@ -1,0 +1,154 @@
+"""Find the restores that only root@pam can make, and return the command for them.
+
+PVE refuses a token the devices and mappings of a VM (``check_restore_permissions`` in
+PVE/QemuServer.pm). It restores a container without bind mounts and without ``lxc.*`` lines
+(``create_vm`` in PVE/API2/LXC.pm). All other options come back as they are in the backup, also
+those that a token can't write: ``args``, hook scripts, serial ports, ``devN`` and ``features``.
+"""
+
+import shlex
+from collections.abc import Callable, Iterator, Mapping
+
+from qlop.guests.creation import restored_disks
+from qlop.guests.creation.restored_options import RestoredGuest
+from qlop.model.action.action import RestoreGuest, Verb
+from qlop.model.action.traits import TRAITS
+from qlop.model.desired.state import Identity
+from qlop.model.guest.device import disk_text
+from qlop.model.guest.guest import Disk, GuestKind, OptionValue
+from qlop.model.guest.option import base_of
+from qlop.model.guest.owner_mark import OwnerMark, mark_text, parse_mark
+from qlop.model.observed.state import BackupContent, Observed
+from qlop.model.observed.token_rights import TokenRights
+from qlop.model.plan.verdict import Held, Hold
+
+ReadRights = Callable[[], TokenRights | None]
+"""Asks for the privileges of the token, and returns them. None: they are unknown."""
+
+_MAPPINGS = {"usb": "usb", "hostpci": "pci"}
+_RESTORES = TRAITS[Verb.RESTORE].tasks
+
+
+def hold(
+    action: RestoreGuest, restored: RestoredGuest, observed: Observed, rights: ReadRights
+) -> Held | None:
+    """Return the hold of a restore that only root can make, None if the token can make it."""
+    content = restored.content
+    # A new VM does not get the disks of the node. The VM in the backup may still use them.
+    is_other_vm = restored.identity is Identity.NEW and content.kind is GuestKind.VM
+    why = refused(content, rights) if is_other_vm else reasons(content, rights)
+    if not why:
+        return None
+    for task in observed.tasks:
+        if task.verb in _RESTORES and task.user == "root@pam" and not task.exit_status:
+            return Held(
+                reason=Hold.TASK_RUNNING,
+                message=f"Only root can restore this backup. Root is restoring guest {task.vmid}.",
+                remedy="Wait for the task to finish.",
+            )
+    mark = parse_mark(action.params["description"])
+    assert mark is not None, "each restored guest gets an owner mark"
+    paths = {} if is_other_vm else restored_disks.node_paths(content)
+    return Held(
+        reason=Hold.DENIED,
+        message=f"Only root can restore this backup: {'; '.join(why)}.",
+        remedy=f"Run as root on {action.node}: `{command(action, mark, content, paths)}`. qlop"
+        " then continues.",
+    )
+
+
+def is_tied(content: BackupContent) -> bool:
+    """Return whether a guest uses devices or directories that only its own node has."""
+    has_devices = any(base_of(key) == "dev" for key in content.config.options)
+    return has_devices or bool(raw_devices(content) or restored_disks.node_paths(content))
+
+
+def reasons(content: BackupContent, rights: ReadRights) -> list[str]:
+    """Return why a token can't restore a guest as it was."""
+    return [*refused(content, rights), *dropped(content)]
+
+
+def refused(content: BackupContent, rights: ReadRights) -> list[str]:
+    """Return why PVE refuses any restore of a backup by the token."""
+    found = [f"{key} is a device of the node" for key in raw_devices(content)]
+    for what, privilege, path, since in _privileges(content):
+        if (known := rights()) is not None and known.lacks(privilege, path, since):
+            found.append(f"the token lacks {privilege} on {path} for {what}")
+    return found
+
+
+def dropped(content: BackupContent) -> list[str]:
+    """Return what a guest lacks after a restore by the token."""
+    paths = restored_disks.node_paths(content)
+    found = [f"{slot} is {disk.volume} of the node" for slot, disk in paths.items()]
+    if lines := content.config.options.get("lxc"):
+        keys = dict.fromkeys(line.partition(" = ")[0] for line in str(lines).splitlines())
+        found.append(f"the configuration has raw lines ({', '.join(keys)})")
+    return found
+
+
+def raw_devices(content: BackupContent) -> list[str]:
+    """Return the USB and PCI devices that a VM uses without a mapping."""
+    options = content.config.options
+    return sorted(key for key in options if is_raw_device(key, options[key]))
+
+
+def is_raw_device(key: str, value: OptionValue) -> bool:
+    """Return whether an option is a USB or PCI device of the node, without a mapping."""
+    if isinstance(value, str) or base_of(key) not in _MAPPINGS:
+        return False
+    return value.get("host", "spice").lower() != "spice"
+
+
+def _privileges(content: BackupContent) -> Iterator[tuple[str, str, str, tuple[int, ...]]]:
+    """Yield what needs a privilege, the privilege, its path, and the first version that checks it."""
+    options = content.config.options
+    if content.kind is GuestKind.CONTAINER:
+        if options.get("unprivileged") != "1":
+            yield "a privileged container", "Sys.Modify", "/", (9,)
+        return
+    for key, value in sorted(options.items()):
+        if key.startswith("virtiofs"):
+            parts = (part.removeprefix("dirid=") for part in str(value).split(","))
+            name = next((part for part in parts if "=" not in part), "")
+            yield key, "Mapping.Use", f"/mapping/dir/{name}", ()
+        elif isinstance(value, str):
+            continue
+        elif (kind := _MAPPINGS.get(base_of(key))) and "mapping" in value:
+            yield key, "Mapping.Use", f"/mapping/{kind}/{value['mapping']}", ()
+        elif key == "rng0" and value.get("source") == "/dev/hwrng":
+            yield key, "Mapping.Use", "/mapping/hwrng", (8, 4)
+
+
+def command(
+    action: RestoreGuest, mark: OwnerMark, content: BackupContent, paths: Mapping[str, Disk]
+) -> str:
+    """Return the command with which root makes a restore, and attaches ``paths``.
+
+    The paths are attached afterwards, so that nothing is unpacked into them. The owner mark comes
+    with them, so that qlop does not start the guest in between.
+    """
+    is_vm = action.kind is GuestKind.VM
+    tool, vmid, notes = "qm" if is_vm else "pct", str(action.vmid), mark_text(mark)
+    options = {key: value for key, value in action.params.items() if key != "description"}
+    if paths or mark != content.config.mark:
+        options["description"] = "Restore not finished" if paths else notes
+    words = ["pct", "restore", vmid, action.volume]
+    if is_vm:  # qmrestore accepts no options of the guest.
+        words = ["qmrestore", action.volume, vmid]
+        words = ["qm", "create", vmid, "--archive", action.volume] if options else words
+    options |= {"storage": action.storage} if action.storage else {}
+    options |= {"force": "1"} if action.over_remains else {}
+    text = _line(words, options)
+    if not paths:
+        return text
+    attached = {
+        slot: disk_text(disk.volume, None, disk.properties) for slot, disk in paths.items()
+    }
+    return f"{text} && {_line([tool, 'set', vmid], {**attached, 'description': notes})}"
+
+
+def _line(words: list[str], options: Mapping[str, str]) -> str:
+    return shlex.join(
+        [*words, *(word for key in sorted(options) for word in (f"--{key}", options[key]))]
+    )

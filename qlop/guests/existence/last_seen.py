@@ -1,0 +1,210 @@
+"""Find replicas that have lost their guest, and update the guests in the journal.
+
+A replica that once had a guest never counts as new. Its last guest stays in the journal until it
+is found again, or until qlop creates another one because a person ordered it.
+"""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import removed_guest_name, replica_of
+from qlop.guests.existence import last_duties
+from qlop.guests.ownership import ownership
+from qlop.guests.ownership.line import Generations
+from qlop.guests.ownership.marks import mark_of
+from qlop.model import guest_addresses
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
+from qlop.model.history.records import GuestsSeen
+from qlop.model.ids import ReplicaId, VmId
+from qlop.model.observed.last_known import Deletion, KnownGuest, VanishedGuest
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedGuest, ObservedTask
+
+_DESTROY_TASKS = frozenset({"qmdestroy", "vzdestroy"})
+_TASKS_ON_EXISTING_GUESTS = frozenset(
+    {"qmstart", "qmstop", "qmshutdown", "vzstart", "vzstop", "vzshutdown"}
+)
+
+
+def vanished(builder: PlanBuilder) -> Mapping[ReplicaId, VanishedGuest]:
+    """Return the last guest of each replica that has no guest now.
+
+    Guests with an unreadable configuration, and guests with a running action, do not count.
+    """
+    if builder.vanished is None:
+        builder.vanished = _vanished(builder)
+    return builder.vanished
+
+
+def _vanished(builder: PlanBuilder) -> Mapping[ReplicaId, VanishedGuest]:
+    source, lines = builder.source, builder.ownership.generations
+    found: dict[ReplicaId, VanishedGuest] = {}
+    for recorded, earlier in source.history.vanished.items():
+        known = builder.renames.known(earlier.guest, source.desired.services)
+        current = known.replica or recorded
+        if _is_lost(builder, current, known.vmid):
+            found[current] = replace(earlier, guest=known)
+    ignored = {guest.vmid for guest in builder.ownership.unread} | _in_flight(builder)
+    for vmid, seen in sorted(source.history.last_known.items()):
+        known = builder.renames.known(seen, source.desired.services)
+        replica = known.replica
+        if replica is None or vmid in ignored or not _is_lost(builder, replica, vmid):
+            continue
+        known = replace(known, line=lines[replica].line) if replica in lines else known
+        gone = found.get(replica)
+        if gone is None or (gone.guest.generation <= known.generation and gone.guest != known):
+            found[replica] = VanishedGuest(guest=known, since=source.now)
+    for replica in sorted(lines.keys() & builder.wanted.keys() - found.keys()):
+        last = lines[replica].line[-1].vmid
+        if last not in ignored and _is_lost(builder, replica, last):
+            known = _from_line(builder, builder.wanted[replica], lines[replica])
+            found[replica] = VanishedGuest(guest=known, since=source.now)
+    return found
+
+
+def _is_lost(builder: PlanBuilder, replica: ReplicaId, vmid: VmId) -> bool:
+    """Return whether a replica has no guest in use, and this guest was the last one."""
+    owners = builder.ownership
+    if replica in owners.owned or replica in owners.duplicates:
+        return False
+    found = owners.generations.get(replica)
+    return found is None or (found.line[-1].vmid == vmid and not found.is_in_doubt)
+
+
+def _from_line(builder: PlanBuilder, want: DesiredGuest, found: Generations) -> KnownGuest:
+    """Return the guest that the marks of other guests name as the one in use."""
+    turn, older = found.line[-1], found.predecessors[-1:]
+    return KnownGuest(
+        vmid=turn.vmid,
+        kind=want.kind,
+        name=want.name,
+        node=older[0].node if older else min(builder.source.observed.nodes),
+        replica=replica_of(want),
+        generation=turn.generation,
+        line=found.line,
+    )
+
+
+def deletion_of(builder: PlanBuilder, gone: VanishedGuest) -> Deletion | None:
+    """Return who deleted a guest, None until all task lists have been read."""
+    vmid, observed = gone.guest.vmid, builder.source.observed
+    archive = observed.guest_tasks.get(vmid)
+    tasks = (*observed.tasks, *(archive.value if isinstance(archive, Known) else ()))
+    deletions = (
+        task
+        for task in tasks
+        if task.vmid == vmid and task.verb in _DESTROY_TASKS and task.exit_status
+    )
+    newest = max(deletions, key=lambda task: (task.started_at, task.upid), default=None)
+    if newest is not None and not _existed_after(newest, tasks):
+        return Deletion(vmid=vmid, by=newest.user, at=newest.started_at)
+    return Deletion(vmid=vmid) if isinstance(archive, Known) else None
+
+
+def _existed_after(deletion: ObservedTask, tasks: Iterable[ObservedTask]) -> bool:
+    """Return whether the guest existed again after this deletion."""
+    return any(
+        task.vmid == deletion.vmid
+        and task.verb in _TASKS_ON_EXISTING_GUESTS
+        and task.started_at > deletion.started_at
+        and task.exit_status == "OK"
+        for task in tasks
+    )
+
+
+def changes(builder: PlanBuilder) -> GuestsSeen | None:
+    """Return the changes of guests that the journal does not have yet, None without changes."""
+    history, observed = builder.source.history, builder.source.observed.guests
+    in_flight, replicas = _in_flight(builder), ownership.replicas(builder.ownership)
+    missing = vanished(builder)
+    deletions = (
+        deletion_of(builder, gone) for _, gone in sorted(missing.items()) if not gone.deletion
+    )
+    seen = GuestsSeen(
+        at=builder.source.now,
+        guests=tuple(
+            known
+            for vmid, guest in sorted(observed.items())
+            if vmid not in in_flight
+            and (known := _known(builder, guest, replicas.get(vmid))) is not None
+            and known != history.last_known.get(vmid)
+        ),
+        gone=tuple(sorted(history.last_known.keys() - observed.keys() - in_flight)),
+        vanished=tuple(
+            gone.guest
+            for replica, gone in sorted(missing.items())
+            if history.vanished.get(replica) != gone
+        ),
+        returned=tuple(sorted(history.vanished.keys() - missing.keys())),
+        deletions=tuple(deletion for deletion in deletions if deletion is not None),
+    )
+    return seen if seen != GuestsSeen(at=seen.at) else None
+
+
+def _in_flight(builder: PlanBuilder) -> frozenset[VmId]:
+    """Return the guests that a running action of qlop may change."""
+    actions = builder.source.history.inflight.values()
+    return frozenset(vmid for action in actions for vmid in action.intended.touches)
+
+
+def _known(
+    builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId | None
+) -> KnownGuest | None:
+    """Return the journal entry of a guest, None for templates and unreadable guests."""
+    if guest.template or not isinstance(guest.config, Known):
+        return None
+    before = builder.source.history.last_known.get(guest.vmid)
+    hardware_id, name, generation = guest.config.value.hardware_id, guest.name, 0
+    if replica is not None:
+        # A new clone still has another hardware id than its owner mark.
+        hardware_id, generation = mark_of(guest).hardware_id, mark_of(guest).generation
+        want = builder.wanted.get(replica)
+        old_name = before.name if before is not None and before.replica == replica else ""
+        name = (want and want.name) or old_name or removed_guest_name(*replica)
+    if before is None:
+        never_ran = guest.vmid in builder.source.history.interrupted_creations
+    else:
+        is_same = before.hardware_id in {hardware_id, OPEN_HARDWARE_ID}
+        never_ran = is_same and not before.has_run
+    root = guest.config.value.disks.get("rootfs")
+    return KnownGuest(
+        vmid=guest.vmid,
+        kind=guest.kind,
+        name=name,
+        node=guest.node,
+        replica=replica,
+        hardware_id=hardware_id,
+        claims=tuple(sorted(set(guest_addresses.observed_addresses(guest)))),
+        has_run=guest.power is not Power.STOPPED or not never_ran,
+        storage=(root.storage if root is not None else None) or "",
+        fingerprint=_fingerprint(builder, replica, before) if replica is not None else "",
+        is_removed=replica is not None and _is_removed(builder, replica, before),
+        generation=generation,
+        line=mark_of(guest).line if replica is not None else (),
+        is_in_ha=replica is not None and (bool(guest.ha_state) or _was_in_ha(builder, replica)),
+        ha_rules=last_duties.ha_rules(builder, guest, replica) if replica else (),
+        replications=last_duties.replications(builder, guest, replica) if replica else (),
+    )
+
+
+def _fingerprint(builder: PlanBuilder, replica: ReplicaId, before: KnownGuest | None) -> str:
+    service = builder.source.desired.services.get(replica[0])
+    if service is not None:
+        return service.fingerprint
+    return before.fingerprint if before is not None else ""
+
+
+def _is_removed(builder: PlanBuilder, replica: ReplicaId, before: KnownGuest | None) -> bool:
+    if replica[0] in builder.source.desired.services:
+        return False
+    return not builder.renamed or (before is not None and before.is_removed)
+
+
+def _was_in_ha(builder: PlanBuilder, replica: ReplicaId) -> bool:
+    """Return whether a guest that is being restored was in PVE HA."""
+    known = builder.source.history.last_known.values()
+    is_restored = replica in builder.orders.restores
+    return is_restored and any(one.replica == replica and one.is_in_ha for one in known)

@@ -1,0 +1,76 @@
+"""Do not create a guest while an existing guest could be it.
+
+A second guest would have the same addresses and no data. Only a person can decide which guest
+it is. The hold names the guest, what both have in common, and the command for each answer.
+"""
+
+from collections.abc import Sequence
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.existence import missing_guest
+from qlop.guests.ownership.lookalike import Lookalike
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.verdict import Held, Hold
+
+NAMED_MAX = 5
+"""How many guests a message names. The others follow when a person has decided about these."""
+REASONS_MAX = 3
+
+
+def hold(builder: PlanBuilder, want: DesiredGuest, *, generation: int = 0) -> Held | None:
+    """Return the hold of a guest that may already exist, None if no guest could be it.
+
+    The possible guests are read in every cycle until a person has decided, because PVE does not
+    log changes to the notes of a container.
+    """
+    found = builder.lookalikes.of(want, generation=generation)[:NAMED_MAX]
+    if not found:
+        return None
+    restoring = [builder.tasks.get(match.guest.vmid) for match in found]
+    if all(task is not None and task.verb in missing_guest.RESTORES for task in restoring):
+        return missing_guest.hold(builder, want) or Held(
+            reason=Hold.TASK_RUNNING,
+            message="Not created: it may be the guest that is being restored"
+            f" ({', '.join(_text(match.guest) for match in found)}).",
+            remedy="Wait for the restore to finish.",
+        )
+    builder.reread |= {match.guest.vmid for match in found}
+    mismatched = builder.ownership.mismatched.get((want.service, want.index))
+    is_mismatch = any(match.guest is mismatched for match in found)
+    named = "; ".join(
+        f"{_text(match.guest)} may be {want.name} ({', '.join(match.reasons[:REASONS_MAX])})"
+        for match in found
+    )
+    return Held(
+        reason=Hold.IDENTITY_MISMATCH if is_mismatch else Hold.POSSIBLE_DUPLICATE,
+        message=f"Not created: {named}.",
+        remedy=_remedy(builder, want, found),
+    )
+
+
+def _text(guest: ObservedGuest) -> str:
+    """Return a guest for messages: ``VM 105 (web on pve1)``."""
+    kind = guest.kind.noun
+    template = " template" if guest.template else ""
+    return f"{kind}{template} {guest.vmid} ({guest.name or 'unnamed'} on {guest.node})"
+
+
+def _remedy(builder: PlanBuilder, want: DesiredGuest, found: Sequence[Lookalike]) -> str:
+    vmids = " ".join(str(match.guest.vmid) for match in found)
+    condition = "If it is another guest" if len(found) == 1 else "If none of them is"
+    not_ours = f"{condition}: `qlop not-ours {vmids}`."
+    cluster = next((match.cluster for match in found if match.cluster is not None), None)
+    if cluster is not None:
+        new = builder.source.desired.cluster.name
+        return f"If the cluster was renamed: `qlop rename-cluster {cluster} {new}`. {not_ours}"
+    if (want.service, want.index) in builder.ownership.owned:
+        return f"If it is left over from this replacement, destroy it in PVE. {not_ours}"
+    claims = [
+        f"`qlop claim {want.name} {match.guest.vmid}`"
+        for match in found
+        if not match.guest.template
+    ]
+    if not claims:
+        return f"To create {want.name} beside it: `qlop not-ours {vmids}`."
+    return f"If this is {want.name}: {' or '.join(claims)}. {not_ours}"

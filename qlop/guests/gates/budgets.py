@@ -1,0 +1,199 @@
+"""Hold changes that would take down more guests than the budgets allow."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from functools import partial
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import replica_of
+from qlop.guests.ownership.marks import mark_of
+from qlop.guests.preconditions.readiness import is_coming_up, is_down, is_uncertain
+from qlop.model.action.action import MarkForReplacement, Verb
+from qlop.model.action.traits import TRAITS, Downtime, takes_down
+from qlop.model.desired.rollout import ReplacementOrder
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.ids import GuestName, NodeName, ServiceName
+from qlop.model.orders import Restore, UndoRestore
+from qlop.model.plan.plan import PlannedAction
+from qlop.model.plan.verdict import Held, Hold
+
+_STOPS_OR_STARTS = frozenset(
+    verb
+    for verb, traits in TRAITS.items()
+    if traits.brings_up or traits.downtime is Downtime.ALWAYS or verb is Verb.MIGRATE
+)
+"""Actions that take a guest down, or start it again."""
+
+
+@dataclass(slots=True)
+class _Down:
+    """Guests that are down, or will be: by service, by node, and in the cluster."""
+
+    services: dict[ServiceName, set[GuestName]] = field(default_factory=dict)
+    nodes: dict[NodeName, set[GuestName]] = field(default_factory=dict)
+    all: set[GuestName] = field(default_factory=set)
+    stopped: set[GuestName] = field(default_factory=set)
+    """Guests that do not run, or have an action in flight. Users can't lose them now."""
+    unhealthy: set[GuestName] = field(default_factory=set)
+    """Guests that run and are unhealthy."""
+    starting: set[GuestName] = field(default_factory=set)
+    """Guests without checks that were just started."""
+    repairing: set[ServiceName] = field(default_factory=set)
+    """Services that may change no unhealthy guest now. This plan already changes one, another
+    guest is being stopped or started, or the health of a guest is unknown."""
+
+    def add(self, want: DesiredGuest, node: NodeName | None) -> None:
+        self.services.setdefault(want.service, set()).add(want.name)
+        self.all.add(want.name)
+        if node is not None:
+            self.nodes.setdefault(node, set()).add(want.name)
+
+
+def hold_over_budget(builder: PlanBuilder) -> None:
+    """Hold changes that would take down more guests than the budgets allow.
+
+    Each service has a budget (``maxUnavailable``). Nodes and the cluster have one if the policy
+    sets it. A guest counts if it is stopped, unhealthy, of unknown health, still starting, or
+    has a running action. Further changes to a stopped guest need no additional budget.
+    Unhealthy guests that still run are changed one at a time, because the health check may be
+    wrong.
+    """
+    first_disruptions = builder.first_actions(partial(_disrupts, builder))
+    if not first_disruptions:
+        return
+    down = _down(builder)
+    for subject in sorted(first_disruptions):
+        want = builder.source.desired.guests.get(subject)
+        if want is None or want.power is not Power.RUNNING or subject in down.stopped:
+            continue
+        node = builder.ownership.owned[replica_of(want)].node
+        if subject in down.unhealthy and want.service not in down.repairing:
+            down.repairing.add(want.service)
+            continue
+        held = _hold(builder, want, node, down)
+        if held is None:
+            down.add(want, node)
+        else:
+            builder.hold_from(subject, first_disruptions[subject].id, held)
+
+
+def hold_together(builder: PlanBuilder, wants: Iterable[DesiredGuest]) -> Held | None:
+    """Return why these guests can't all be down in addition to the plan, None if they can."""
+    down = _down(builder)
+    for subject, planned in builder.first_actions(partial(_disrupts, builder)).items():
+        if subject in builder.source.desired.guests:
+            down.add(builder.source.desired.guests[subject], planned.action.node)
+    for want in wants:
+        node = builder.ownership.owned[replica_of(want)].node
+        held = _hold(builder, want, node, down)
+        if held is not None:
+            return held
+        down.add(want, node)
+    return None
+
+
+def _disrupts(builder: PlanBuilder, planned: PlannedAction) -> bool:
+    """Return whether an action takes its guest down, or begins a replacement that will."""
+    if isinstance(planned.action, MarkForReplacement):
+        service = builder.source.desired.services[planned.service]
+        return service.update.order is ReplacementOrder.STOP_FIRST
+    return takes_down(planned.action, planned.impact)
+
+
+def _down(builder: PlanBuilder) -> _Down:
+    down = _Down()
+    for want in builder.source.desired.guests.values():
+        if want.power is not Power.RUNNING:
+            continue
+        guest = builder.ownership.owned.get(replica_of(want))
+        node = guest.node if guest is not None else None
+        in_flight = builder.in_flight.get(replica_of(want))
+        if in_flight is not None and in_flight.intended.verb in _STOPS_OR_STARTS:
+            down.repairing.add(want.service)
+        if is_down(builder, want):
+            down.add(want, node)
+            runs = guest is not None and guest.power is Power.RUNNING
+            (down.unhealthy if runs and in_flight is None else down.stopped).add(want.name)
+        elif is_uncertain(builder, want):
+            down.add(want, node)
+            down.repairing.add(want.service)
+        elif is_coming_up(builder, want):
+            down.add(want, node)
+            down.starting.add(want.name)
+    return down
+
+
+def _hold(builder: PlanBuilder, want: DesiredGuest, node: NodeName, down: _Down) -> Held | None:
+    service = builder.source.desired.services[want.service]
+    budget = builder.source.desired.cluster.policy.budget
+    # A guest that is still starting counts already. An ordered restore does not wait for the
+    # health of the guest that it replaces.
+    is_counted = want.name in down.starting or _is_ordered(builder, want)
+    itself = {want.name} if is_counted else set()
+    in_service = down.services.get(want.service, set()) - itself
+    if in_service == {want.name} and service.update.max_unavailable:
+        return _unknown_health(want.name)
+    if len(in_service) >= service.update.max_unavailable:
+        return _service_hold(want.service, in_service, service.update.max_unavailable)
+    on_node = down.nodes.get(node, set()) - itself
+    if budget.node is not None and len(on_node) >= budget.node:
+        return _policy_hold(f"on {node}", on_node, f"policy.budget.node is {budget.node}")
+    in_cluster = down.all - itself
+    if budget.cluster is not None and len(in_cluster) >= budget.cluster:
+        limit = f"policy.budget.cluster is {budget.cluster}"
+        return _policy_hold("in the cluster", in_cluster, limit)
+    return None
+
+
+def _is_ordered(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    """Return whether a person has ordered to replace or restart this guest, and it is not done."""
+    replica = replica_of(want)
+    guest, restart = builder.ownership.owned[replica], builder.orders.restarts.get(replica)
+    if restart is not None and restart.vmid == guest.vmid:
+        return restart.id not in builder.source.history.restarted
+    found = guest.vmid, mark_of(guest).generation
+    match builder.orders.restores.get(replica):
+        case Restore(replaces=vmid, generation=generation):
+            return found == (vmid, generation)
+        case UndoRestore(vmid=vmid, generation=generation):
+            return found == (vmid, generation)
+        case None:
+            return False
+
+
+def _unknown_health(name: GuestName) -> Held:
+    return Held(
+        reason=Hold.BUDGET,
+        message=f"Waiting, because it is not known yet whether {name} is healthy.",
+        remedy="No action needed: the change continues when the health checks have a result.",
+    )
+
+
+def _service_hold(service: ServiceName, down: set[GuestName], limit: int) -> Held:
+    if limit == 0:
+        return Held(
+            reason=Hold.BUDGET,
+            message="The guest would be down during the change, and maxUnavailable of"
+            f" {service} is 0.",
+            remedy="Make the change by hand at a suitable time, or raise maxUnavailable.",
+        )
+    return Held(
+        reason=Hold.BUDGET,
+        message=f"Waiting, because {', '.join(sorted(down))} {_are(down)} down or being changed, and"
+        f" maxUnavailable of {service} is {limit}.",
+        remedy="No action needed: the change continues when these guests run again.",
+    )
+
+
+def _are(guests: set[GuestName]) -> str:
+    return "are" if len(guests) > 1 else "is"
+
+
+def _policy_hold(where: str, down: set[GuestName], limit: str) -> Held:
+    names = ", ".join(sorted(down)[:5]) + (" and others" if len(down) > 5 else "")
+    return Held(
+        reason=Hold.BUDGET,
+        message=f"Waiting, because {names} {where} {_are(down)} down or being changed, and {limit}.",
+        remedy="No action needed: the change continues when these guests run again.",
+    )

@@ -1,0 +1,216 @@
+"""Hold the whole plan if it affects too many guests, until a person acknowledges it."""
+
+import hashlib
+from collections.abc import Iterable, Mapping
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.removal import waiting_for_deletion
+from qlop.model.action.action import nodes_of
+from qlop.model.desired.site_policy import Disruption, Fuse, Prune
+from qlop.model.history.backup_retention import RetentionApproved
+from qlop.model.history.records import Tombstone
+from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
+from qlop.model.orders import ScopeKind
+from qlop.model.plan.plan import PlannedAction, PlannedObject, TrippedFuse
+from qlop.model.plan.verdict import Held, Hold
+
+_WORDS: Mapping[Disruption, str] = {
+    Disruption.DESTROY: "destroy",
+    Disruption.STOP: "shut down",
+    Disruption.REBOOT: "reboot",
+    Disruption.MOVE: "move with an interruption",
+    Disruption.DISCONNECT: "disconnect",
+    Disruption.SHORTEN: "delete older backups of",
+}
+_NOT_COUNTED = frozenset(
+    {
+        Hold.ORPHANED,
+        Hold.PROTECTED,
+        Hold.IS_TEMPLATE,
+        Hold.HA_MANAGED,
+        Hold.IDENTITY_MISMATCH,
+        Hold.TOMBSTONED,
+        Hold.BACKUP_NEEDED,
+        Hold.BUDGET,
+    }
+)
+"""Holds of removed guests that do not count for the fuse. Only a person ends these holds, or the
+guest is already stopped and will be destroyed alone."""
+
+
+def planned_disruptions(builder: PlanBuilder) -> frozenset[ActionId]:
+    """Return all disruptions in the plan, before budgets hold some of them.
+
+    A person acknowledges them together, and is not asked again for each guest.
+    """
+    return frozenset(
+        planned.id
+        for chain in builder.actions.values()
+        for planned in chain
+        if planned.disruption is not None
+    ) | {planned.id for planned in _on_objects(builder)}
+
+
+def trip(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> None:
+    """Hold the whole plan if it affects too many guests, or if too many services were removed.
+
+    Guests that are locked, offline or unreadable count too. Otherwise a plan that is too large
+    could be carried out in parts.
+    """
+    tombstones = [note for note in builder.journal_notes if isinstance(note, Tombstone)]
+    cuts = _on_objects(builder)
+    if not (builder.actions or tombstones or cuts):
+        return
+    tripped = [
+        fuse
+        for fuse in (_disruption_fuse(builder, disruptions), _lost_services_fuse(builder))
+        if fuse is not None
+    ]
+    if not tripped:
+        return
+    builder.fuses += tripped
+    held = Held(
+        reason=Hold.FUSE,
+        message=" ".join(fuse.message for fuse in tripped) + " The whole plan is held.",
+        remedy="Check the plan with `qlop plan`. If it is intended: "
+        + " and ".join(f"`qlop acknowledge {fuse.fingerprint}`" for fuse in tripped)
+        + ".",
+    )
+    builder.journal_notes = [
+        note
+        for note in builder.journal_notes
+        if not (
+            isinstance(note, Tombstone) or (isinstance(note, RetentionApproved) and note.approval)
+        )
+    ]
+    for subject in (*builder.actions, *(tombstone.name for tombstone in tombstones)):
+        builder.hold(subject, held)
+    for planned in cuts:
+        builder.set_object_verdict(planned.action.subject, held)
+
+
+def _on_objects(builder: PlanBuilder) -> list[PlannedObject]:
+    """Return the firewall rules that disconnect guests, and the shorter retentions."""
+    observed, planned = builder.source.observed, builder.object_actions.values()
+    found = [one for one in planned if one.shortens or one.disconnected(observed)]
+    return [*found, *builder.approved_retentions]
+
+
+def _disruption_fuse(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> TrippedFuse | None:
+    """Return the fuse that trips because the plan disrupts too many guests."""
+    actions = [planned for chain in builder.actions.values() for planned in chain]
+    disrupted = _disrupted_guests(builder, actions)
+    in_plan = {planned.action.subject for planned in actions if planned.disruption is not None}
+    later = (_removed_later(builder) | builder.possibly_disrupted) - in_plan
+    unseen = len(later) + len(builder.ownership.unread)
+    owned = len(builder.ownership.owned)
+    fuse = builder.source.desired.cluster.policy.fuse
+    exceeded = _exceeded_limit(fuse, disrupted, owned=owned, unseen=unseen)
+    if exceeded is None:
+        return None
+    kinds, allowed = exceeded
+    parts = [f"{_WORDS[kind]} {len(disrupted[kind])}" for kind in Disruption if kind in kinds]
+    more = ""
+    if unseen:
+        more = f" Up to {unseen} more are locked, offline or unreadable, and may follow."
+    return TrippedFuse(
+        fingerprint=_fingerprint(disruptions),
+        message=f"This plan would {' and '.join(parts)} of {owned} guests.{more}"
+        f" The fuse allows {allowed}.",
+        actions=disruptions,
+        later=frozenset(later),
+    )
+
+
+def _disrupted_guests(
+    builder: PlanBuilder, actions: Iterable[PlannedAction]
+) -> Mapping[Disruption, set[VmId]]:
+    """Return the guests that the actions disrupt, by kind of disruption.
+
+    Acknowledged actions and emergencies do not count.
+    """
+    orders = builder.orders
+    acknowledged = {action for order in orders.acknowledged for action in order.actions}
+    disrupted: dict[Disruption, set[VmId]] = {}
+    for planned in actions:
+        if planned.disruption is None or planned.id in acknowledged:
+            continue
+        subject, nodes = planned.action.subject, nodes_of(planned.action)
+        if not any(
+            order.scope.covers(subject, planned.service, nodes) for order in orders.emergencies
+        ):
+            disrupted.setdefault(planned.disruption, set()).add(planned.action.vmid)
+    for cut in (one for one in _on_objects(builder) if one.id not in acknowledged):
+        for vmid in cut.shortens:  # An emergency never allows data loss.
+            disrupted.setdefault(Disruption.SHORTEN, set()).add(vmid)
+        for guest in cut.disconnected(builder.source.observed):
+            place = GuestName(guest.name), ServiceName(cut.action.about.name), (guest.node,)
+            if not any(order.scope.covers(*place) for order in orders.emergencies):
+                disrupted.setdefault(Disruption.DISCONNECT, set()).add(guest.vmid)
+    return disrupted
+
+
+def _exceeded_limit(
+    fuse: Fuse, disrupted: Mapping[Disruption, set[VmId]], *, owned: int, unseen: int
+) -> tuple[frozenset[Disruption], int] | None:
+    """Return the first limit that is exceeded and its kinds of disruption, None if none is."""
+    for kind, limit in sorted(fuse.kinds.items(), key=lambda item: item[0].value):
+        count = len(disrupted.get(kind, ()))
+        if count and count + unseen > limit.of(owned):
+            return frozenset({kind}), limit.of(owned)
+    others = frozenset(disrupted.keys() - fuse.kinds.keys())
+    allowed = max(fuse.guests, int(fuse.share * owned))
+    count = len({guest for kind in others for guest in disrupted[kind]})
+    return (others, allowed) if count and count + unseen > allowed else None
+
+
+def _lost_services_fuse(builder: PlanBuilder) -> TrippedFuse | None:
+    """Return the fuse that trips because too many services were removed from the manifests."""
+    fuse, orders = builder.source.desired.cluster.policy.fuse, builder.orders
+    if any(order.scope.kind is ScopeKind.ALL for order in orders.emergencies):
+        return None
+    acknowledged = {service for order in orders.acknowledged for service in order.services}
+    lost = _lost_services(builder) - acknowledged
+    managed = len({service for service, _ in builder.ownership.owned})
+    allowed = max(fuse.lost_services, int(fuse.lost_share * managed))
+    if len(lost) <= allowed:
+        return None
+    names = ", ".join(sorted(lost)[:5]) + (" …" if len(lost) > 5 else "")
+    return TrippedFuse(
+        fingerprint=_fingerprint(lost),
+        message=f"{len(lost)} of {managed} services were removed from the manifests"
+        f" ({names}). The fuse allows {allowed}.",
+        services=lost,
+    )
+
+
+def _lost_services(builder: PlanBuilder) -> frozenset[ServiceName]:
+    """Return services without a manifest whose guests qlop still manages.
+
+    Services whose guests all wait for deletion, or were undeleted, do not count again.
+    """
+    return frozenset(
+        replica[0]
+        for replica, guest in builder.ownership.owned.items()
+        if replica[0] not in builder.source.desired.services
+        and replica not in builder.orders.undeleted
+        and not waiting_for_deletion.valid_tombstone(builder, replica, guest, config_of(guest))
+    )
+
+
+def _fingerprint(names: Iterable[str]) -> str:
+    return hashlib.sha256("\n".join(sorted(names)).encode()).hexdigest()[:8]
+
+
+def _removed_later(builder: PlanBuilder) -> set[GuestName]:
+    """Return removed guests that are held now, and will be shut down in a later plan."""
+    pruning = builder.source.desired.cluster.policy.prune
+    if {pruning.mode, *pruning.services.values()} == {Prune.NEVER}:
+        return set()
+    return {
+        name
+        for name in builder.orphans
+        if isinstance(held := builder.verdicts[name].verdict, Held)
+        and held.reason not in _NOT_COUNTED
+    }

@@ -1,0 +1,188 @@
+"""Change the guests of a service one step after another.
+
+A step is a group of guests: first the canaries, then one batch after another. A step begins
+when all guests of the earlier steps match their manifests and are healthy. This is observed,
+not remembered. The journal only has the time of the canary and of the last progress.
+
+A guest that is already down may be changed earlier, one at a time, because the change may
+repair it.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import replica_of
+from qlop.guests.preconditions.readiness import is_down, readiness_of
+from qlop.model.action.action import verb_of
+from qlop.model.desired.state import DesiredGuest, DesiredService
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
+from qlop.model.guest.impact import Impact
+from qlop.model.history import trial
+from qlop.model.history.trial import TrialRole
+from qlop.model.ids import GuestName
+from qlop.model.local_time import utc_text
+from qlop.model.plan.plan import PlannedAction, ProposedAction
+from qlop.model.plan.verdict import Act, Converged, Held, Hold
+from qlop.model.text import after_colon, sentence
+
+_DECIDED_BY_PEOPLE = frozenset(
+    {Hold.WINDOW, Hold.APPROVAL, Hold.SUSPENDED, Hold.FROZEN, Hold.FUSE}
+)
+"""Holds that end when people decide so. A rollout that waits for them has not stalled."""
+
+
+def is_visible(step: ProposedAction) -> bool:
+    """Return whether users may notice an action.
+
+    Starts, migrations and rollbacks do not count.
+    """
+    return step.role is not TrialRole.UNDO and trial.is_visible(verb_of(step.action), step.impact)
+
+
+def hold_rollout(builder: PlanBuilder) -> None:
+    """Hold the changes of guests until the earlier steps of their service are complete."""
+    changes = builder.first_actions(is_visible)
+    changing = {planned.service for planned in changes.values()}
+    for name in sorted(changing & builder.source.desired.services.keys()):
+        _hold_service(builder, builder.source.desired.services[name], changes)
+
+
+def not_ready_reason(builder: PlanBuilder, want: DesiredGuest) -> str:
+    """Return why a guest is not ready; empty text if it matches its manifest and is healthy."""
+    match builder.verdicts[want.name].verdict:
+        case Held(message=message):
+            return message
+        case Act(held=held):
+            if held is not None:
+                return held.message
+            if any(planned.impact > Impact.NONE for planned in builder.actions[want.name]):
+                return "the guest is being changed"
+        case Converged():
+            pass
+    if want.power is not Power.RUNNING:
+        return ""
+    condition, message = readiness_of(builder, want)
+    return "" if condition is Condition.HEALTHY else message
+
+
+def _hold_service(
+    builder: PlanBuilder, service: DesiredService, changes: Mapping[GuestName, PlannedAction]
+) -> None:
+    steps = _steps(builder, service)
+    for number, step in enumerate(steps[:-1]):
+        not_ready = {want.name: why for want in step if (why := not_ready_reason(builder, want))}
+        held = _step_hold(builder, service, step, not_ready) if not_ready else None
+        if held is None and number == 0:
+            held = _pause(builder, service, step)
+        if held is not None:
+            later = [want for rest in steps[number + 1 :] for want in rest]
+            _hold(builder, later, changes, held)
+            return
+
+
+def _steps(builder: PlanBuilder, service: DesiredService) -> list[Sequence[DesiredGuest]]:
+    """Return the canaries and then the batches of a service, without empty ones."""
+    wants = sorted(
+        (builder.source.desired.guests[name] for name in service.guests),
+        key=lambda want: want.index,
+    )
+    canaries, size = service.update.canary, service.update.batch_size
+    batches = [wants[first : first + size] for first in range(canaries, len(wants), size)]
+    return [step for step in (wants[:canaries], *batches) if step]
+
+
+def _hold(
+    builder: PlanBuilder,
+    later: Sequence[DesiredGuest],
+    changes: Mapping[GuestName, PlannedAction],
+    held: Held,
+) -> None:
+    """Hold the changes of all these guests except the first one that is down anyway."""
+    is_one_down = any(replica_of(want) in builder.in_flight for want in later)
+    for want in later:
+        first = changes.get(want.name)
+        if first is None:
+            continue
+        if not is_one_down and want.power is Power.RUNNING and is_down(builder, want):
+            is_one_down = True
+            continue
+        builder.hold_from(want.name, first.id, held)
+
+
+def _step_hold(
+    builder: PlanBuilder,
+    service: DesiredService,
+    step: Sequence[DesiredGuest],
+    not_ready: Mapping[GuestName, str],
+) -> Held:
+    """Return the hold of the guests that wait for a step, with the first guest and its reason."""
+    name, why = next(iter(not_ready.items()))
+    others = f" (and {len(not_ready) - 1} more)" if len(not_ready) > 1 else ""
+    guests = [builder.source.desired.guests[name] for name in service.guests]
+    progress_at = _last_change(builder, service, guests)
+    if progress_at is not None and not _waits_for_people(builder, step):
+        deadline = progress_at + service.update.progress_deadline
+        if builder.source.now >= deadline:
+            return Held(
+                reason=Hold.ROLLOUT_STALLED,
+                message=sentence(
+                    f"The rollout has made no progress since {utc_text(progress_at)}:"
+                    f" {name}{others} is not ready: {after_colon(why)}"
+                ),
+                remedy=f"For details: `qlop explain {name}`. The rollout continues when"
+                f" {name} is healthy, or when the manifest changes.",
+            )
+        builder.replan_at(deadline)
+    return Held(
+        reason=Hold.ROLLOUT,
+        message=sentence(
+            f"This guest is changed after {name}{others}, which is not ready yet: {after_colon(why)}"
+        ),
+        remedy=f"No action needed. For details: `qlop explain {name}`.",
+    )
+
+
+def _pause(
+    builder: PlanBuilder, service: DesiredService, step: Sequence[DesiredGuest]
+) -> Held | None:
+    """Return the hold during the pause after the canaries, None if there is no pause now."""
+    if not service.update.canary or not service.update.pause_after_canary:
+        return None
+    changed_at = _last_change(builder, service, step)
+    if changed_at is None:
+        return None
+    until = changed_at + service.update.pause_after_canary
+    if builder.source.now >= until:
+        return None
+    builder.replan_at(until)
+    names = ", ".join(want.name for want in step)
+    return Held(
+        reason=Hold.ROLLOUT,
+        message=f"{names} was changed first, and is watched until {utc_text(until)}.",
+        remedy=f"No action needed: the rollout continues then if {names} is healthy.",
+    )
+
+
+def _last_change(
+    builder: PlanBuilder, service: DesiredService, wants: Iterable[DesiredGuest]
+) -> datetime | None:
+    """Return when the present revision last changed one of these guests; None if it never did."""
+    changes = builder.source.history.changes
+    changed_at = (
+        changed.at
+        for want in wants
+        if (changed := changes.get(replica_of(want))) is not None
+        and changed.fingerprint == service.fingerprint
+    )
+    return max(changed_at, default=None)
+
+
+def _waits_for_people(builder: PlanBuilder, step: Iterable[DesiredGuest]) -> bool:
+    for want in step:
+        verdict = builder.verdicts[want.name].verdict
+        held = verdict if isinstance(verdict, Held) else getattr(verdict, "held", None)
+        if held is not None and held.reason in _DECIDED_BY_PEOPLE:
+            return True
+    return False

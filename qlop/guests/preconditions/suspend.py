@@ -1,0 +1,87 @@
+"""Do not change suspended guests, and change nothing during a freeze."""
+
+from collections.abc import Iterable
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.action.action import nodes_of
+from qlop.model.active_orders import Orders
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.ids import GuestName, ServiceName
+from qlop.model.local_time import utc_text
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders import Freeze, Suspend
+from qlop.model.plan.plan import PlannedAction
+from qlop.model.plan.verdict import Held, Hold
+
+
+def hold_suspended(builder: PlanBuilder) -> None:
+    """Hold every action on suspended guests. The hold names the person who suspended them.
+
+    Actions in flight continue, because running tasks of PVE are never cancelled. Guests without
+    planned actions keep their verdict.
+    """
+    orders = builder.orders
+    freeze = max(orders.freezes, key=lambda order: order.until, default=None)
+    for subject, chain in list(builder.actions.items()):
+        if held := hold_of(builder, chain):
+            builder.hold(subject, held)
+    if freeze is not None:
+        for name in list(builder.object_actions):
+            builder.set_object_verdict(name, _held(freeze))
+
+
+def hold_of(builder: PlanBuilder, chain: Iterable[PlannedAction]) -> Held | None:
+    """Return the hold if a freeze or a suspension forbids these actions on a guest."""
+    freeze = max(builder.orders.freezes, key=lambda order: order.until, default=None)
+    order = freeze or _suspension_of(builder.orders, chain)
+    return _held(order) if order is not None else None
+
+
+def service_hold(
+    builder: PlanBuilder, name: ServiceName, guests: Iterable[ObservedGuest]
+) -> Held | None:
+    """Return why a change to all guests of a service must wait: one of them is suspended."""
+    service, nodes = (
+        builder.source.desired.services.get(name),
+        frozenset(guest.node for guest in guests),
+    )
+    names = service.guests if service is not None else (GuestName(name),)
+    for order in builder.orders.suspensions:
+        if any(order.scope.covers(guest, name, nodes) for guest in names):
+            return _held(order)
+    return None
+
+
+def hold_of_guest(orders: Orders, want: DesiredGuest, nodes: tuple[str, ...]) -> Held | None:
+    """Return the hold of a guest on these nodes if it is suspended or frozen, else None."""
+    suspensions = (
+        one for one in orders.suspensions if one.scope.covers(want.name, want.service, nodes)
+    )
+    order = next(iter(orders.freezes), None) or next(suspensions, None)
+    return _held(order) if order is not None else None
+
+
+def _suspension_of(orders: Orders, chain: Iterable[PlannedAction]) -> Suspend | None:
+    """Return the order that forbids these actions on a guest, None if there is none."""
+    for planned in chain:
+        nodes = nodes_of(planned.action)
+        for order in orders.suspensions:
+            if order.scope.covers(planned.action.subject, planned.service, nodes):
+                return order
+    return None
+
+
+def _held(order: Freeze | Suspend) -> Held:
+    why = f": {order.reason}" if order.reason else ""
+    until = utc_text(order.until)
+    if isinstance(order, Freeze):
+        return Held(
+            reason=Hold.FROZEN,
+            message=f"{order.by} froze all changes until {until}{why}.",
+            remedy="No action needed. To end the freeze now: `qlop thaw`.",
+        )
+    return Held(
+        reason=Hold.SUSPENDED,
+        message=f"{order.by} suspended {order.scope.text()} until {until}{why}.",
+        remedy=f"No action needed. To end it now: `qlop resume {order.id}`.",
+    )

@@ -1,0 +1,132 @@
+"""Report a guest in use that lacks the HA resource or the replication of the guest before it.
+
+PVE ties both to a VMID, and qlop's token may not change them. The hold has the commands.
+"""
+
+import shlex
+from collections.abc import Iterator, Sequence
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.changes.power import ha_id
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.observed.last_known import KnownGuest
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Converged, Held, Hold
+
+
+def hold_unprotected(builder: PlanBuilder) -> None:
+    """Hold these guests. This comes after all other rules, so it stops no change."""
+    if any(guest.ha_state for guest in builder.ownership.owned.values()):
+        builder.ask(Questions(node_limits=True))  # The journal remembers rules and jobs.
+    for replica in sorted({*builder.ownership.predecessors, *builder.orders.restores}):
+        want, guest = builder.wanted.get(replica), builder.ownership.owned.get(replica)
+        if want is None or guest is None:
+            continue
+        olds = builder.ownership.predecessors.get(replica, ())
+        order = builder.orders.restores.get(replica)
+        known = builder.source.history.last_known.get(guest.vmid) if order else None
+        holds = [
+            *_ha(builder, want, guest, olds, known),
+            *_replication(builder, guest, olds, known),
+        ]
+        if holds and isinstance(builder.verdicts[want.name].verdict, Converged):
+            remedies = [held.remedy for held in holds]
+            if order is not None and not olds:
+                remedies.append(f"To go on without this: `qlop revoke {order.id}`.")
+            message = " ".join(held.message for held in holds)
+            builder.hold(want.name, _held(message, " ".join(remedies)))
+
+
+def _ha(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    olds: Sequence[ObservedGuest],
+    known: KnownGuest | None,
+) -> Iterator[Held]:
+    """Yield what the guest lacks in PVE HA. ``known`` is from before its restore."""
+    old = next((ha_id(one) for one in reversed(olds) if one.ha_state), None)
+    if old is None and (known is None or not known.is_in_ha):
+        return
+    builder.ask(Questions(ha_rules=True))
+    new, rules = ha_id(guest), builder.source.observed.node_limits.rules
+    had = known.ha_rules if known is not None else ()
+    # Without --state, HA would start a guest that should be stopped.
+    state = "stopped" if want.power is Power.STOPPED else "started"
+    commands = []
+    if not guest.ha_state or (old is not None and guest.ha_state == "ignored"):
+        commands.append(f"ha-manager {'set' if guest.ha_state else 'add'} {new} --state {state}")
+    commands += [
+        f"ha-manager rules set {rule.kind} {shlex.quote(rule.name)} --resources"
+        f" {','.join(sorted(rule.resources - {old or ''} | {new}))}"
+        for rule in rules or ()
+        if old in rule.resources or (rule.name in had and new not in rule.resources)
+    ]
+    run = f"Run on a node: `{' && '.join(commands)}`. " if commands else ""
+    if old is not None:
+        unread = "" if rules is not None else f" On PVE 9, also add {new} to its rules."
+        yield _held(
+            f"PVE HA still has {old}, but guest {guest.vmid} is in use.",
+            f"{run}`ha-manager config` shows the options of {old}, such as its group on PVE 8."
+            f" Give them to {new} with `ha-manager set`.{unread} Then remove the old guest from HA:"
+            f" `ha-manager remove {old}`.",
+        )
+    elif commands:
+        lacks = "is not in all its rules" if guest.ha_state else "is not"
+        unread = "" if had else f"If the guest had an HA group or rules, add {new} to them."
+        yield _held(
+            f"The guest was in PVE HA before the restore, but guest {guest.vmid} {lacks}.",
+            f"{run}{unread}".strip(),
+        )
+    for name in sorted({*had} - {rule.name for rule in rules}) if rules is not None else ():
+        yield _held(
+            f"PVE has deleted the HA rule {name}, which had only this guest.",
+            f"Create rule {name} again for {new}: Datacenter > HA > Affinity Rules.",
+        )
+
+
+def _replication(
+    builder: PlanBuilder,
+    guest: ObservedGuest,
+    olds: Sequence[ObservedGuest],
+    known: KnownGuest | None,
+) -> Iterator[Held]:
+    had = known.replications if known is not None else ()
+    builder.ask(Questions(replication=bool(olds or had)))
+    found = builder.source.observed.replication
+    if not isinstance(found, Known):
+        return
+    own = found.value.get(guest.vmid, ())
+    wanted = [
+        (
+            old.node if job.target == guest.node else job.target,
+            job.schedule,
+            f"Guest {old.vmid} is replicated to {job.target}, but guest {guest.vmid} is in use.",
+            f" To end the old job: `pvesr delete {job.id}`.",
+        )
+        for old in olds
+        for job in found.value.get(old.vmid, ())
+        if job.is_enabled
+    ]
+    wanted += [
+        (target, schedule, f"The guest was replicated to {target} before the restore.", "")
+        for target, schedule in had
+    ]
+    ids = (f"{guest.vmid}-{number}" for number in range(1000))
+    free = (one for one in ids if all(job.id != one for job in own))
+    covered = {guest.node, *(job.target for job in own if not job.is_being_removed)}
+    for target, schedule, message, rest in wanted:
+        if target not in covered:
+            covered.add(target)
+            yield _held(
+                message,
+                f"Run on {guest.node}: `pvesr create-local-job {next(free)} {target} --schedule"
+                f" {shlex.quote(schedule)}`.{rest}",
+            )
+
+
+def _held(message: str, remedy: str) -> Held:
+    return Held(reason=Hold.REPLACEMENT, message=message, remedy=remedy)

@@ -1,0 +1,177 @@
+"""Write into the owner marks which guest of a replica is in use (``model.guest.line``).
+
+One write on the stopped old guest ends its turn. Until then it starts with its node, and the
+replacement can be cancelled. The new guest gets the same line before it starts.
+"""
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import precondition_of, replica_of
+from qlop.guests.config.config_diff import OWNER_MARK, change_of
+from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.guests.ownership.ownership import generations, needs_hardware_id
+from qlop.model.action.action import ConfigureGuest
+from qlop.model.desired.source_name import guest_name
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.line import Line, Turn, extended
+from qlop.model.guest.owner_mark import OwnerMark, signed_description, strip_mark
+from qlop.model.history.records import EXPECTS_DIGEST
+from qlop.model.ids import GuestName, ReplicaId
+from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.plan import OtherGuest, ProposedAction
+
+
+def end_turn(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    turn: Turn,
+    other: OtherGuest | None,
+) -> ProposedAction:
+    """Return the write after which the guest of ``turn`` is in use instead of ``guest``.
+
+    ``other`` is the required state of that guest, None if it does not exist yet.
+    """
+    line = generations(builder.ownership, replica_of(want), guest).line
+    line = extended(line, turn.generation, turn.vmid, builder.source.cluster_now)
+    step = _retirement(want.name, guest, line, f"guest {turn.vmid} is ready to take over")
+    precondition = precondition_of(config_of(guest), Power.STOPPED)
+    return replace(
+        step,
+        precondition=replace(precondition, other_guest=other),
+        prepares=want.power is Power.RUNNING,
+    )
+
+
+def stay_off(want: DesiredGuest, guest: ObservedGuest) -> tuple[ProposedAction, ...]:
+    """Return the write that keeps a guest from starting with its node, before it loses a disk."""
+    if not _boots(guest):
+        return ()
+    mark = replace(mark_of(guest), boots=True)
+    reason = "the guest must not start without its persistent disks"
+    return (_write(want.name, guest, mark, {"onboot": "0"}, reason),)
+
+
+def cancellation(want: DesiredGuest, guest: ObservedGuest, line: Line, why: str) -> ProposedAction:
+    """Return the write that removes a planned replacement from the owner mark."""
+    mark = replace(mark_of(guest), line=line)
+    return _write(want.name, guest, _in_use(mark), _onboot(guest, boots=mark.boots), why)
+
+
+def begin_turn(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, reason: str
+) -> ProposedAction:
+    """Return the write that puts a replaced guest back into use, because no other guest is."""
+    found = builder.ownership.generations[replica_of(want)]
+    line = extended(found.line, found.next_generation, guest.vmid, builder.source.cluster_now)
+    mark = _in_use(replace(mark_of(guest), generation=found.next_generation, line=line))
+    return _write(want.name, guest, mark, _onboot(guest, boots=mark_of(guest).boots), reason)
+
+
+def update_active(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> ProposedAction | None:
+    """Return the write that gives the guest in use its line, None if it has it."""
+    found, mark = builder.ownership.generations.get(replica_of(want)), mark_of(guest)
+    if found is None or needs_hardware_id(config_of(guest)):
+        return None
+    line, previous = _dated(builder, replica_of(want)), found.previous
+    if mark.line[-1:] == line[-1:] or not (mark.line or mark.next_build or line[1:]):
+        return None
+    options: Mapping[str, str] = {}
+    if mark.generation != line[-1].generation or not mark.next_build:
+        is_new = bool(mark.line) or mark.generation != line[-1].generation
+        if is_new and previous is not None:
+            boots = mark_of(previous).boots or _boots(previous)
+            declared = want.options.get("onboot")
+            options = _onboot(guest, boots=boots if declared is None else declared == "1")
+        mark = _in_use(replace(mark, generation=line[-1].generation))
+    return _write(want.name, guest, replace(mark, line=line), options, "the guest is in use")
+
+
+def update_predecessor(
+    builder: PlanBuilder, name: GuestName, replica: ReplicaId, guest: ObservedGuest
+) -> ProposedAction | None:
+    """Return the write that keeps a guest out of use, None if its mark and options say so."""
+    mark, line = mark_of(guest), _dated(builder, replica)
+    has_ended = bool(mark.line) and mark.line[-1].vmid != guest.vmid
+    if has_ended and mark.next_build and not _boots(guest):
+        return None
+    return _retirement(
+        name, guest, mark.line if has_ended else line, f"guest {line[-1].vmid} is in use"
+    )
+
+
+def notes_with_mark(have: GuestConfig, mark: OwnerMark) -> dict[str, str]:
+    """Return the notes of a guest with another owner mark, as an option to write."""
+    text = have.options.get("description", "")
+    assert isinstance(text, str), "a description is no property string"
+    return {"description": signed_description(strip_mark(text), mark)}
+
+
+def _dated(builder: PlanBuilder, replica: ReplicaId) -> Line:
+    """Return the line. A guest that has just taken over by its start gets the present time."""
+    found = builder.ownership.generations[replica]
+    last = found.line[-1]
+    written = mark_of(found.active).line if found.active is not None else ()
+    if last.since is None and written and written[-1].generation < last.generation:
+        return extended(found.line[:-1], last.generation, last.vmid, builder.source.cluster_now)
+    return found.line
+
+
+def _retirement(name: GuestName, guest: ObservedGuest, line: Line, reason: str) -> ProposedAction:
+    old, in_use = mark_of(guest), line[-1].vmid
+    mark = replace(
+        old,
+        line=line,
+        next_build=old.next_build or guest_name(in_use),
+        boots=old.boots or _boots(guest),
+    )
+    return _write(name, guest, mark, {"onboot": "0"} if _boots(guest) else {}, reason)
+
+
+def _in_use(mark: OwnerMark) -> OwnerMark:
+    return replace(mark, next_build="", moved_disks=(), boots=False)
+
+
+def _boots(guest: ObservedGuest) -> bool:
+    return config_of(guest).options.get("onboot") == "1"
+
+
+def _onboot(guest: ObservedGuest, *, boots: bool) -> Mapping[str, str]:
+    return {"onboot": "1"} if boots and not _boots(guest) else {}
+
+
+def _write(
+    name: GuestName, guest: ObservedGuest, mark: OwnerMark, options: Mapping[str, str], reason: str
+) -> ProposedAction:
+    """Return the write of an owner mark. ``onboot`` is part of it, and needs no approval."""
+    have = config_of(guest)
+    action = ConfigureGuest(
+        subject=name,
+        vmid=guest.vmid,
+        kind=guest.kind,
+        node=guest.node,
+        digest=have.digest,
+        set={**notes_with_mark(have, mark), **options},
+    )
+    return ProposedAction(
+        action=action,
+        reason=reason,
+        impact=Impact.NONE,
+        precondition=precondition_of(have),
+        expects={EXPECTS_DIGEST: have.digest},
+        changes=(change_of(OWNER_MARK, _state(mark_of(guest)), _state(mark), Impact.NONE),),
+    )
+
+
+def _state(mark: OwnerMark) -> str:
+    if not mark.line:
+        return ""
+    if mark.line[-1].vmid != mark.vmid:
+        return "not in use"
+    return "being replaced" if mark.next_build else "in use"

@@ -1,0 +1,424 @@
+"""Replace a guest by a new one, and move its persistent disks.
+
+First the owner mark of the old guest gets the new source; this needs the approval. From then on
+the cluster itself shows the progress, even if the journal is lost. Then the new guest is
+created without the persistent disks. With stop-first, the old guest is shut down, each
+persistent disk moves, the old guest ends its turn (``handover``), and the new guest starts. With
+start-first, the new guest starts, and the old one is shut down when the new one is healthy
+(``predecessor``).
+
+Each disk always belongs to exactly one guest. The old guest is not destroyed here: the rules
+for removed guests apply to it later.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from qlop.guests.builder.capacity import promised_bytes
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import (
+    Proposal,
+    precondition_of,
+    relying_on,
+    replica_of,
+    unchanged_guest,
+)
+from qlop.guests.changes import power
+from qlop.guests.config import allowed_changes, select_fields
+from qlop.guests.creation import create_guest
+from qlop.guests.ownership.marks import config_of, disks_to_move, mark_of
+from qlop.guests.ownership.ownership import generations, needs_hardware_id
+from qlop.guests.preconditions import availability
+from qlop.guests.replacement import blockers, handover, replacement_reason
+from qlop.guests.replacement.replacement_reason import ReplacementReason
+from qlop.guests.rollback import bad_revision
+from qlop.model.action.action import MarkForReplacement, ReassignDisk, StartGuest
+from qlop.model.action.action_id import action_id
+from qlop.model.desired.change_policy import REPLACE, UNUSED_GUEST_POLICY, ChangeMode
+from qlop.model.desired.rollout import ReplacementOrder
+from qlop.model.desired.source_name import is_restored, source_name, source_text
+from qlop.model.desired.state import BackupSource, DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.line import Turn
+from qlop.model.history.records import EXPECTS_COMPLETION, EXPECTS_DIGEST
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.plan import OtherGuest, Precondition, ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+
+_LASTING = (Hold.UNSUPPORTED_CHANGE, Hold.DATA_LOSS)
+
+
+def continue_replacement(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> Proposal | None:
+    """Return the next actions of a replacement that has begun, None if none has."""
+    mark, found = mark_of(guest), generations(builder.ownership, replica_of(want), guest)
+    if not mark.next_build:
+        return None
+    why = _cancelled(builder, want, guest, have)
+    if why:
+        return cancel(builder, want, guest, why)
+    if found.successor is not None:
+        return _with_successor(builder, want, guest, have, found.successor)
+    moved_disks = replacement_reason.moved_disks(want, guest, have)
+    if (mark.next_build, mark.moved_disks) != (source_name(want.source), moved_disks):
+        return None
+    return _create_successor(builder, want, guest, have)
+
+
+def cancel(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, why: str) -> Proposal:
+    """Return the next write that gives up a replacement."""
+    found = generations(builder.ownership, replica_of(want), guest)
+    first = _hardware_id_write(builder, want, guest, found.successor)
+    return Proposal(steps=first or (handover.cancellation(want, guest, found.line, why),))
+
+
+def _hardware_id_write(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, successor: ObservedGuest | None
+) -> tuple[ProposedAction, ...]:
+    """Return the write that a new clone needs to stay provably managed when it is given up."""
+    if successor is None or not needs_hardware_id(have := config_of(successor)):
+        return ()
+    if availability.hold(builder, want.name, successor) is not None:
+        return ()
+    bare = select_fields.only_fields(replace(want, kind=successor.kind), have, lambda _: False)
+    writes = allowed_changes.plan_writes(builder, bare, successor, have)
+    return tuple(relying_on(guest, step) for step in writes.steps[:1])
+
+
+def _cancelled(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> str:
+    """Return why a replacement that has begun is no longer wanted, empty if it goes on."""
+    begun, wanted = mark_of(guest).next_build, source_name(want.source)
+    is_required = replacement_reason.reason_for(builder, want, guest, have) is not None
+    has_successor = replica_of(want) in builder.ownership.successors
+    if not _has_all_disks(guest):
+        return ""
+    if is_required and is_restored(wanted) and wanted != begun:
+        return "another backup is restored instead"
+    if is_restored(begun) and not (is_required and wanted == begun):
+        return "the restore is no longer ordered"
+    return "" if is_required or has_successor else "the manifest no longer requires a replacement"
+
+
+def begin_replacement(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> Proposal | None:
+    """Return the actions of a new replacement, or why it waits; None if none is required."""
+    why = replacement_reason.reason_for(builder, want, guest, have)
+    if why is None:
+        return None
+    reason = replacement_reason.reason_text(why, want, guest, have)
+    held = blockers.begin_hold(builder, want, guest, have, reason)
+    if held is not None:
+        return Proposal(held=held)
+    step = _mark_for_replacement(builder, want, guest, why, reason)
+    marking = allowed_changes.apply_policy(
+        builder, want, step, want.change_policy.of(REPLACE, step.impact)
+    )
+    if not marking.steps:
+        return marking
+    creation = _create_successor(builder, want, guest, have)
+    if not creation.steps:
+        # Root creates the successor. It counts as one only if the old guest has this mark.
+        is_for_root = creation.held is not None and creation.held.reason is Hold.DENIED
+        return replace(creation, steps=marking.steps) if is_for_root else creation
+    return Proposal(steps=(*marking.steps, *creation.steps))
+
+
+def until_replaced(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> DesiredGuest:
+    """Return the desired state of a guest that waits for its replacement.
+
+    The options that require the replacement are left out.
+    """
+    why = replacement_reason.reason_for(builder, want, guest, have)
+    if why is None:
+        return want
+    options = {key: value for key, value in want.options.items() if key not in why.options}
+    return replace(want, options=options)
+
+
+def _mark_for_replacement(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    why: ReplacementReason,
+    reason: str,
+) -> ProposedAction:
+    have = config_of(guest)
+    mark = replace(
+        mark_of(guest),
+        next_build=source_name(want.source),
+        moved_disks=replacement_reason.moved_disks(want, guest, have),
+        line=generations(builder.ownership, replica_of(want), guest).line,
+    )
+    action = MarkForReplacement(
+        subject=want.name,
+        vmid=guest.vmid,
+        kind=guest.kind,
+        node=guest.node,
+        digest=have.digest,
+        build=mark.next_build,
+        moved_disks=mark.moved_disks,
+        writes=handover.notes_with_mark(have, mark),
+    )
+    return ProposedAction(
+        action=action,
+        reason=reason,
+        impact=max(change.impact for change in why.changes),
+        precondition=precondition_of(have),
+        expects={EXPECTS_DIGEST: have.digest},
+        changes=why.changes,
+    )
+
+
+def _create_successor(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> Proposal:
+    """Return the creation of the successor and all following actions."""
+    moved_disks = replacement_reason.moved_disks(want, guest, have)
+    generation = generations(builder.ownership, replica_of(want), guest).next_generation
+    held = blockers.unrecorded_restore_hold(builder, want)
+    if held is not None:
+        return Proposal(held=held)
+    is_stop_first = _order(builder, want) is ReplacementOrder.STOP_FIRST
+    if is_stop_first:
+        builder.capacity.remove_guest(guest.node, want.service, promised_bytes(guest, want))
+    creation = create_guest.creation(
+        builder,
+        _until_active(want, moved_disks),
+        generation=generation,
+        reason=f"it replaces guest {guest.vmid}",
+        only_on=guest.node if moved_disks else None,
+    )
+    if not creation.steps or not is_stop_first or creation.held is not None:
+        return creation  # The old guest keeps running until the successor is ready to start.
+    steps = [step for step in creation.steps if not isinstance(step.action, StartGuest)]
+    shutdown = _shutdown(builder, want, guest, have)
+    if shutdown.held is not None:
+        return Proposal(steps=tuple(steps), held=shutdown.held)
+    created = creation.steps[0].action
+    node = getattr(created, "target", created.node)
+    moves = _disk_moves(want, guest, have, moved_disks, created.vmid, unchanged=None)
+    turn = Turn(generation=generation, vmid=created.vmid)
+    end = handover.end_turn(builder, want, guest, turn, None)
+    start = _start(want, guest, created.vmid, node, None)
+    return Proposal(steps=(*steps, *shutdown.steps, *moves, end, *start))
+
+
+def _until_active(want: DesiredGuest, moved_disks: Sequence[str]) -> DesiredGuest:
+    """Return the desired state of a successor until it is active.
+
+    It has no persistent disks yet, and does not start with its node, whatever its template
+    says.
+    """
+    disks = tuple(disk for disk in want.disks if disk.slot not in moved_disks)
+    return replace(want, disks=disks, options={**want.options, "onboot": "0"})
+
+
+def _with_successor(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    successor: ObservedGuest,
+) -> Proposal:
+    """Return the remaining actions of a replacement whose successor exists."""
+    held = _successor_hold(builder, want, guest, have, successor)
+    if held is not None:
+        return Proposal(held=held)
+    slots = disks_to_move(guest)
+    present = replace(_until_active(want, slots), change_policy=UNUSED_GUEST_POLICY)
+    if isinstance(want.source, BackupSource):
+        # A person may have chosen another storage. That is reported when the guest is in use.
+        restored = config_of(successor).disks
+        disks = (
+            replace(one, storage=None) if one.slot in restored else one for one in present.disks
+        )
+        present = replace(present, disks=tuple(disks))
+    writes = allowed_changes.plan_writes(builder, present, successor, config_of(successor))
+    # What no write can change must not stop a restore. It is reported when the guest is in use.
+    lasting = _LASTING if isinstance(want.source, BackupSource) else ()
+    if held := next((one for one in writes.holds if one.reason not in lasting), None):
+        return Proposal(held=held)
+    written = tuple(relying_on(guest, step) for step in writes.steps)
+    precondition = precondition_of(config_of(successor), Power.STOPPED)
+    start = _start(want, guest, successor.vmid, successor.node, precondition)
+    if _order(builder, want) is ReplacementOrder.START_FIRST and not slots:
+        return Proposal(steps=(*written, *start))
+    shutdown = _shutdown(builder, want, guest, have)
+    moves = _disk_moves(
+        want, guest, have, slots, successor.vmid, unchanged=unchanged_guest(successor)
+    )
+    held = _half_moved_hold(builder, moves)
+    if held is not None:
+        return Proposal(held=held)
+    if shutdown.held is not None:
+        return Proposal(steps=written, held=shutdown.held)
+    turn = Turn(generation=mark_of(successor).generation, vmid=successor.vmid)
+    end = handover.end_turn(builder, want, guest, turn, unchanged_guest(successor, None))
+    return Proposal(steps=(*written, *shutdown.steps, *moves, end, *start))
+
+
+def _successor_hold(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    successor: ObservedGuest,
+) -> Held | None:
+    """Return why a replacement can't continue with its successor, None if it can."""
+    held = blockers.continue_hold(builder, want.name, guest, have, successor)
+    if held is not None:
+        return held
+    held = blockers.missing_disk_hold(want, successor, guest)
+    if held is not None:
+        builder.reread.add(successor.vmid)
+        return held
+    why = replacement_reason.reason_for(builder, want, successor, config_of(successor))
+    if why is not None:
+        return blockers.manifest_changed_hold(guest, successor, why)
+    # After the first disk has moved, it is quicker to continue than to go back.
+    return bad_revision.hold(builder, want) if _has_all_disks(guest) else None
+
+
+def _half_moved_hold(builder: PlanBuilder, moves: Sequence[ProposedAction]) -> Held | None:
+    """Return the hold of a disk that PVE has renamed, but not moved in the configuration."""
+    for step in moves:
+        failure = builder.source.history.failures.get(action_id(step.action))
+        if failure is not None and isinstance(step.action, ReassignDisk):
+            held = blockers.half_moved_disk_hold(step.action, failure.message)
+            if held is not None:
+                return held
+    return None
+
+
+def waiting_reason(builder: PlanBuilder, proposal: Proposal) -> Held | None:
+    """Return why a replacement can't reach its end now. The old guest then stays in service."""
+    if not proposal.steps:
+        return proposal.held
+    for step in proposal.steps:
+        if isinstance(step.action, ReassignDisk | StartGuest):
+            break
+        if held := builder.backoff_hold(action_id(step.action)):
+            return held
+    return None
+
+
+def with_old_guest_running(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, held: Held
+) -> Proposal:
+    """Return a hold and, if the old guest is stopped but has all its disks, its start."""
+    successor = builder.ownership.successors.get(replica_of(want))
+    if (
+        not _has_all_disks(guest)
+        or guest.kind is not want.kind
+        or guest.power is not Power.STOPPED
+    ):
+        return Proposal(held=held)
+    if successor is not None and successor.power is not Power.STOPPED:
+        return Proposal(held=held)
+    if held.reason is Hold.DATA_LOSS:
+        return Proposal(held=held)  # A disk is half moved, although the configuration has it.
+    steps = power.plan_power(want, guest, config_of(guest)).steps
+    if successor is not None:
+        steps = tuple(relying_on(successor, step) for step in steps)
+    return Proposal(steps=steps, held=held)
+
+
+def _has_all_disks(guest: ObservedGuest) -> bool:
+    """Return whether no disk has moved to the successor yet."""
+    return set(disks_to_move(guest)) == set(mark_of(guest).moved_disks)
+
+
+def _shutdown(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> Proposal:
+    """Return the shutdown of a guest that is being replaced, if it runs.
+
+    The replacement was approved with the owner mark. If it depends on a window, a window has to
+    be open now.
+    """
+    if guest.power is Power.STOPPED:
+        return Proposal()
+    stopped = replace(want, power=Power.STOPPED, kind=guest.kind)
+    shutdown = power.plan_power(stopped, guest, have)
+    if not shutdown.steps:
+        return shutdown
+    successor = builder.ownership.successors.get(replica_of(want))
+    new = "a new guest" if successor is None else f"{successor.vmid},"
+    source = source_text(source_name(want.source))
+    step = replace(
+        shutdown.steps[0],
+        reason=f"the guest is being replaced by {new} built from {source}",
+        prepares=want.power is Power.RUNNING,
+    )
+    mode = want.change_policy.of(REPLACE, step.impact)
+    return allowed_changes.apply_policy(
+        builder, want, step, ChangeMode.WINDOW if mode is ChangeMode.WINDOW else ChangeMode.DO
+    )
+
+
+def _disk_moves(
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    slots: Sequence[str],
+    successor: VmId,
+    *,
+    unchanged: OtherGuest | None,
+) -> tuple[ProposedAction, ...]:
+    """Return the actions that move disks to the successor.
+
+    ``unchanged`` is the state of the successor that they require, None if it does not exist yet.
+    """
+    precondition = replace(precondition_of(have, Power.STOPPED), other_guest=unchanged)
+    return (handover.stay_off(want, guest) if slots else ()) + tuple(
+        ProposedAction(
+            action=ReassignDisk(
+                subject=want.name,
+                vmid=guest.vmid,
+                kind=guest.kind,
+                node=guest.node,
+                slot=slot,
+                successor=successor,
+                digest="",
+            ),
+            reason=f"{slot} is persistent and moves to the new guest {successor}",
+            impact=Impact.NONE,
+            precondition=precondition,
+        )
+        for slot in slots
+    )
+
+
+def _start(
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    successor: VmId,
+    node: NodeName,
+    precondition: Precondition | None,
+) -> tuple[ProposedAction, ...]:
+    """Return the start of the successor, which completes the replacement."""
+    if want.power is not Power.RUNNING:
+        return ()
+    return (
+        ProposedAction(
+            action=StartGuest(subject=want.name, vmid=successor, kind=want.kind, node=node),
+            reason="the manifest says power: running",
+            impact=Impact.HOT,
+            precondition=precondition,
+            expects={EXPECTS_COMPLETION: str(guest.vmid)},
+        ),
+    )
+
+
+def _order(builder: PlanBuilder, want: DesiredGuest) -> ReplacementOrder:
+    if isinstance(want.source, BackupSource) or want.power is not Power.RUNNING:
+        return ReplacementOrder.STOP_FIRST  # Both have the same addresses, or none should run.
+    return builder.source.desired.services[want.service].update.order

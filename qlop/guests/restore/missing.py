@@ -1,0 +1,123 @@
+"""Restore a missing guest from a backup, with its old VMID, because a person ordered it.
+
+If a restore is interrupted, PVE keeps an empty VM with the VMID (``create_vm`` in
+PVE/API2/Qemu.pm: "state is NOT cleaned up"). The next attempt overwrites it.
+"""
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, replica_of
+from qlop.guests.creation import backup_content, creation_actions, vmid_owner
+from qlop.guests.existence import interrupted_creation, last_seen, possible_duplicate
+from qlop.guests.ownership import ownership
+from qlop.guests.placement import choose_node
+from qlop.model.action.action import Verb
+from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource, Identity
+from qlop.model.ids import NodeName, StorageId
+from qlop.model.observed.last_known import KnownGuest
+from qlop.model.orders import Restore
+from qlop.model.plan.verdict import Held, Hold
+
+
+def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
+    """Plan the ordered restores of missing guests; return the other guests."""
+    return [want for want in missing if not _plan_guest(builder, want)]
+
+
+def _plan_guest(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    """Plan the restore of a guest. Return False if no person has ordered it."""
+    gone = last_seen.vanished(builder).get(replica_of(want))
+    order = builder.orders.restores.get(replica_of(want))
+    if gone is None or not isinstance(order, Restore) or order.missing_since != gone.since:
+        return False
+    proposal = _restore(builder, want, order, gone.guest)
+    builder.add_actions(want.name, None, replica_of(want), proposal)
+    return True
+
+
+def _restore(
+    builder: PlanBuilder, want: DesiredGuest, order: Restore, known: KnownGuest
+) -> Proposal:
+    content = backup_content.content_of(builder, order.volume)
+    if isinstance(content, Held):
+        return Proposal(held=content)
+    held = _vmid_hold(builder, want, known) or _existence_hold(builder, want)
+    if held is not None:
+        return Proposal(held=held)
+    remains = builder.source.observed.guests.get(known.vmid)
+    source = BackupSource(
+        volume=order.volume,
+        storage=StorageId(order.storage) if order.storage else None,
+        node=content.node,
+        identity=Identity.SAME,
+        build=""
+        if isinstance(want.source, ExistingSource)
+        else backup_content.kept_build(want, content),
+    )
+    found = builder.ownership.generations.get(replica_of(want))
+    line = found.line if found is not None else ()
+    request = creation_actions.CreationRequest(
+        cluster=builder.source.desired.cluster.name,
+        guest=replace(want, source=source, kind=content.kind),
+        vmid=known.vmid,
+        observed=builder.source.observed,
+        templates=builder.templates,
+        capacity=builder.capacity,
+        generation=line[-1].generation if line else known.generation,
+        line=line,
+        reason=f"{order.by} ordered to restore it",
+        over_remains=remains is not None,
+        last_node=known.node,
+    )
+
+    def refuses(node: NodeName) -> choose_node.Refusal:
+        if remains is not None and node != remains.node:
+            return Hold.NO_NODE, f"is not {remains.node}, which has the incomplete guest"
+        return creation_actions.refusal(request, node)
+
+    node = choose_node.choose(
+        request.guest,
+        builder.source.desired.cluster,
+        builder.source.observed,
+        builder.capacity,
+        refuses=refuses,
+        memory_bytes=creation_actions.memory_needed(want),
+    )
+    if isinstance(node, Held):
+        return Proposal(held=node)
+    builder.vmids.add(known.vmid)
+    return creation_actions.propose_creation(request, node)
+
+
+def _vmid_hold(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) -> Held | None:
+    """Return the hold of a guest whose VMID is in use, None if it is free."""
+    other = builder.source.observed.guests.get(known.vmid)
+    if other is None:
+        return None
+    task = builder.tasks.get(known.vmid)
+    if task is not None:
+        return Held(
+            reason=Hold.TASK_RUNNING,
+            message=f"{task.user} is running {task.verb} on VMID {known.vmid}.",
+            remedy="Wait for the task to finish.",
+        )
+    creation = builder.source.history.interrupted_creations.get(known.vmid)
+    is_own = creation is not None and creation.verb is Verb.RESTORE
+    if is_own and interrupted_creation.is_empty_vm(other):
+        return None
+    builder.reread.add(known.vmid)  # Root may restore it, and write its owner mark last.
+    return possible_duplicate.hold(builder, want) or Held(
+        reason=Hold.NOT_OURS,
+        message=f"{want.name} can't be restored: its VMID {known.vmid} is used by"
+        f" {vmid_owner.text(builder, other)}.",
+        remedy=f"Delete or renumber guest {known.vmid}. qlop then restores {want.name}.",
+    )
+
+
+def _existence_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
+    """Return why the guest may still exist with another VMID, None if it certainly does not."""
+    return possible_duplicate.hold(builder, want) or ownership.unread_hold(
+        builder.ownership, f"One of them may be {want.name}."
+    )

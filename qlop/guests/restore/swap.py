@@ -1,0 +1,43 @@
+"""Replace a guest by its backup, because a person ordered it.
+
+This is a normal replacement (``planner.replacement``) with the backup as the source: the new guest
+is restored, the old one is stopped and kept, and the new one starts.
+"""
+
+from dataclasses import replace
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import replica_of
+from qlop.guests.creation import backup_content
+from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.model.desired.change_policy import REPLACE, ChangeMode
+from qlop.model.desired.state import BackupSource, DesiredGuest, Identity
+from qlop.model.ids import StorageId
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders import Restore
+
+
+def with_ordered_backup(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> DesiredGuest:
+    """Return the desired guest with the backup as its source, if a person ordered to restore it.
+
+    The order is also the approval, and it does not wait for a maintenance window.
+    """
+    order = builder.orders.restores.get(replica_of(want))
+    if not isinstance(order, Restore) or order.replaces != guest.vmid:
+        return want
+    found = config_of(guest).hardware_id, mark_of(guest).generation
+    if found != (order.hardware_id, order.generation):
+        return want
+    content = backup_content.content_of(builder, order.volume)
+    source = BackupSource(
+        volume=order.volume,
+        storage=StorageId(order.storage) if order.storage else None,
+        identity=Identity.SUCCESSOR,
+        build=backup_content.kept_build(want, content),
+        replaces=guest.vmid,
+    )
+    policy = want.change_policy
+    fields = {**policy.fields, REPLACE: ChangeMode.DO}
+    return replace(want, source=source, vmid=None, change_policy=replace(policy, fields=fields))

@@ -1,0 +1,108 @@
+"""Return from a restored guest to the one that it replaced, because a person ordered it.
+
+This is a replacement whose new guest exists already. The restored guest is marked, stopped, and
+kept like every replaced guest. The previous guest gets the next turn in the line.
+"""
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, precondition_of, replica_of, unchanged_guest
+from qlop.guests.changes import power
+from qlop.guests.creation import create_guest
+from qlop.guests.existence import missing_guest
+from qlop.guests.ownership import ownership
+from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.guests.preconditions import availability
+from qlop.guests.replacement import blockers, handover, replace_guest
+from qlop.model.action.action import MarkForReplacement
+from qlop.model.desired.source_name import guest_name
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.line import Turn
+from qlop.model.history.records import EXPECTS_DIGEST
+from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.orders import UndoRestore
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+
+
+def plan_returns(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
+    """Plan the ordered returns from missing guests to their predecessors; return the others."""
+    others = []
+    for want in missing:
+        previous = ownership.previous(builder.ownership, replica_of(want))
+        order = missing_guest.recreation(builder, want) if previous is not None else None
+        if previous is None or order is None:
+            others.append(want)
+            continue
+        held = create_guest.existence_hold(builder, want, 0) or availability.hold(
+            builder, want.name, previous
+        )
+        reason = f"{order.by} ordered to continue with guest {previous.vmid}"
+        steps = () if held else (handover.begin_turn(builder, want, previous, reason),)
+        builder.add_actions(want.name, None, replica_of(want), Proposal(steps=steps, held=held))
+    return others
+
+
+def plan_undo(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> Proposal | None:
+    """Return the next action that returns to the previous guest, None if nobody ordered it."""
+    order = builder.orders.restores.get(replica_of(want))
+    if not isinstance(order, UndoRestore):
+        return None
+    if (order.vmid, order.generation) != (guest.vmid, mark_of(guest).generation):
+        return None
+    older = builder.ownership.predecessors.get(replica_of(want), ())
+    previous = next((one for one in older if one.vmid == order.previous), None)
+    if previous is None or config_of(previous).hardware_id != order.hardware_id:
+        return Proposal(
+            held=Held(
+                reason=Hold.REPLACEMENT,
+                message=f"{order.by} ordered to return to guest {order.previous}, which no longer"
+                f" exists. Guest {guest.vmid} stays in use.",
+                remedy=f"`qlop revoke {order.id}`",
+            )
+        )
+    held = availability.hold(builder, want.name, previous) or blockers.ha_hold(guest)
+    if held is not None:
+        return Proposal(held=held)
+    reason = f"{order.by} ordered to return to guest {previous.vmid}"
+    build, found = guest_name(previous.vmid), builder.ownership.generations[replica_of(want)]
+    if mark_of(guest).next_build != build:
+        if mark_of(guest).next_build:
+            return replace_guest.cancel(builder, want, guest, reason)
+        return Proposal(steps=(_marking(want, guest, have, build, reason),))
+    shutdown = power.plan_power(replace(want, power=Power.STOPPED), guest, have)
+    if shutdown.held is not None:
+        return shutdown
+    turn = Turn(generation=found.next_generation, vmid=previous.vmid)
+    end = handover.end_turn(builder, want, guest, turn, unchanged_guest(previous, None))
+    end = replace(end, prepares=False)
+    return Proposal(steps=(*(replace(step, reason=reason) for step in shutdown.steps), end))
+
+
+def _marking(
+    want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, build: str, reason: str
+) -> ProposedAction:
+    mark = replace(mark_of(guest), next_build=build, moved_disks=())
+    action = MarkForReplacement(
+        subject=want.name,
+        vmid=guest.vmid,
+        kind=guest.kind,
+        node=guest.node,
+        digest=have.digest,
+        build=build,
+        moved_disks=(),
+        writes=handover.notes_with_mark(have, mark),
+    )
+    return ProposedAction(
+        action=action,
+        reason=reason,
+        impact=Impact.DATA_LOSS,
+        precondition=precondition_of(have),
+        expects={EXPECTS_DIGEST: have.digest},
+    )

@@ -1,0 +1,112 @@
+"""Do not apply a revision again if it made a guest of the service unhealthy.
+
+A bad revision is known by its fingerprint, until the manifest changes. Healthy guests with this
+revision stay as they are. No guest is created from it.
+"""
+
+from collections.abc import Sequence
+from functools import partial
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import replica_of
+from qlop.guests.existence.interrupted_creation import never_started
+from qlop.guests.gates.rollout import is_visible
+from qlop.model.action.action import ConfigureGuest, Creation, ResizeDisk, StartGuest
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
+from qlop.model.ids import ServiceName
+from qlop.model.local_time import utc_text
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import PlannedAction, ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.text import sentence
+
+REMEDY = "qlop does not try this revision again. Change the manifest."
+
+
+def is_bad(builder: PlanBuilder, service: ServiceName, fingerprint: str) -> bool:
+    """Return whether a revision of a service was judged bad."""
+    return _judged(builder, service, fingerprint) is not None
+
+
+def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
+    """Return why the present revision is not applied to a guest, None if it may be."""
+    service = builder.source.desired.services[want.service]
+    judged = _judged(builder, want.service, service.fingerprint)
+    if judged is None:
+        return None
+    lost = replica_of(want) in builder.source.history.lost
+    rest = " The change was undone, but the guest is still not healthy." if lost else ""
+    return Held(
+        reason=Hold.REVISION_BAD,
+        message=f"{_text(judged)}{rest}",
+        remedy=REMEDY + (" Check the guest by hand." if lost else ""),
+    )
+
+
+def creation_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
+    """Return why no guest is created from the present revision, None if it may be."""
+    held = hold(builder, want)
+    if held is None:
+        return None
+    return Held(
+        reason=held.reason,
+        message=f"{held.message} No guest is created from this revision.",
+        remedy="Restore the last good manifest, or write a new one.",
+    )
+
+
+def without_bad_revision(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    steps: Sequence[ProposedAction],
+    guest: ObservedGuest,
+    held: Held,
+) -> tuple[list[ProposedAction], Held | None]:
+    """Return the actions without those that would apply a bad revision.
+
+    A stopped guest could otherwise get the bad revision unnoticed, and start with it. A new
+    guest with this revision is completed, but not started.
+    """
+    if never_started(builder, want, guest):
+        kept = [step for step in steps if not isinstance(step.action, StartGuest)]
+    elif guest.power is not Power.STOPPED:
+        first = next((i for i, step in enumerate(steps) if is_visible(step)), len(steps))
+        kept = list(steps[:first])
+    else:
+        kept = [step for step in steps if not isinstance(step.action, ConfigureGuest | ResizeDisk)]
+    return kept, held if len(kept) < len(steps) else None
+
+
+def hold_same_revision(builder: PlanBuilder) -> None:
+    """Hold changes to a revision that this plan has found to be bad.
+
+    The journal contains this result only for the next plan.
+    """
+    for judged in builder.trial_results:
+        if judged.result is not TrialResult.BAD:
+            continue
+        held = Held(reason=Hold.REVISION_BAD, message=_text(judged), remedy=REMEDY)
+        for subject, first in builder.first_actions(partial(_applies_revision, judged)).items():
+            builder.hold_from(subject, first.id, held)
+
+
+def _applies_revision(judged: TrialJudged, planned: PlannedAction) -> bool:
+    return (
+        (planned.service, planned.fingerprint) == (judged.service, judged.fingerprint)
+        and planned.role is not TrialRole.UNDO
+        and (is_visible(planned) or isinstance(planned.action, Creation))
+    )
+
+
+def _judged(builder: PlanBuilder, service: ServiceName, fingerprint: str) -> TrialJudged | None:
+    results = builder.source.history.bad.get(service, ())
+    return next((judged for judged in results if judged.fingerprint == fingerprint), None)
+
+
+def _text(judged: TrialJudged) -> str:
+    return sentence(
+        f"Revision {judged.fingerprint} made {judged.subject} unhealthy at"
+        f" {utc_text(judged.at)}: {judged.reason}"
+    )

@@ -1,0 +1,165 @@
+"""Take the snapshot before a risky change, and delete it afterwards."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import replica_of
+from qlop.guests.changes import snapshot_support, snapshots
+from qlop.guests.rollback import replication_base, tpm_snapshot
+from qlop.model.desired.rollout import RollbackMode
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.impact import Impact
+from qlop.model.history.trial import Trial, TrialRole
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.text import sentence
+
+AGE_MAX = timedelta(hours=1)
+"""How old the snapshot of an earlier attempt may be. qlop replaces older ones, because a rollback
+to them would lose more data than necessary."""
+
+
+def prepare(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    trial: Trial | None,
+    *,
+    name: str = "",
+) -> tuple[ProposedAction, ...] | Held:
+    """Return the actions that take the snapshot, or why it can't be taken.
+
+    There are none if a usable snapshot exists. ``trial`` is the running trial. Its snapshot is
+    used again, because it has the state from before the trial. The default ``name`` is that of
+    the revision.
+    """
+    service = builder.source.desired.services[want.service]
+    listed = guest.snapshots.value if isinstance(guest.snapshots, Known) else ()
+    existing = {snapshot.name: snapshot for snapshot in listed}
+    if trial is not None and trial.snapshot in existing:
+        return ()
+    name = name or f"qlop-{service.fingerprint}"
+    earlier = existing.get(name)
+    memory = service.rollback.memory and guest.kind is GuestKind.VM
+    if earlier is not None and not earlier.ours:
+        return _no_snapshot(f"a snapshot {name} exists that qlop did not create")
+    if earlier is not None and _is_usable(builder, want, earlier):
+        return ()
+    if kept := replication_base.needed(builder, want, guest).get(name):
+        return _no_snapshot(f"its name is in use: {kept}", "Repair the replication of the guest.")
+    if kept := tpm_snapshot.undeletable(builder, want, guest, have).get(name):
+        remedy = f"Take a newer snapshot on {guest.node}: `qm snapshot {guest.vmid} newer`."
+        return _no_snapshot(f"its name is in use: {kept}", remedy)
+    why = snapshot_support.refusal(
+        guest, have, builder.source.observed, builder.capacity, memory=memory
+    )
+    if why:
+        return _no_snapshot(why)
+    steps = [
+        replace(
+            snapshots.creation_step(
+                want,
+                guest,
+                have,
+                name,
+                memory=memory,
+                reason="the change that follows can then be undone",
+            ),
+            role=TrialRole.SNAPSHOT,
+        )
+    ]
+    if earlier is not None:
+        steps.insert(0, _deletion(want, guest, have, earlier, "it belongs to an earlier attempt"))
+    return tuple(replace(step, prepares=True) for step in steps)
+
+
+def _is_usable(builder: PlanBuilder, want: DesiredGuest, snapshot: ObservedSnapshot) -> bool:
+    """Return whether the snapshot of an earlier attempt is complete, recent and in the journal."""
+    taken = builder.source.history.leftovers.get(replica_of(want), frozenset())
+    return (
+        snapshot.name in taken
+        and not snapshot.stage
+        and snapshot.taken_at is not None
+        and builder.source.now - snapshot.taken_at <= AGE_MAX
+    )
+
+
+def _deletion(
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    snapshot: ObservedSnapshot,
+    why: str,
+) -> ProposedAction:
+    reason = f"qlop created snapshot {snapshot.name} for a change; {why}"
+    return snapshots.deletion_step(want, guest, have, snapshot, impact=Impact.NONE, reason=reason)
+
+
+def cleanup(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> tuple[ProposedAction, ...]:
+    """Return the deletion of snapshots whose trials are over.
+
+    Only snapshots of qlop are deleted, by the journal and their mark. If the rollback did not
+    help, the snapshot is kept for a person. Replication may need it, too.
+    """
+    replica, history = replica_of(want), builder.source.history
+    names = history.leftovers.get(replica, frozenset())
+    names -= history.kept_snapshots.get(replica, frozenset())
+    if not names or builder.trial(want, guest) is not None or replica in history.lost:
+        return ()
+    if not isinstance(guest.snapshots, Known):
+        return ()
+    names -= replication_base.needed(builder, want, guest).keys()
+    names -= tpm_snapshot.undeletable(builder, want, guest, have).keys()
+    return tuple(
+        _deletion(want, guest, have, snapshot, "the change is complete")
+        for snapshot in guest.snapshots.value
+        if snapshot.ours and snapshot.name in names and snapshot.name not in want.snapshots.keep
+    )
+
+
+def note(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> str:
+    """Return a note about kept, old or impossible snapshots; empty text if there is none.
+
+    A person can then act before the next change waits for a snapshot.
+    """
+    rollback = builder.source.desired.services[want.service].rollback
+    notes = [*replication_base.needed(builder, want, guest).values()]
+    leftovers = builder.source.history.leftovers.get(replica_of(want), frozenset())
+    stuck = tpm_snapshot.undeletable(builder, want, guest, have)
+    notes += [why for name, why in stuck.items() if name in leftovers]
+    if rollback.mode is RollbackMode.NONE or not isinstance(guest.snapshots, Known):
+        return "; ".join(notes)
+    needed_room = builder.capacity.was_used
+    why = snapshot_support.refusal(
+        guest, have, builder.source.observed, builder.capacity, memory=rollback.memory
+    )
+    if not why:
+        # Enough space is the normal case. Otherwise each cycle would need a new plan for this note.
+        builder.capacity.was_used = needed_room
+    if why:
+        notes.append(
+            "changes that interrupt the guest will have to wait, because no snapshot"
+            f" is possible: {why}"
+        )
+    if old := snapshot_support.old_snapshots(guest, builder.source.observed):
+        notes.append(f"old snapshots: {', '.join(old)}")
+    return "; ".join(notes)
+
+
+def _no_snapshot(
+    why: str, remedy: str = "Make snapshots possible, or set rollback: {mode: none}."
+) -> Held:
+    return Held(
+        reason=Hold.NO_SNAPSHOT,
+        message=sentence(
+            f"The change has to wait: it needs a snapshot first, which is not possible now: {why}"
+        ),
+        remedy=remedy,
+    )

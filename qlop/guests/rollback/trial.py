@@ -1,0 +1,255 @@
+"""Watch risky changes: take a snapshot, change the guest, watch it, and undo a bad change.
+
+A change that interrupts a guest is a *trial* if its service has ``rollback: auto``. A snapshot
+is taken right before the change. Then the guest is watched, and not changed otherwise. If it
+stays healthy, the change is kept. If not, its configuration is restored (and its disks, if the
+manifest allows it). The revision is then bad for the service, and is not applied again until
+the manifest changes.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import timedelta
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal
+from qlop.guests.config import config_diff, previous_values
+from qlop.guests.gates.rollout import is_visible
+from qlop.guests.preconditions.readiness import condition_of
+from qlop.guests.rollback import bad_revision, rollback_snapshot, undo
+from qlop.model.action.action import ConfigureGuest
+from qlop.model.action.traits import takes_down
+from qlop.model.desired.rollout import RollbackMode
+from qlop.model.desired.state import DesiredGuest, DesiredService
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
+from qlop.model.guest.impact import Impact
+from qlop.model.history.trial import Trial, TrialJudged, TrialResult, TrialRole
+from qlop.model.local_time import utc_text
+from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.text import sentence
+
+SETTLE = timedelta(seconds=15)
+"""How long after a change the health of the guest is ignored. PVE's list of guests is up to ten
+seconds old."""
+
+
+def plan_trial(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> Proposal | None:
+    """Return the next step of the guest's trial, None if the guest is planned as usual."""
+    trial = builder.trial(want, guest)
+    if trial is None:
+        return None
+    service = builder.source.desired.services[want.service]
+    if trial.bad is not None:
+        return _undo(builder, want, guest, have, trial)
+    if trial.applied_at is None:
+        if not bad_revision.is_bad(builder, want.service, trial.fingerprint):
+            return None
+        judge(builder, want, trial, TrialResult.BAD, "the revision failed on another guest")
+        return verifying(
+            "The revision failed on another guest. The changes that were written here are reverted."
+        )
+    if service.rollback.mode is RollbackMode.NONE:
+        judge(builder, want, trial, TrialResult.GOOD, "the manifest now says rollback: none")
+        return None
+    if trial.fingerprint != service.fingerprint:
+        return None  # The manifest has changed: its next change becomes a trial of its own.
+    if trial.failed and guest.power is Power.RUNNING and config_diff.managed_pending(want, have):
+        return None  # The change never took effect. It is repeated like any failed action.
+    return watch(builder, want, trial, service)
+
+
+def watch(
+    builder: PlanBuilder, want: DesiredGuest, trial: Trial, service: DesiredService
+) -> Proposal:
+    """Return the hold of a watched guest, and judge the trial when its result is known."""
+    assert trial.applied_at is not None
+    now, until = builder.source.now, trial.applied_at + service.rollback.watch
+    condition, why = condition_of(builder, want)
+    if now < trial.applied_at + SETTLE:
+        builder.replan_at(trial.applied_at + SETTLE)
+    elif condition is Condition.UNHEALTHY:
+        judge(builder, want, trial, TrialResult.BAD, why)
+        return verifying(
+            f"The guest is not healthy after its change: {why}. The change will be undone."
+        )
+    if now < until:
+        builder.replan_at(until)
+        return verifying(f"The guest was changed, and is watched until {utc_text(until)}.")
+    if condition is Condition.UNKNOWN:
+        return Proposal(
+            held=Held(
+                reason=Hold.VERIFYING,
+                message=sentence(f"The guest was changed, and its health is unknown: {why}"),
+                remedy="Check that qlop can reach the guest. To end the watch: rollback:"
+                " {mode: none}.",
+            )
+        )
+    judge(builder, want, trial, TrialResult.GOOD, "")
+    return verifying("The guest stayed healthy after its change. The guest is no longer watched.")
+
+
+def _undo(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    trial: Trial,
+) -> Proposal:
+    """Return the actions that undo a bad change. After them, judge whether the guest recovered."""
+    assert trial.bad is not None
+    service = builder.source.desired.services[want.service]
+    undoing = undo.undo_actions(want, guest, have, trial, service)
+    if undoing.steps or undoing.held is not None:
+        return undoing
+    return await_recovery(builder, want, trial, service)
+
+
+def await_recovery(
+    builder: PlanBuilder, want: DesiredGuest, trial: Trial, service: DesiredService
+) -> Proposal:
+    """Return the hold of a guest whose change was undone, and judge whether it has recovered."""
+    assert trial.bad is not None
+    began = trial.undone_at or trial.bad.at
+    condition, why = condition_of(builder, want)
+    now = builder.source.now
+    if now < began + SETTLE:
+        builder.replan_at(began + SETTLE)
+    elif condition is Condition.HEALTHY or want.power is not Power.RUNNING:
+        judge(builder, want, trial, TrialResult.RESTORED, trial.bad.reason)
+        return verifying("The change was undone, and the guest is healthy again.")
+    elif now >= began + service.rollback.watch:
+        judge(builder, want, trial, TrialResult.LOST, f"{trial.bad.reason}; after that: {why}")
+        return verifying(
+            sentence(f"The change was undone, but the guest is still not healthy: {why}")
+        )
+    builder.replan_at(began + service.rollback.watch)
+    if condition is Condition.HEALTHY:
+        return verifying("The change was undone. The guest is checked again in a few seconds.")
+    return verifying(
+        sentence(f"The change was undone. Waiting for the guest to become healthy: {why}")
+    )
+
+
+def judge(
+    builder: PlanBuilder, want: DesiredGuest, trial: Trial, result: TrialResult, reason: str
+) -> None:
+    """Add the result of a trial to the plan. The next plan acts on it."""
+    builder.trial_results.append(
+        TrialJudged(
+            at=builder.source.now,
+            subject=want.name,
+            service=want.service,
+            index=want.index,
+            fingerprint=trial.fingerprint,
+            result=result,
+            reason=reason,
+        )
+    )
+
+
+def as_trial(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    steps: Sequence[ProposedAction],
+) -> tuple[list[ProposedAction], Held | None]:
+    """Return the actions as a trial if they are risky, and why some of them are held.
+
+    The trial adds a snapshot right before the change takes effect.
+    """
+    service = builder.source.desired.services[want.service]
+    held = bad_revision.hold(builder, want)
+    if held is not None:
+        return bad_revision.without_bad_revision(builder, want, steps, guest, held)
+    if service.rollback.mode is RollbackMode.NONE or guest.power is not Power.RUNNING:
+        return list(steps), None
+    trial = builder.trial(want, guest)
+    watched = trial if trial is not None and trial.applied_at is not None else None
+    condition, why = condition_of(builder, want)
+    if condition is Condition.UNHEALTHY and watched is None:
+        return list(steps), None  # The change may repair the guest.
+    steps = _with_previous_values(steps, have, trial, is_watched=watched is not None)
+    risky = next((i for i, step in enumerate(steps) if _is_risky(step)), None)
+    if risky is None:
+        return _unless_watched(builder, want, steps, watched)
+    if condition is Condition.UNKNOWN and watched is None:
+        return steps[:risky], unknown_health_hold(why)
+    snapshot = rollback_snapshot.prepare(builder, want, guest, have, watched)
+    if isinstance(snapshot, Held):
+        return steps[:risky], snapshot
+    for i, step in enumerate(steps):
+        if is_visible(step) and takes_down(step.action, step.impact):
+            apply = replace(step, role=TrialRole.APPLY)
+            return [*steps[:i], *snapshot, apply, *steps[i + 1 :]], None
+    return steps, None  # The change is only written. It takes effect later, with a reboot.
+
+
+def _unless_watched(
+    builder: PlanBuilder, want: DesiredGuest, steps: list[ProposedAction], watched: Trial | None
+) -> tuple[list[ProposedAction], Held | None]:
+    """Return the actions, unless a trial is running whose manifest has changed since.
+
+    If the new manifest requires no other change, the trial continues to its end.
+    """
+    service = builder.source.desired.services[want.service]
+    if watched is None or watched.fingerprint == service.fingerprint:
+        return steps, None
+    if any(is_visible(step) for step in steps):
+        return steps, None
+    return [], watch(builder, want, watched, service).held
+
+
+def _is_risky(step: ProposedAction) -> bool:
+    """Return whether an action interrupts the guest, or its effect needs an interruption."""
+    return is_visible(step) and step.impact >= Impact.REBOOT
+
+
+def _with_previous_values(
+    steps: Sequence[ProposedAction], have: GuestConfig, trial: Trial | None, *, is_watched: bool
+) -> list[ProposedAction]:
+    """Return the actions; each write remembers the previous values.
+
+    Pending values never took effect, so the values before them count. The same applies to a
+    running trial.
+    """
+    before = {
+        key: value
+        for key, value in (trial.before if trial is not None else {}).items()
+        if is_watched or key in have.pending
+    }
+    found: list[ProposedAction] = []
+    for step in steps:
+        if isinstance(step.action, ConfigureGuest):
+            before = dict(previous_values.values_before(step.action, have, before))
+            found.append(replace(step, before=before, role=TrialRole.WRITE))
+        else:
+            found.append(step)
+    return found
+
+
+def verifying(message: str) -> Proposal:
+    """Return the hold of a guest during its trial."""
+    return Proposal(
+        held=Held(
+            reason=Hold.VERIFYING,
+            message=message,
+            remedy="No action needed. qlop makes no other change to this guest until then.",
+        )
+    )
+
+
+def unknown_health_hold(why: str) -> Held:
+    """Return the hold of a change whose result could not be judged."""
+    return Held(
+        reason=Hold.HEALTH_UNKNOWN,
+        message=sentence(
+            f"The change has to wait, because the health of the guest is unknown: {why}"
+        ),
+        remedy="Check that qlop can reach the guest, or set rollback: {mode: none}.",
+    )

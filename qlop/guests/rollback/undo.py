@@ -1,0 +1,179 @@
+"""Restore the configuration that a guest had before a bad change."""
+
+from dataclasses import replace
+
+from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.changes import power
+from qlop.guests.config import previous_values
+from qlop.model.action.action import (
+    ConfigureGuest,
+    GuestAction,
+    RebootGuest,
+    RollbackSnapshot,
+    ShutdownGuest,
+    StartGuest,
+)
+from qlop.model.desired.state import DesiredGuest, DesiredService
+from qlop.model.guest.device import CLOUD_INIT_VOLUME, is_cloud_init
+from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
+from qlop.model.history.records import EXPECTS_CLOUD_INIT, EXPECTS_DIGEST
+from qlop.model.history.trial import Trial, TrialRole
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.plan import Change, Precondition, ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+
+
+def undo_actions(
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    trial: Trial,
+    service: DesiredService,
+) -> Proposal:
+    """Return the remaining actions that undo a change, or why that is not possible now.
+
+    If the manifest allows it, the disks are rolled back first, and the snapshot also restores the
+    configuration. Then the options that still differ are written, and the guest is started or
+    rebooted.
+    """
+    if guest.power not in {Power.RUNNING, Power.STOPPED, Power.PAUSED}:
+        return Proposal(
+            held=Held(
+                reason=Hold.POWER_UNKNOWN,
+                message=f"The change has to be undone, but the guest is {guest.power.value}.",
+                remedy="Wait for the node's statistics, or check the guest by hand.",
+            )
+        )
+    if power.is_ha_managed(guest):
+        return Proposal(
+            held=Held(
+                reason=Hold.HA_MANAGED,
+                message="The change has to be undone, but PVE HA controls the power of the guest.",
+                remedy="Remove the guest from HA, or undo the change by hand.",
+            )
+        )
+    if service.rollback.disks and trial.applied_at is not None and not trial.rolled_back:
+        rollback = _rollback(want, guest, have, trial)
+        if rollback is not None:
+            return rollback
+    writes = _configure(want, guest, have, trial)
+    return Proposal(steps=(*writes, *_restart(want, guest, have, trial, written=bool(writes))))
+
+
+def _rollback(
+    want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, trial: Trial
+) -> Proposal | None:
+    """Return the rollback of the disks, None if their snapshot does not exist."""
+    if isinstance(guest.snapshots, Unknown):
+        return Proposal(
+            held=Held(
+                reason=Hold.OBSERVATION_INCOMPLETE,
+                message="The disks have to be rolled back, but the snapshots of the guest"
+                " could not be listed.",
+                remedy="Check that the node answers, and that the API token has VM.Audit"
+                " on this guest.",
+            )
+        )
+    listed = guest.snapshots.value if isinstance(guest.snapshots, Known) else ()
+    if not any(
+        snapshot.name == trial.snapshot and snapshot.ours and not snapshot.stage
+        for snapshot in listed
+    ):
+        return None
+    action = RollbackSnapshot(
+        subject=want.name,
+        vmid=guest.vmid,
+        kind=want.kind,
+        node=guest.node,
+        snapshot=trial.snapshot,
+        start=want.power is Power.RUNNING,
+    )
+    return Proposal(steps=(_step(action, trial, Impact.DATA_LOSS, precondition_of(have)),))
+
+
+def _configure(
+    want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, trial: Trial
+) -> tuple[ProposedAction, ...]:
+    """Return the write that restores the options which still differ."""
+    options = previous_values.differing(want.kind, trial.before, have)
+    if not options:
+        return ()
+    expects = {EXPECTS_DIGEST: have.digest}
+    has_drive = any(CLOUD_INIT_VOLUME in disk.volume for disk in have.disks.values())
+    if has_drive and any(is_cloud_init(key) for key in options):
+        expects[EXPECTS_CLOUD_INIT] = "changed"
+    action = ConfigureGuest(
+        subject=want.name,
+        vmid=guest.vmid,
+        kind=want.kind,
+        node=guest.node,
+        digest=have.digest,
+        set={key: value for key, value in options.items() if value},
+        delete=tuple(key for key, value in options.items() if not value),
+    )
+    changes = tuple(
+        Change(
+            field=key,
+            old=previous_values.value_of(want.kind, key, have),
+            new=value,
+            impact=Impact.REBOOT,
+        )
+        for key, value in options.items()
+    )
+    impact = Impact.REBOOT if guest.power is Power.RUNNING else Impact.NONE
+    step = _step(action, trial, impact, precondition_of(have))
+    return (replace(step, expects=expects, changes=changes),)
+
+
+def _restart(
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    trial: Trial,
+    *,
+    written: bool,
+) -> tuple[ProposedAction, ...]:
+    """Return the start or reboot that applies the restored options."""
+    if want.power is not Power.RUNNING:
+        return ()
+    if guest.power is Power.STOPPED:
+        start = StartGuest(subject=want.name, vmid=guest.vmid, kind=want.kind, node=guest.node)
+        return (_step(start, trial, Impact.HOT, precondition_of(have, Power.STOPPED)),)
+    is_pending = bool(have.pending & trial.before.keys())
+    is_applied = trial.applied_at is not None and not trial.failed
+    if not is_pending and not (written and is_applied):
+        return ()
+    reboot = _reboot(want, guest, trial)
+    return (_step(reboot, trial, Impact.REBOOT, precondition_of(have, Power.RUNNING)),)
+
+
+def _reboot(want: DesiredGuest, guest: ObservedGuest, trial: Trial) -> RebootGuest | ShutdownGuest:
+    """Return the reboot of an unhealthy guest, or its shutdown if it may be stopped by force.
+
+    An unhealthy guest may ignore a request to reboot. The next plan starts a stopped guest.
+    """
+    if want.may_stop:
+        return power.shutdown(want.name, guest, want.shutdown_timeout, force_stop=True)
+    return RebootGuest(
+        subject=want.name,
+        vmid=guest.vmid,
+        kind=want.kind,
+        node=guest.node,
+        grace_s=int(want.shutdown_timeout.total_seconds()),
+        applies=("what was before", *sorted(trial.before)),
+    )
+
+
+def _step(
+    action: GuestAction, trial: Trial, impact: Impact, precondition: Precondition
+) -> ProposedAction:
+    assert trial.bad is not None, "only a bad change is undone"
+    return ProposedAction(
+        action=action,
+        reason=f"the change made the guest unhealthy: {trial.bad.reason}",
+        impact=impact,
+        precondition=precondition,
+        role=TrialRole.UNDO,
+    )

@@ -1,0 +1,147 @@
+"""Convert disks and networks to PVE's slots and properties."""
+
+from dataclasses import replace
+from typing import Any
+
+from qlop.manifest.convert import option_map
+from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.guest.hardware import Disk, MountPoint, Network
+from qlop.manifest.schema.service import ServiceSpec
+from qlop.manifest.schema.values.placeholder import fill
+from qlop.model.desired.state import DesiredDisk, DesiredNic
+from qlop.model.guest.device import CLOUD_INIT_VOLUME
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import StorageId
+
+CLOUD_INIT_SLOT = "ide2"
+"""The slot of the cloud-init drive in PVE's documentation, and of an ISO."""
+
+
+def slot_of(disk: Disk) -> str:
+    """Return the slot of a disk, or an empty text if the manifest has none."""
+    if disk.slot is not None:
+        return disk.slot
+    return f"{disk.bus}{disk.index}" if disk.bus is not None and disk.index is not None else ""
+
+
+def mount_slot(mount: MountPoint, position: int) -> str:
+    """Return the slot of a mount point."""
+    return mount.slot or f"mp{position}"
+
+
+def nic_slot(network: Network, position: int) -> str:
+    """Return the slot of a network interface."""
+    return network.slot or f"net{position}"
+
+
+def cloud_init_slot(spec: ServiceSpec) -> str:
+    """Return the slot of the cloud-init drive."""
+    return (spec.cloud_init.slot if spec.cloud_init else None) or CLOUD_INIT_SLOT
+
+
+def main_storage(spec: ServiceSpec) -> str | None:
+    """Return the storage of the first disk, the default for the EFI, TPM and cloud-init disks."""
+    return spec.disks[0].storage if spec.disks else None
+
+
+def comes_with_disks(spec: ServiceSpec) -> bool:
+    """Return whether the guest has disks from its source: a template, a backup, or itself."""
+    source = spec.source
+    return source is not None and any((source.clone, source.backup, source.existing))
+
+
+def vm_disks(spec: ServiceSpec) -> tuple[DesiredDisk, ...]:
+    """Return the disks of a VM, with those for EFI, TPM and cloud-init."""
+    found = [
+        replace(
+            _disk(slot_of(disk), disk, option_map.DISK, disk.storage, disk.size),
+            format=disk.format,
+            persistent=bool(disk.persistent),
+        )
+        for disk in spec.disks or ()
+    ]
+    default_storage = None if comes_with_disks(spec) else main_storage(spec)
+    efi, tpm, drive = spec.efi_disk, spec.tpm, spec.cloud_init
+    if efi is not None:
+        storage = efi.storage or default_storage
+        found.append(_disk("efidisk0", efi, option_map.EFI_DISK, storage))
+    if tpm is not None:
+        found.append(_disk("tpmstate0", tpm, option_map.TPM, tpm.storage or default_storage))
+    if drive is not None and (drive.storage or default_storage):
+        disk = _disk(cloud_init_slot(spec), drive, {}, drive.storage or default_storage)
+        found.append(replace(disk, volume=CLOUD_INIT_VOLUME, any_slot=drive.slot is None))
+    return tuple(found)
+
+
+def container_disks(
+    spec: ServiceSpec, *, index: int, name: str, service: str
+) -> tuple[DesiredDisk, ...]:
+    """Return a container's root file system and mount points."""
+    root, found = spec.rootfs, []
+    if root is not None:
+        found.append(_disk("rootfs", root, option_map.ROOTFS, root.storage, root.size))
+    for position, mount in enumerate(spec.mount_points or ()):
+        slot, path = mount_slot(mount, position), mount.host_path
+        disk = _disk(slot, mount, option_map.MOUNT_POINT, mount.storage, mount.size)
+        volume = path and fill(path, index=index, name=name, service=service)
+        found.append(replace(disk, volume=volume, persistent=bool(mount.persistent)))
+    return tuple(found)
+
+
+def nics(spec: ServiceSpec, *, index: int, name: str, service: str) -> tuple[DesiredNic, ...]:
+    """Return the network interfaces of the guest with number ``index``."""
+    found = []
+    for position, network in enumerate(spec.networks or ()):
+        mac = value_for(network.mac, index)
+        if mac is not None:
+            mac = fill(mac, index=index, name=name, service=service).upper()
+        if spec.type == "vm":
+            properties = {"model": "virtio"}
+            properties |= option_map.to_options(values_of(network), option_map.NIC[GuestKind.VM])
+        else:
+            properties = {"name": f"eth{position}"}
+            properties |= option_map.to_options(
+                values_of(network), option_map.NIC[GuestKind.CONTAINER]
+            )
+            properties |= ip_config(network, index=index, name=name, service=service)
+        found.append(DesiredNic(slot=nic_slot(network, position), mac=mac, properties=properties))
+    return tuple(found)
+
+
+def ip_config(network: Network, *, index: int, name: str, service: str) -> dict[str, str]:
+    """Return the addresses of a guest's network interface, as properties of PVE."""
+    of_guest = values_of(network)
+    for key, values in (("address", network.address), ("address6", network.address6)):
+        if values is not None:
+            of_guest[key] = value_for(values, index)
+    return {
+        key: fill(value, index=index, name=name, service=service)
+        for key, value in option_map.to_options(of_guest, option_map.ADDRESSES).items()
+    }
+
+
+def value_for(values: list[str] | None, index: int) -> str | None:
+    """Return the value for guest ``index``, from a single value or a list with one per guest."""
+    if not values:
+        return None
+    return values[0] if len(values) == 1 else values[index - 1]
+
+
+def values_of(part: ManifestModel) -> dict[str, Any]:
+    """Return the values in a part of a manifest, by key."""
+    return part.model_dump(by_alias=True, exclude_none=True)
+
+
+def _disk(
+    slot: str,
+    part: ManifestModel,
+    table: option_map.Table,
+    storage: str | None,
+    size_bytes: int | None = None,
+) -> DesiredDisk:
+    return DesiredDisk(
+        slot=slot,
+        size_bytes=size_bytes,
+        storage=None if storage is None else StorageId(storage),
+        properties=option_map.to_options(values_of(part), table),
+    )

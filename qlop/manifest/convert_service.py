@@ -1,0 +1,329 @@
+"""Convert a service to its guests, with all defaults."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from datetime import timedelta
+from hashlib import sha256
+from ipaddress import ip_address
+from typing import Literal
+
+from qlop.manifest.checks.exporters import check_exporters
+from qlop.manifest.checks.load_tests import check_load_test
+from qlop.manifest.checks.secrets import check_secrets
+from qlop.manifest.checks.service import check_service
+from qlop.manifest.checks.software import check_software
+from qlop.manifest.convert import (
+    backups,
+    devices,
+    guest_files,
+    health_and_updates,
+    options,
+    secrets,
+    software,
+)
+from qlop.manifest.convert.exporters import with_exporters
+from qlop.manifest.convert.firewall import declared_access
+from qlop.manifest.convert.load_tests import load_test
+from qlop.manifest.inherit.resolve import Resolved, ValueOrigins
+from qlop.manifest.schema import maintenance_windows
+from qlop.manifest.schema.cluster.policy import PolicyPart
+from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE, ClusterSpec
+from qlop.manifest.schema.features.balancer import Publish
+from qlop.manifest.schema.guest.lifecycle import Changes, Placement, Shutdown
+from qlop.manifest.schema.service import ServiceSpec
+from qlop.manifest.yaml.positions import Path
+from qlop.model.desired import state
+from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
+from qlop.model.desired.contact_address import ip_config
+from qlop.model.desired.features.software import DesiredProvision
+from qlop.model.desired.maintenance_window import Window
+from qlop.model.desired.manifest_files import SourceFile
+from qlop.model.desired.state import DesiredGuest, DesiredService
+from qlop.model.finding import Finding, Severity
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.ids import GuestName, NodeName, PoolId, ServiceName, StorageId, VmId
+
+DEFAULT_SHUTDOWN = timedelta(minutes=3)
+"""Three times PVE's default, because a database may need time to write its data."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class UniqueValue:
+    """A value that only one guest can have, with its place in the manifest."""
+
+    kind: Literal["vmid", "mac", "address"]
+    value: str
+    guest: GuestName
+    path: Path
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False)
+class Converted:
+    """A service and its guests. ``guests`` is empty if any finding is an error.
+
+    ``inputs`` are the documents that the result depends on. As long as they are the same objects,
+    the result can be used again. ``digest`` depends on the meaning of the manifest, not on its
+    text.
+    """
+
+    inputs: tuple[object, ...]
+    origins: ValueOrigins
+    service: DesiredService
+    guests: tuple[DesiredGuest, ...]
+    placement: state.Placement
+    publish: Publish | None
+    template: int | str | None
+    unique_values: tuple[UniqueValue, ...]
+    findings: tuple[Finding, ...]
+    digest: bytes
+
+
+def convert_service(
+    resolved: Resolved,
+    cluster: ClusterSpec | None,
+    inputs: tuple[object, ...],
+    secret_files: Mapping[str, bytes],
+    for_guests: Mapping[str, SourceFile],
+) -> Converted:
+    """Return the desired service and its guests, with all findings."""
+    origins, spec = resolved.origins, resolved.spec
+    findings = (
+        *resolved.findings,
+        *check_service(origins, spec, cluster),
+        *check_software(origins, spec, cluster, for_guests),
+        *check_secrets(origins, spec, secret_files),
+    )
+    names = options.guest_names(origins.entry.name, spec.replicas)
+    is_valid = origins.complete and all(f.severity is not Severity.ERROR for f in findings)
+    placement = _placement(spec.placement or Placement.with_defaults())
+    password = secrets.password_option(spec, secret_files) if is_valid else {}
+    guests = (
+        _guests(origins, spec, cluster, placement, names, password=password) if is_valid else ()
+    )
+    if errors := (
+        *check_exporters(origins, guests),
+        *check_load_test(origins, spec, cluster, guests),
+    ):
+        findings, guests = (*findings, *errors), ()
+    clone = spec.source.clone if spec.source is not None else None
+    converted = Converted(
+        inputs=inputs,
+        origins=origins,
+        service=_service(
+            origins, spec, cluster, names, is_valid=is_valid, secret_files=secret_files
+        ),
+        guests=guests,
+        placement=placement,
+        publish=spec.publish,
+        template=None if clone is None else clone.template,
+        unique_values=tuple(_unique_values(spec, names, guests)),
+        findings=findings,
+        digest=_digest(origins, spec),
+    )
+    wanted = software.provision(spec, for_guests, secret_files) if is_valid else None
+    return converted if wanted is None else _with_provision(converted, wanted)
+
+
+def _with_provision(converted: Converted, wanted: DesiredProvision) -> Converted:
+    """Return a service with its playbooks. Their files are part of its revision."""
+    fingerprint = sha256(f"{converted.service.fingerprint}{wanted.digest}".encode()).hexdigest()[
+        :8
+    ]
+    service = replace(converted.service, provision=wanted, fingerprint=fingerprint)
+    return replace(converted, service=service, digest=converted.digest + wanted.digest.encode())
+
+
+def _service(
+    origins: ValueOrigins,
+    spec: ServiceSpec,
+    cluster: ClusterSpec | None,
+    names: tuple[GuestName, ...],
+    *,
+    is_valid: bool,
+    secret_files: Mapping[str, bytes],
+) -> DesiredService:
+    password = secrets.password_option(spec, secret_files) if is_valid else {}
+    files = guest_files.files(spec, secret_files) if is_valid else ()
+    with_secrets = {file.path: file.content for file in files if file.secrets}
+    entry = origins.entry
+    return DesiredService(
+        name=ServiceName(entry.name),
+        guests=names,
+        update=health_and_updates.update(spec),
+        access=declared_access(spec),
+        checks=health_and_updates.checks(spec),
+        healing=health_and_updates.healing(spec, *_cluster_windows(cluster)),
+        load_test=load_test(spec),
+        rollback=health_and_updates.rollback(spec),
+        depends_on=frozenset(map(ServiceName, spec.depends_on or ())),
+        backup=backups.backup_policy(spec, cluster) if is_valid else None,
+        files=files,
+        os_updates=software.os_updates(spec, *_cluster_windows(cluster))
+        if is_valid and spec.os_updates
+        else None,
+        fingerprint=health_and_updates.fingerprint(spec, {**password, **with_secrets}),
+        secrets=secrets.used_secrets(spec),
+        labels=entry.text_map("labels"),
+        annotations=entry.text_map("annotations"),
+        profiles=tuple(spec.profiles or ()),
+        inherited=origins.inherited,
+        origin=entry.origin,
+    )
+
+
+def _guests(
+    origins: ValueOrigins,
+    spec: ServiceSpec,
+    cluster: ClusterSpec | None,
+    placement: state.Placement,
+    names: tuple[GuestName, ...],
+    *,
+    password: Mapping[str, str],
+) -> tuple[DesiredGuest, ...]:
+    first = _first_guest(origins, spec, cluster, placement, names[0])
+    shared = options.shared_options(spec) | dict(password)
+    disks = devices.vm_disks(spec)
+    found = []
+    for index, name in enumerate(names, start=1):
+        names_of_guest = {"name": str(name), "service": origins.entry.name}
+        own = options.own_options(spec, index=index, **names_of_guest)
+        if first.kind is GuestKind.CONTAINER:
+            disks = devices.container_disks(spec, index=index, **names_of_guest)
+        found.append(
+            replace(
+                first,
+                name=name,
+                index=index,
+                vmid=None if spec.vmid is None else VmId(spec.vmid + index - 1),
+                options={**shared, **own},
+                disks=disks,
+                nics=devices.nics(spec, index=index, **names_of_guest),
+            )
+        )
+    return tuple(with_exporters(guest, spec) for guest in found)
+
+
+def _first_guest(
+    origins: ValueOrigins,
+    spec: ServiceSpec,
+    cluster: ClusterSpec | None,
+    placement: state.Placement,
+    name: GuestName,
+) -> DesiredGuest:
+    """Return a guest with the settings that all guests of a service share."""
+    assert spec.memory is not None, "a service without memory has a finding"
+    shutdown = spec.shutdown or Shutdown.with_defaults()
+    default_range = (cluster.vmid_range if cluster is not None else None) or DEFAULT_VMID_RANGE
+    return DesiredGuest(
+        name=name,
+        service=ServiceName(origins.entry.name),
+        index=1,
+        kind=options.kind_of(spec),
+        source=_source(spec),
+        vmid=None,
+        vmid_range=spec.vmid_range or default_range,
+        options={},
+        disks=(),
+        nics=(),
+        networks_declared=spec.networks is not None,
+        create_options=options.create_options(spec),
+        pool=None if spec.pool is None else PoolId(spec.pool),
+        leaves_pool=spec.pool is None and "pool" in spec.model_fields_set,
+        power=Power.STOPPED if spec.power == "stopped" else Power.RUNNING,
+        placement=placement,
+        snapshots=backups.snapshots(spec, cluster),
+        shutdown_timeout=shutdown.timeout or DEFAULT_SHUTDOWN,
+        may_stop=bool(shutdown.then_stop),
+        change_policy=_change_policy(spec.changes or Changes.with_defaults()),
+        windows=_windows(spec, cluster),
+        when_missing=state.WhenMissing(spec.when_missing or "hold"),
+        memory_bytes=spec.memory,
+        origin=origins.entry.origin,
+    )
+
+
+def _change_policy(part: Changes) -> ChangePolicy:
+    by_impact = part.impact.model_dump(exclude_none=True) if part.impact is not None else {}
+    return ChangePolicy(
+        **{name: ChangeMode(mode) for name, mode in by_impact.items()},
+        fields={name: ChangeMode(mode) for name, mode in sorted((part.fields or {}).items())},
+    )
+
+
+def _windows(spec: ServiceSpec, cluster: ClusterSpec | None) -> tuple[Window, ...]:
+    known, zone = _cluster_windows(cluster)
+    if spec.windows is None:
+        return tuple(known.values())
+    return maintenance_windows.chosen_windows(spec.windows, known, zone)
+
+
+def _cluster_windows(cluster: ClusterSpec | None) -> tuple[Mapping[str, Window], str]:
+    """Return the windows of the cluster by name, and its time zone."""
+    policy = (cluster.policy if cluster is not None else None) or PolicyPart.with_defaults()
+    zone = policy.timezone or maintenance_windows.DEFAULT_ZONE
+    known = maintenance_windows.convert_windows(policy.windows or (), zone)
+    return {window.name: window for window in known}, zone
+
+
+def _source(spec: ServiceSpec) -> state.Source:
+    source = spec.source
+    assert source is not None, "a service without a source has a finding"
+    if source.clone is not None:
+        template, storage = source.clone.template, source.clone.storage
+        assert template is not None, "a clone without a template has a finding"
+        return state.CloneSource(
+            template=template if isinstance(template, str) else VmId(template),
+            full=source.clone.full is not False,
+            storage=None if storage is None else StorageId(storage),
+        )
+    if source.image is not None:
+        return state.ImageSource(volume=source.image)
+    if source.iso is not None:
+        return state.IsoSource(volume=source.iso)
+    if source.archive is not None:
+        return state.ArchiveSource(volume=source.archive)
+    if source.backup is not None:
+        assert source.backup.volume is not None, "a backup without a volume has a finding"
+        storage = source.backup.storage
+        return state.BackupSource(
+            volume=source.backup.volume,
+            storage=None if storage is None else StorageId(storage),
+        )
+    return state.EmptySource() if source.empty is not None else state.ExistingSource()
+
+
+def _placement(part: Placement) -> state.Placement:
+    return state.Placement(
+        allowed=None if part.nodes is None else frozenset(map(NodeName, part.nodes)),
+        preferred=tuple(map(NodeName, part.preferred or ())),
+        spread=part.spread is not False,
+        apart_from=frozenset(map(ServiceName, part.apart_from or ())),
+        together_with=frozenset(map(ServiceName, part.together_with or ())),
+    )
+
+
+def _unique_values(
+    spec: ServiceSpec, names: tuple[GuestName, ...], guests: tuple[DesiredGuest, ...]
+) -> Iterator[UniqueValue]:
+    for number, name in enumerate(names) if spec.vmid is not None else ():
+        vmid = str((spec.vmid or 0) + number)
+        yield UniqueValue(kind="vmid", value=vmid, guest=name, path=("vmid",))
+    for guest in guests:
+        for position, nic in enumerate(guest.nics):
+            path: Path = ("networks", position)
+            if nic.mac is not None:
+                yield UniqueValue(kind="mac", value=nic.mac, guest=guest.name, path=(*path, "mac"))
+            addresses = ip_config(guest, nic)
+            for key, field in (("ip", "address"), ("ip6", "address6")):
+                text, slash, _ = addresses.get(key, "").partition("/")
+                if slash:
+                    address = str(ip_address(text))
+                    where = (*path, field)
+                    yield UniqueValue(kind="address", value=address, guest=guest.name, path=where)
+
+
+def _digest(origins: ValueOrigins, spec: ServiceSpec) -> bytes:
+    entry = origins.entry
+    settings = spec.model_dump_json(exclude_none=True, exclude={"profiles"})
+    parts = [entry.name, entry.text_map("labels"), entry.text_map("annotations"), settings]
+    return sha256(repr(parts).encode()).digest()

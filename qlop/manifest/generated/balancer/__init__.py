@@ -1,0 +1,1 @@
+"""Check a LoadBalancer, and generate the files of its guests."""

@@ -1,1 +1,0 @@
-"""Read ``loadTest`` of a service."""

@@ -1,1 +1,0 @@
-"""Convert playbooks, scripts and updates to the model."""

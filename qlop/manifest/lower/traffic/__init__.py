@@ -1,1 +1,0 @@
-"""Traffic to services: load balancers, firewall rules, VPN."""

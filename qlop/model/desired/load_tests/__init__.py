@@ -1,1 +1,0 @@
-"""Load tests in the manifests."""

@@ -1,1 +1,0 @@
-"""Describe the software in guests: playbooks, scripts and updates."""

@@ -1,0 +1,65 @@
+"""Build the history of runs: which guests are new, and which playbooks each replica got last."""
+
+from datetime import datetime
+from hashlib import sha256
+
+from qlop.model.action.action import Verb
+from qlop.model.action.traits import TRAITS
+from qlop.model.guest.software_run import RunKind, RunPlace, run_fingerprint
+from qlop.model.history.records import Intended
+from qlop.model.ids import ReplicaId, VmId
+
+EXPECTS_RUN = "run"
+"""The kind of the run. On a creation: the new guest is not in use before this run."""
+EXPECTS_BASIS = "basis"
+EXPECTS_ADDRESS = "address"
+EXPECTS_MACS = "macs"
+EXPECTS_TIMEOUT = "timeout-s"
+
+CHANGING_RUNS = frozenset({Verb.PROVISION, Verb.UPDATE_PACKAGES})
+
+
+class RunFold:
+    """The runs of ``History``, updated with each new record."""
+
+    def __init__(self) -> None:
+        self.unprovisioned: dict[VmId, datetime] = {}
+        self.provisioned: dict[ReplicaId, str] = {}
+
+    def succeed(self, intended: Intended) -> None:
+        """Note a successful action."""
+        is_creation = TRAITS[intended.verb].is_creation
+        if is_creation and EXPECTS_RUN in intended.expects:
+            self.unprovisioned[intended.vmid] = intended.at
+        elif is_creation or intended.verb in {Verb.PROVISION, Verb.DESTROY}:
+            self.unprovisioned.pop(intended.vmid, None)
+        if intended.verb is Verb.PROVISION:
+            self.provisioned[intended.replica] = intended.expects.get(EXPECTS_BASIS, "")
+
+
+def run_id(intended: Intended) -> str:
+    """Return the id under which the guest records this attempt."""
+    text = f"{intended.action} {intended.attempt} {intended.cycle}"
+    return sha256(text.encode()).hexdigest()[:16]
+
+
+def kind_of(intended: Intended) -> RunKind:
+    """Return the kind of a run."""
+    return RunKind(intended.expects.get(EXPECTS_RUN, RunKind.PROVISION.value))
+
+
+def fingerprint_of(intended: Intended) -> str:
+    """Return the name under which a run is remembered if it is bad."""
+    return run_fingerprint(kind_of(intended), intended.expects.get(EXPECTS_BASIS, ""))
+
+
+def place_of(intended: Intended) -> RunPlace:
+    """Return the guest of a run, and how to connect to it."""
+    return RunPlace(
+        name=intended.subject,
+        vmid=intended.vmid,
+        kind=intended.kind,
+        node=intended.node,
+        address=intended.expects.get(EXPECTS_ADDRESS, ""),
+        macs=tuple(intended.expects.get(EXPECTS_MACS, "").split()),
+    )

@@ -1,0 +1,195 @@
+"""Check that VMs of another cluster can be copied, and choose their nodes. Pure."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+
+from qlop.features.drain.plan import targets
+from qlop.guests.builder.capacity import storage_on
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.placement import choose_node, search
+from qlop.model import guest_addresses
+from qlop.model.guest.device import is_local_path
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import BackupContent, Observed, ObservedGuest
+from qlop.model.observed.vmid_uses import NOT_READ
+from qlop.model.orders import ScopeKind
+from qlop.model.plan.plan import PlanInput
+from qlop.model.units import rounded_size
+from qlop.moving_in.failure import CopyError
+from qlop.moving_in.vm_record import VmRecord, identity_of
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VmRequest:
+    """What a person wants to copy. ``vmids`` has the new VMID for each old one."""
+
+    id: str
+    vmids: Mapping[VmId, VmId]
+    backup_storage: StorageId
+    storage: StorageId
+
+
+def planned(request: VmRequest, other: Observed, source: PlanInput) -> list[VmRecord]:
+    """Return the record of each VM. ``source`` must have the bridges and the uses of VMIDs.
+
+    Raises:
+        CopyError: with all obstacles that were found.
+    """
+    if not other.complete:
+        raise CopyError(
+            f"The other cluster can't be read completely: {'; '.join(other.gaps) or 'no quorum'}"
+        )
+    if found := [
+        f"VM {vmid}: {why}"
+        for vmid in request.vmids
+        for why in _obstacles(request, vmid, other, source)
+    ]:
+        raise CopyError("\n".join(found))
+    guests = [other.guests[vmid] for vmid in request.vmids]
+    nodes = _nodes(request, guests, PlanBuilder(source))
+    return [
+        VmRecord(
+            id=request.id,
+            name=guest.name,
+            identity=identity_of(config_of(guest)),
+            old_vmid=guest.vmid,
+            old_node=guest.node,
+            vmid=request.vmids[guest.vmid],
+            node=nodes[guest.vmid],
+            backup_storage=request.backup_storage,
+            storage=request.storage,
+            was_running=guest.power is Power.RUNNING,
+            boots=config_of(guest).options.get("onboot") == "1",
+        )
+        for guest in guests
+    ]
+
+
+def _obstacles(
+    request: VmRequest, vmid: VmId, other: Observed, source: PlanInput
+) -> Iterator[str]:
+    guest = other.guests.get(vmid)
+    if guest is None or guest.kind is not GuestKind.VM or guest.template:
+        yield "The VM was not found in the other cluster, or the token may not see it. Containers and templates are not copied."
+    elif (
+        not isinstance(guest.config, Known)
+        or guest.lock
+        or guest.power not in {Power.RUNNING, Power.STOPPED}
+    ):
+        yield "The VM is locked, paused or unreadable. Check it in the other cluster."
+    else:
+        if not _has_storage(other, guest.node, request.backup_storage, "backup"):
+            yield f"Its node {guest.node} has no active storage {request.backup_storage} for backups."
+        yield from _own_obstacles(guest)
+        yield from _conflicts(guest, source.observed)
+        if use := _use_of_vmid(request, vmid, source):
+            yield f"VMID {request.vmids[vmid]} {use}. Choose another one: {vmid}:NEW."
+
+
+def _own_obstacles(guest: ObservedGuest) -> Iterator[str]:
+    config = config_of(guest)
+    if guest.ha_state or config.mark is not None:
+        yield "PVE HA or another qlop manages the VM, and would start it again. Remove it from PVE HA, or run `qlop release` there."
+    if not identity_of(config):
+        yield "The VM has no UUID. Set one under Options, SMBIOS settings."
+    for slot in BackupContent(kind=guest.kind, config=config).left_out:
+        yield f"Disk {slot} has backup=0, so its data would be lost. Include it in backups."
+    devices = [
+        key
+        for key in config.options
+        if key.startswith(("hostpci", "usb", "virtiofs", "args", "hookscript"))
+    ]
+    devices += [
+        slot
+        for slot, disk in config.disks.items()
+        if is_local_path(disk) or ":iso/" in disk.volume
+    ]
+    for key in devices:
+        yield f"{key} needs a device or file of the old node. Remove it."
+
+
+def _conflicts(guest: ObservedGuest, here: Observed) -> Iterator[str]:
+    own = {*identity_of(config_of(guest)), *guest_addresses.observed_addresses(guest)}
+    for one in here.guests.values():
+        if not isinstance(one.config, Known):
+            yield f"Guest {one.vmid} of this cluster can't be read. It may be a copy of this VM."
+        elif own & {*identity_of(one.config.value), *guest_addresses.observed_addresses(one)}:
+            yield f"Guest {one.vmid} of this cluster has the same UUID or address. It may be an earlier copy."
+
+
+def _use_of_vmid(request: VmRequest, old: VmId, source: PlanInput) -> str:
+    vmid, uses = request.vmids[old], source.observed.vmid_uses or NOT_READ
+    if vmid in source.observed.guests or any(
+        one.vmid == vmid for one in source.desired.guests.values()
+    ):
+        return "is in use in this cluster"
+    if gaps := uses.gaps(vmid):
+        return f"may be in use ({'; '.join(gaps)})"
+    left = uses.volumes.get(vmid)
+    if left is not None and not (
+        vmid == old and left.is_backup and left.volume.startswith(f"{request.backup_storage}:")
+    ):
+        return f"has the volume {left.volume}"
+    return "is in a backup job" if vmid in uses.in_jobs else ""
+
+
+def _nodes(
+    request: VmRequest, guests: list[ObservedGuest], builder: PlanBuilder
+) -> Mapping[VmId, NodeName]:
+    room = targets.room_of(builder)
+    refusals = {
+        one.vmid: {node: _refusal(request, one, node, builder) for node in room.memory}
+        for one in guests
+    }
+    demands = [
+        search.Demand(
+            vmid=one.vmid,
+            memory_bytes=one.memory_bytes,
+            nodes={node: 0 for node, why in refusals[one.vmid].items() if not why},
+            space={
+                request.storage: sum(
+                    disk.size_bytes or 0 for disk in config_of(one).disks.values()
+                )
+            },
+        )
+        for one in guests
+    ]
+    nodes = search.place(demands, room).nodes
+    for one in demands:
+        if one.vmid not in nodes:
+            reasons = {
+                node: why or "lacks memory or space" for node, why in refusals[one.vmid].items()
+            }
+            raise CopyError(
+                f"VM {one.vmid}: No node can run it: {choose_node.refusals_text(reasons)}."
+            )
+    size = sum(one.space[request.storage] for one in demands)
+    for key in ((request.storage, node) for node in nodes.values()):
+        if builder.source.observed.storages[key].shared and size > room.space[key]:
+            raise CopyError(
+                f"Storage {request.storage} lacks {rounded_size(size - room.space[key])}."
+            )
+    return nodes
+
+
+def _refusal(
+    request: VmRequest, guest: ObservedGuest, node: NodeName, builder: PlanBuilder
+) -> str:
+    observed = builder.source.observed
+    if any(
+        (one.scope.kind, one.scope.name) == (ScopeKind.NODE, node)
+        for one in builder.orders.suspensions
+    ):
+        return "is suspended"
+    for storage, content in ((request.backup_storage, "backup"), (request.storage, "images")):
+        if not _has_storage(observed, node, storage, content):
+            return f"has no active storage {storage} with the content {content}"
+    return targets.node_refusal(builder, replace(targets.needs_of(guest), storages=()), node)
+
+
+def _has_storage(observed: Observed, node: NodeName, storage: StorageId, content: str) -> bool:
+    found = storage_on(observed, storage, node)
+    return found is not None and content in found.content

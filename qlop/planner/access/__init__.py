@@ -1,1 +1,0 @@
-"""Who may reach a service, and how is that proved?"""

@@ -1,1 +1,0 @@
-"""Which rules in PVE and HAProxy stand for ``allowFrom``?"""

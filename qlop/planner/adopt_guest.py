@@ -1,0 +1,321 @@
+"""Adopt an existing guest, if a person ordered it and its manifest would change nothing.
+
+A guest is adopted by writing the owner mark into its notes. Before that, the guest is planned
+as if it had the mark already. If this plan has any action, the guest is held and the
+differences are shown. ``release`` is the opposite.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+
+from qlop.guests.adoption import mark_write
+from qlop.guests.adoption.mark_write import guest_text, not_possible, option_text
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, replica_of
+from qlop.guests.config.config_diff import change_of
+from qlop.guests.existence import missing_guest
+from qlop.guests.ownership.marks import config_of
+from qlop.model.action.action import ConfigureGuest
+from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
+from qlop.model.desired.state import DesiredGuest, ExistingSource
+from qlop.model.guest.guest import OptionValue, Power
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.owner_mark import OWN_TAG, OwnerMark, parse_mark, signed_description
+from qlop.model.ids import ClusterName, GuestName
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.adoption_preview import AdoptionPreview
+from qlop.model.plan.plan import PlanInput, PlannedAction, ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.text import sentence
+from qlop.planner import existing_guest
+
+_TEMPORARY = frozenset(
+    {Hold.IS_TEMPLATE, Hold.LOCKED, Hold.NODE_OFFLINE, Hold.POWER_UNKNOWN, Hold.TASK_RUNNING}
+)
+"""Holds that do not depend on the manifest. They are shown instead of the differences."""
+
+_WAITING = Held(
+    reason=Hold.ADOPTION,
+    message="The guest matches its manifest, but qlop does not manage it yet.",
+    remedy="Run `qlop adopt NAME`, or `qlop adopt --all`.",
+)
+"""The same text for all guests, so that the status after an import shows it once."""
+
+CHANGES_SHOWN = 6
+"""How many differences a message names. ``qlop adopt --dry-run`` shows all."""
+
+
+def adoption_previews(source: PlanInput) -> Mapping[GuestName, AdoptionPreview]:
+    """Return the effects of adopting each unmanaged guest whose VMID is in a manifest.
+
+    No order is necessary for this.
+    """
+    builder = PlanBuilder(source)
+    return {
+        name: preview
+        for name, want in sorted(source.desired.guests.items())
+        if replica_of(want) not in builder.ownership.owned
+        and (preview := preview_adoption(builder, want)) is not None
+    }
+
+
+def preview_adoption(builder: PlanBuilder, want: DesiredGuest) -> AdoptionPreview | None:
+    """Return the effects of adopting the guest with the VMID of ``want``, None without a guest.
+
+    ``builder`` must not be used for anything else.
+    """
+    guest = _existing(builder, want)
+    return _preview(builder, want, guest)[0] if guest is not None else None
+
+
+def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
+    """Plan the adoption of guests; return the guests that are not to be adopted.
+
+    A guest is to be adopted if somebody ordered it, or if its manifest has ``source.existing``.
+    """
+    wants = list(missing)
+    if all(want.vmid is None for want in wants):
+        return wants
+    scratch = PlanBuilder(builder.source)
+    others = [want for want in wants if not _plan_guest(builder, scratch, want)]
+    builder.capacity.was_used |= scratch.capacity.was_used
+    return others
+
+
+def _plan_guest(builder: PlanBuilder, scratch: PlanBuilder, want: DesiredGuest) -> bool:
+    """Plan the adoption of a guest; return False if it is not to be adopted."""
+    if replica_of(want) in builder.ownership.generations:
+        return False  # Its guest in use is missing. `qlop claim` continues its line.
+    guest = _existing(builder, want)
+    is_existing = isinstance(want.source, ExistingSource)
+    if guest is None:
+        if is_existing:
+            held = missing_guest.hold(builder, want) or not_possible(
+                f"Guest {want.vmid} does not exist. Its manifest says source.existing, so"
+                " qlop does not create it.",
+                f"Restore it with VMID {want.vmid}, or give the manifest another source.",
+            )
+            builder.set_verdict(want.name, None, held)
+        return is_existing
+    order = builder.orders.adoptions.get(guest.vmid)
+    if order is not None and (order.service, order.index) != replica_of(want):
+        order = None
+    if replica_of(want) in builder.ownership.duplicates or (order is None and not is_existing):
+        return False
+    preview, step = _preview(scratch, want, guest)
+    if step is None:
+        assert preview.held is not None, "a guest that is not adopted is held"
+        builder.set_verdict(want.name, guest.vmid, preview.held)
+    elif order is None:
+        builder.set_verdict(want.name, guest.vmid, _WAITING)
+    else:
+        reason = f"{order.by} ordered it, and the guest matches its manifest"
+        steps = Proposal(steps=(replace(step, reason=reason),))
+        builder.add_actions(want.name, guest.vmid, replica_of(want), steps)
+    return True
+
+
+def changes_owner(planned: PlannedAction) -> bool:
+    """Return whether an action adds, changes or removes an owner mark."""
+    action = planned.action
+    if not isinstance(action, ConfigureGuest) or planned.precondition is None:
+        return False
+    if "description" in action.delete:
+        return planned.precondition.mark is not None
+    written = action.set.get("description")
+    return written is not None and parse_mark(written) != planned.precondition.mark
+
+
+def _existing(builder: PlanBuilder, want: DesiredGuest) -> ObservedGuest | None:
+    """Return the existing guest with the VMID in the manifest of ``want``."""
+    return builder.source.observed.guests.get(want.vmid) if want.vmid is not None else None
+
+
+def _preview(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> tuple[AdoptionPreview, ProposedAction | None]:
+    """Return the effects of an adoption, and its action if it would change nothing else."""
+    preview = AdoptionPreview(
+        name=want.name,
+        service=want.service,
+        index=want.index,
+        vmid=guest.vmid,
+        kind=guest.kind,
+        node=guest.node,
+    )
+    held = _identity_hold(builder, want, guest)
+    if held is not None:
+        return replace(preview, held=held), None
+    have = config_of(guest)
+    marked = _with_mark(builder.source.desired.cluster.name, want, guest, have)
+    needed = existing_guest.needs(
+        builder, _without_waits(want), replace(guest, config=Known(marked))
+    )
+    if not needed.steps and needed.held is None:
+        step = _marking(want, guest, have, marked)
+        return replace(preview, writes=step.changes), step
+    changes = tuple(change for step in needed.steps for change in step.changes)
+    reasons = tuple(step.reason for step in needed.steps if not step.changes)
+    if needed.held is not None:
+        reasons = (*reasons, needed.held.message)
+    if needed.held is not None and needed.held.reason in _TEMPORARY and not needed.steps:
+        held = needed.held
+    else:
+        texts = [change.difference for change in changes]
+        held = _differs(want, guest, [*texts, *reasons])
+    return replace(preview, held=held, changes=changes, reasons=reasons), None
+
+
+def _with_mark(
+    cluster: ClusterName, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> GuestConfig:
+    """Return the configuration after the adoption.
+
+    It has the owner mark. If the manifest has the tag of qlop, this tag is added too.
+    """
+    mark = OwnerMark(
+        cluster=cluster,
+        service=want.service,
+        index=want.index,
+        vmid=guest.vmid,
+        hardware_id=have.hardware_id,
+    )
+    options: dict[str, OptionValue] = dict(have.options)
+    options["description"] = signed_description(option_text(have, "description"), mark)
+    tags = want.options.get("tags", "")
+    if isinstance(tags, str) and OWN_TAG in tags.split(";"):
+        old_tags = [*filter(None, option_text(have, "tags").split(";"))]
+        new_tags = [*dict.fromkeys([*old_tags, OWN_TAG])]
+        options["tags"] = ";".join(sorted(new_tags) if old_tags == sorted(old_tags) else new_tags)
+    return replace(have, options=options, mark=mark)
+
+
+def _marking(
+    want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, marked: GuestConfig
+) -> ProposedAction:
+    """Return the action that adopts a guest: it writes the owner mark, and the tag if needed."""
+    old_tags, tags = option_text(have, "tags"), option_text(marked, "tags")
+    written = {"description": option_text(marked, "description")}
+    changes = [change_of("owner mark", "", have.hardware_id, Impact.NONE)]
+    if tags != old_tags:
+        written["tags"] = tags
+        changes.append(change_of("tags", old_tags, tags, Impact.NONE))
+    return mark_write.owner_step(
+        want.name,
+        guest,
+        have,
+        written=written,
+        changes=changes,
+        reason="the guest matches its manifest",
+    )
+
+
+def _identity_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
+    """Return the hold of a guest that can't be adopted at all, whatever its manifest says."""
+    who = guest_text(guest)
+    if not isinstance(guest.config, Known):
+        return Held(
+            reason=Hold.CONFIG_UNREAD,
+            message=f"{who} can't be adopted: its configuration could not be read.",
+            remedy="Bring the node back, or check that the API token has VM.Audit on this guest.",
+        )
+    have = guest.config.value
+    if guest.power is Power.UNKNOWN:
+        return Held(
+            reason=Hold.POWER_UNKNOWN,
+            message=f"{who} can't be adopted: node {guest.node} does not report"
+            " whether it is running.",
+            remedy="Wait for the node's statistics, or check the pvestatd service on the node.",
+        )
+    if guest.power is Power.SUSPENDED:
+        return Held(
+            reason=Hold.LOCKED,
+            message=f"{who} can't be adopted: it is hibernated, and PVE refuses"
+            " changes until it has been started.",
+            remedy="Start it in PVE, then shut it down.",
+        )
+    in_flight = builder.source.history.inflight.values()
+    if any(action.intended.vmid == guest.vmid for action in in_flight):
+        return Held(
+            reason=Hold.IN_FLIGHT, message=f"An action on guest {guest.vmid} is still running."
+        )
+    held = _owner_hold(builder, guest, have) or _missing_replica_hold(builder, want, guest)
+    if held is not None:
+        return held
+    if not have.hardware_id:
+        return not_possible(
+            f"{who} can't be adopted: it has no SMBIOS UUID, so qlop could"
+            " not distinguish it from a copy.",
+            "Set a UUID in PVE (Options, SMBIOS settings) and restart the guest.",
+        )
+    if want.snapshots.keep or want.snapshots.prune:
+        return not_possible(
+            f"{who} can't be adopted: its manifest has snapshots, which"
+            " the adoption would create or delete.",
+            "Remove snapshots from the manifest until the guest is adopted.",
+        )
+    return mark_write.length_hold(want, guest, have)
+
+
+def _owner_hold(builder: PlanBuilder, guest: ObservedGuest, have: GuestConfig) -> Held | None:
+    """Return the hold of a guest that this or another qlop manages already."""
+    mark = have.mark
+    if mark is None or mark.vmid != guest.vmid or mark.hardware_id != have.hardware_id:
+        return None  # The mark of a copy is that of the original guest.
+    owner = f"{mark.service}, guest {mark.index}"
+    if mark.cluster != builder.source.desired.cluster.name:
+        return not_possible(
+            f"{guest_text(guest)} is managed by the qlop of cluster {mark.cluster} ({owner}).",
+            "Release it there, or remove the owner mark (the last line) from its notes.",
+        )
+    return not_possible(
+        f"{guest_text(guest)} is already managed, as {owner}.",
+        f"Run `qlop release {mark.service}` first, then adopt it again. Or restore its manifest.",
+    )
+
+
+def _missing_replica_hold(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> Held | None:
+    """Return the hold of a guest that is probably another missing one without its owner mark."""
+    other, match = builder.lookalikes.of_missing.get(guest.vmid, (want, None))
+    if match is None or not match.is_known or other.name == want.name:
+        return None
+    return not_possible(
+        f"{guest_text(guest)} may be the missing guest {other.name} ({', '.join(match.reasons)}).",
+        f"If it is: remove the manifest of {want.name}, then run `qlop claim"
+        f" {other.name} {guest.vmid}`. If it is not: `qlop not-ours {guest.vmid}`.",
+    )
+
+
+def _without_waits(want: DesiredGuest) -> DesiredGuest:
+    """Return the desired guest without windows and approvals, so that all changes are planned."""
+
+    def immediate(mode: ChangeMode) -> ChangeMode:
+        return ChangeMode.DO if mode in {ChangeMode.ASK, ChangeMode.WINDOW} else mode
+
+    policy = want.change_policy
+    change_policy = ChangePolicy(
+        none=immediate(policy.none),
+        hot=immediate(policy.hot),
+        reboot=immediate(policy.reboot),
+        disconnect=immediate(policy.disconnect),
+        downtime=immediate(policy.downtime),
+        data_loss=immediate(policy.data_loss),
+        fields={name: immediate(mode) for name, mode in policy.fields.items()},
+    )
+    return replace(want, change_policy=change_policy)
+
+
+def _differs(want: DesiredGuest, guest: ObservedGuest, differences: Sequence[str]) -> Held:
+    more = len(differences) - CHANGES_SHOWN
+    rest = f" and {more} more" if more > 0 else ""
+    return not_possible(
+        sentence(
+            f"{guest_text(guest)} can't be adopted, because it differs from its manifest:"
+            f" {'; '.join(differences[:CHANGES_SHOWN])}{rest}"
+        ),
+        f"Run `qlop adopt {want.name} --dry-run` to see the differences. Then"
+        " change the manifest, or the guest in PVE.",
+    )

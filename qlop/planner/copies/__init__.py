@@ -1,1 +1,0 @@
-"""Make, check and delete copies of guests on the test network."""

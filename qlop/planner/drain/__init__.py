@@ -1,1 +1,0 @@
-"""Move guests away from nodes in maintenance, and back afterwards."""

@@ -1,1 +1,0 @@
-"""Properties of existing guests that qlop keeps as declared, one file for each."""

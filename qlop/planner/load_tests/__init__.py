@@ -1,1 +1,0 @@
-"""Let changes wait for their load tests."""

@@ -1,1 +1,0 @@
-"""Judge and improve how the guests are distributed over the nodes."""

@@ -1,1 +1,0 @@
-"""Plan playbooks, scripts and updates of packages in guests."""

@@ -1,0 +1,141 @@
+"""Return the commands that read and change the HAProxy in a guest, and parse their output. Pure."""
+
+import csv
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import UTC, datetime
+from ipaddress import ip_address
+
+from qlop.model.action.action import SetServers
+from qlop.model.desired.features.balancer import SOCKET
+from qlop.model.guest.balancer_request import RouteRequest
+from qlop.model.guest.balancer_server import REPLICA, RESERVE, STATE_FILE, Server
+from qlop.model.ids import ServiceName
+from qlop.model.observed.balancer import ObservedBalancer, Slot, digest_of, state_file
+from qlop.model.observed.reading import Absent, Known, Reading, Unknown
+from qlop.ports import CommandResult
+from qlop.pve.calls import balancer_requests
+
+_SEND = f"socat -t 3 - UNIX-CONNECT:{SOCKET}"
+_SERVERS = "show stat -1 4 -1"
+_NOT_RUNNING = 3
+_CHECKS_S = 6
+"""The time in which the checks of HAProxy find a closed port, also one that is set after a reload."""
+_READ = f'sha256sum {STATE_FILE}; echo "$1" | {_SEND} || exit {_NOT_RUNNING}'
+_NEW = f"{STATE_FILE}.new"
+_WRITE = (
+    # The file comes first: a reload in between then has the same effect as the commands.
+    f'printf %s "$2" > {_NEW} && sync {_NEW} && mv -f {_NEW} {STATE_FILE} || exit 1\n'
+    f'printf %s "$3" | {_SEND} > /dev/null\n{_READ}'
+)
+_SLOT = re.compile(rf"([a-z][a-z0-9-]*)/{REPLICA}([0-9]{{1,4}})")
+_CERTIFICATE = re.compile(
+    r"^Filename: (\S+)\n(?:.+\n){0,9}?notBefore: (.+)\nnotAfter: (.+)$", re.MULTILINE
+)
+
+
+def read_command(
+    certificates: Iterable[str] = (), requests: Sequence[RouteRequest] = ()
+) -> tuple[str, ...]:
+    """Return a command that prints the servers and certificates, and sends the test requests."""
+    script = f"{_READ}\n{balancer_requests.script(requests)}" if requests else _READ
+    if any(one.protocol == "tcp" for one in requests):
+        script += f"\necho '{_SERVERS}' | {_SEND} || true"
+    asked = (_SERVERS, *(f"show ssl cert {path}" for path in certificates))
+    return "sh", "-c", script, "qlop", ";".join(asked)
+
+
+def write_command(action: SetServers) -> tuple[str, ...]:
+    """Return a command that saves the servers, changes them without a reload, and prints them."""
+    # After `prompt`, HAProxy reads several lines. One line would be limited to 16 KiB.
+    lines = "".join(f"{line}\n" for line in ("prompt", *_changes(action), "quit"))
+    return "sh", "-c", _WRITE, "qlop", _SERVERS, state_file(action.servers), lines
+
+
+def _changes(action: SetServers) -> Iterator[str]:
+    """Yield the commands for the socket. Servers join before others leave."""
+    for one in sorted(action.servers, key=lambda server: server.is_drained):
+        for slot in (RESERVE, REPLICA):
+            command = f"set server {one.service}/{slot}{one.index}"
+            yield f"{command} addr {one.address} port {one.port}"
+            # Running requests continue in `maint`. `drain` would still accept some new ones.
+            yield f"{command} state {'maint' if one.is_drained and slot == REPLICA else 'ready'}"
+    for service, index in action.removed:
+        for slot in (REPLICA, RESERVE):
+            yield f"set server {service}/{slot}{index} state maint"
+
+
+def parse_balancer(
+    result: CommandResult, requests: Sequence[RouteRequest] = ()
+) -> Reading[ObservedBalancer]:
+    """Return what either command has printed. ``Absent``: HAProxy does not run."""
+    if result.status == _NOT_RUNNING:
+        return Absent()
+    state, were_sent, later = result.output.partition(balancer_requests.START)
+    before, header, rest = state.partition("# pxname,")
+    table, end, rest = rest.partition("\n\n")
+    if result.status or not header or not end:
+        return Unknown("HAProxy did not answer on its socket")
+    try:
+        rows = _rows(table)
+        connections = _connections(_rows(later.partition("# pxname,")[2]))
+        connections.subtract(_connections(rows))
+        slots = {
+            (ServiceName(name[1]), int(name[2])): _slot(rows, ServiceName(name[1]), int(name[2]))
+            for name in filter(None, map(_SLOT.fullmatch, rows))
+        }
+        certificates = {
+            path: (_time(start), _time(end)) for path, start, end in _CERTIFICATE.findall(rest)
+        }
+    except (KeyError, ValueError, csv.Error):
+        return Unknown("the answer of HAProxy is invalid")
+    servers = ObservedBalancer(slots=slots).servers
+    is_saved = before.startswith(digest_of(servers)) if before else not servers
+    working = {service for (service, _), slot in slots.items() if slot.is_up}
+    sent = (one for one in requests if were_sent and one.service in working)
+    answers = balancer_requests.parse_answers(later, sent, connections)
+    return Known(
+        ObservedBalancer(
+            slots=slots, is_saved=is_saved, certificates=certificates, answers=answers
+        )
+    )
+
+
+def _rows(table: str) -> dict[str, Mapping[str, str]]:
+    lines = csv.DictReader(f"pxname,{table}".splitlines(), restval="")
+    return {f"{row['pxname']}/{row['svname']}": row for row in lines}
+
+
+def _connections(rows: Mapping[str, Mapping[str, str]]) -> Counter[ServiceName]:
+    """Return how many connections the servers of each service have got, without the checks."""
+    found = Counter[ServiceName]()
+    for row in rows.values():
+        found[ServiceName(row["pxname"])] += int(row.get("stot") or 0)
+    return found
+
+
+def _time(text: str) -> datetime:
+    return datetime.strptime(text, "%b %d %H:%M:%S %Y GMT").replace(tzinfo=UTC)
+
+
+def _slot(rows: Mapping[str, Mapping[str, str]], service: ServiceName, index: int) -> Slot:
+    replica, reserve = (rows[f"{service}/{slot}{index}"] for slot in (REPLICA, RESERVE))
+    is_drained = replica["status"].startswith(("MAINT", "DRAIN"))
+    if is_drained and reserve["status"].startswith("MAINT"):
+        requests = int(replica["scur"])
+        return Slot(requests=requests, age_s=int(replica["lastchg"]) if requests else 0)
+    address, _, port = (reserve if is_drained else replica)["addr"].rpartition(":")
+    return Slot(
+        server=Server(
+            service=service,
+            index=index,
+            address=str(ip_address(address.strip("[]").partition("%")[0])),
+            port=int(port),
+            is_drained=is_drained,
+        ),
+        is_up=replica["status"].startswith("UP"),
+        requests=int(replica["scur"]),
+        age_s=int(replica["lastchg"]),
+        is_new=int(replica["lastchg"]) < _CHECKS_S,
+    )

@@ -1,0 +1,52 @@
+"""Define what is observed, and the limits for it."""
+
+from dataclasses import dataclass
+from datetime import timedelta
+
+from qlop.model.ids import ClusterName, ServiceName, VmId
+from qlop.model.plan import questions
+from qlop.model.plan.questions import Questions
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WantedReads:
+    """What to read besides the configurations of guests."""
+
+    cluster: ClusterName
+    snapshots_of: frozenset[ServiceName]
+    backups_of: frozenset[VmId] = frozenset()
+    """Guests that may be destroyed only with a backup."""
+    reread: frozenset[VmId] = frozenset()
+    """Guests whose configuration is read every time, because it may change without a sign."""
+    rereads_objects: bool = False
+    """Whether to read cluster objects again, because the result of an action on one is unknown."""
+    silence_of: frozenset[VmId] = frozenset()
+    """Unhealthy guests: measure how long they have written and sent nothing."""
+    questions: Questions = questions.NONE
+    """What the last plan needs to know."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ObserverLimits:
+    """How much is read at once, and how often everything is read again.
+
+    ``refresh_forever`` reads all guests once in each ``refresh_period``. An SSH key shows every
+    change, so then this takes ``refresh_factor_with_ssh`` times as long.
+    """
+
+    concurrency: int = 6
+    """The number of parallel reads: two for each of the three workers of pvedaemon."""
+    reading_time: timedelta = timedelta(seconds=15)
+    """How long one observation may read guests. The others are read in the next one."""
+    status_reads: int = 16
+    """How many guests with unknown power are asked for it in one observation."""
+    override: timedelta = timedelta(seconds=30)
+    """How long the power that a node has reported counts more than the list of guests, and how
+    long the list is not trusted after an action. pvestatd updates it every 10 s, or later on a
+    busy node (``update_status`` in pve-manager's ``PVE/Service/pvestatd.pm``)."""
+    refresh_period: timedelta = timedelta(minutes=10)
+    refresh_factor_with_ssh: int = 6
+    backup_period: timedelta = timedelta(minutes=10)
+    """How old the list of a guest's backups may be. After a task of the guest it is read again."""
+    refresh_pause: timedelta = timedelta(milliseconds=50)
+    """The shortest pause between two reads of ``refresh_forever``."""

@@ -1,0 +1,58 @@
+"""Read the replication jobs of the cluster, for a plan or for the check of node failures."""
+
+import asyncio
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.replication import ReplicationJob, ReplicationJobs
+from qlop.ports import PveApi, PveCall
+from qlop.pve.calls import read_calls
+from qlop.pve.parsers.parse_replication import parse_replication
+from qlop.pve.reads import api_reads
+
+TIMEOUT_S = 10.0
+
+PERIOD = timedelta(minutes=1)
+"""How old the jobs may be. PVE starts due jobs once a minute."""
+
+SLOW_PERIOD = timedelta(minutes=15)
+"""The same for the check of node failures, which is only a report."""
+
+
+class ReplicationReader:
+    """Reads and keeps the jobs as long as a plan needs them."""
+
+    def __init__(self, api: PveApi) -> None:
+        self._api = api
+        self._read_at: datetime | None = None
+        self.found: Known[ReplicationJobs] | Unknown | None = None
+
+    async def read_due(
+        self, now: datetime, online: Sequence[NodeName], *, wanted: bool, for_report: bool = False
+    ) -> None:
+        """Read the jobs if they are needed and missing or old; forget them if they are not."""
+        period = PERIOD if wanted else SLOW_PERIOD
+        if not (wanted or for_report):
+            self.found = self._read_at = None
+        elif self._read_at is None or abs(now - self._read_at) >= period:
+            found, self._read_at = await self._read(online), now
+            if wanted or self.found is None or isinstance(found, Known):
+                self.found = found
+
+    async def _read(self, online: Sequence[NodeName]) -> Known[ReplicationJobs] | Unknown:
+        """Return the jobs. Only the node of a guest knows when they have last succeeded."""
+        listed = await self._ask(read_calls.replication_jobs())
+        if isinstance(listed, Unknown):
+            return listed
+        calls = map(read_calls.replication_states, online if listed.value else ())
+        answers = await asyncio.gather(*map(self._ask, calls))
+        states = {job.id: job for one in answers if isinstance(one, Known) for job in one.value}
+        found: dict[VmId, tuple[ReplicationJob, ...]] = {}
+        for job in sorted(listed.value, key=lambda job: job.id):
+            found[job.vmid] = (*found.get(job.vmid, ()), states.get(job.id, job))
+        return Known(found)
+
+    async def _ask(self, call: PveCall) -> Known[tuple[ReplicationJob, ...]] | Unknown:
+        return await api_reads.ask(self._api, call, parse_replication, TIMEOUT_S)

@@ -1,1 +1,0 @@
-"""Read the results of runs in guests."""

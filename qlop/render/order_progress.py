@@ -1,0 +1,195 @@
+"""Say how far an ordered restore, restore test or backup is, and how it has ended."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from enum import Enum
+from typing import Final
+
+from qlop.model.action.action import Verb
+from qlop.model.action.action_id import subject_and_verb
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
+from qlop.model.guest.restore_test_copy import Purpose, name_of_copy, service_of_copy
+from qlop.model.history.records import EXPECTS_ORDER, JournalRecord, Outcome
+from qlop.model.history.restore_tests import TestResult
+from qlop.model.ids import GuestName
+from qlop.model.local_time import utc_text
+from qlop.model.orders import BackUp, MakeCopy, Restore, UndoRestore
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.verdict import TEMPORARY_HOLDS, Act, Hold, held_in
+from qlop.model.status import Status, SubjectStatus
+from qlop.render import history
+from qlop.text.duration import duration_text
+
+Followed = Restore | UndoRestore | MakeCopy | BackUp
+Records = Callable[[], Sequence[JournalRecord]]
+
+ROUTINE: Final = frozenset({Verb.BACK_UP, Verb.DELETE_BACKUP, Verb.PROTECT_BACKUP})
+"""Actions on a guest that are no part of its restore."""
+
+_ENDING: Final = frozenset({Hold.AMBIGUOUS, Hold.LOAD_BALANCER, Hold.TASK_RUNNING, Hold.VERIFYING})
+"""Holds that end without a person, but may take long."""
+
+
+class Stage(Enum):
+    """How far an order is."""
+
+    WORKING = "working"
+    UNSURE = "unsure"
+    """Nothing runs for the order. This may end by itself, for instance when a guest is ready."""
+    HELD = "held"
+    DONE = "done"
+    FAILED = "failed"
+
+
+@dataclass(frozen=True, slots=True)
+class OrderProgress:
+    """How far an order is, with what happens now or how it has ended."""
+
+    stage: Stage
+    message: str
+    remedy: str = ""
+
+
+REVOKED: Final = OrderProgress(Stage.FAILED, "The order was revoked, or a later one replaced it.")
+
+
+def progress(
+    order: Followed, source: PlanInput | None, status: Status, records: Records
+) -> OrderProgress:
+    """Return the progress of an order that was not revoked."""
+    if source is None or status.stalled or order not in source.orders:
+        return OrderProgress(Stage.UNSURE, status.stalled)
+    guests = source.desired.guests.values()
+    want = next((one for one in guests if (one.service, one.index) == order.replica), None)
+    if want is None:
+        return OrderProgress(Stage.HELD, "The guest is not in the manifests that are in force.")
+    match order:
+        case BackUp():
+            found = _backup(order, want, source, status, records)
+        case MakeCopy():
+            found = _copy(order, want, source, status)
+        case _:
+            found = _restore(order, want, source, status)
+    if found.stage in {Stage.DONE, Stage.FAILED}:
+        return found
+    if order.until <= source.now:
+        return OrderProgress(Stage.FAILED, f"The order ended at {utc_text(order.until)}.")
+    return found if status.acting else OrderProgress(Stage.HELD, "qlop runs with --dry-run.")
+
+
+def _backup(
+    order: BackUp, want: DesiredGuest, source: PlanInput, status: Status, records: Records
+) -> OrderProgress:
+    guest = status.guest_named(want.name)
+    if order.id in source.history.restarted:
+        for entry in reversed(history.entries(records(), order.service)):
+            if (
+                isinstance(entry, history.Attempt)
+                and entry.finished is not None
+                and getattr(entry.intended, "expects", {}).get(EXPECTS_ORDER) == order.id
+            ):
+                if entry.finished.outcome is not Outcome.SUCCEEDED:
+                    message = f"The backup of {want.name} has failed: {entry.finished.message}"
+                    remedy = (
+                        "Correct the cause in PVE, or choose another --storage. Then try again."
+                    )
+                    return OrderProgress(Stage.FAILED, message, remedy)
+                took = duration_text(entry.finished.at - entry.intended.at)
+                message = f"{want.name} was backed up to {order.storage} in {took}."
+                return OrderProgress(Stage.DONE, message)
+    if guest is not None and guest.vmid not in {None, order.vmid}:
+        message = f"No backup was made: {want.name} is guest {guest.vmid} now, not {order.vmid}."
+        return OrderProgress(Stage.FAILED, message)
+    return _unfinished(guest)
+
+
+def _copy(order: MakeCopy, want: DesiredGuest, source: PlanInput, status: Status) -> OrderProgress:
+    name = name_of_copy(order.purpose, want.name)
+    for test in source.history.restore_tests.get(order.replica, ()):
+        if test.run == order.id:
+            return _checked(test.result, history.notice_text(test))
+    run = source.history.copies.get((service_of_copy(order.purpose, order.service), order.index))
+    if order.purpose is Purpose.TEST_COPY and run is not None and run.run == order.id:
+        if run.checked is not None:
+            kept = f"The copy is guest {run.vmid}, until {utc_text(order.kept_until)}."
+            return _checked(run.checked.result, f"{history.notice_text(run.checked)}. {kept}")
+        return _failure(order, name, source) or _unfinished(status.guest_named(name))
+    copy, suffix = status.guest_named(name), name_of_copy(order.purpose, GuestName(""))
+    if copy is None and order.purpose is Purpose.RESTORE_TEST:
+        # Tests run one after another, so the reason is that of the test before.
+        copy = next((one for one in status.subjects if one.name.endswith(suffix)), None)
+    return _unfinished(copy)
+
+
+def _checked(result: TestResult, message: str) -> OrderProgress:
+    return OrderProgress(Stage.DONE if result is TestResult.PASSED else Stage.FAILED, message)
+
+
+def _restore(
+    order: Restore | UndoRestore, want: DesiredGuest, source: PlanInput, status: Status
+) -> OrderProgress:
+    """Return that a restore is done only if the right guest is in use, and works."""
+    guest = status.guest_named(want.name)
+    old = order.vmid if isinstance(order, UndoRestore) else order.replaces
+    if guest is None or _is_being_changed(guest):
+        return _unfinished(guest)
+    is_restored = order not in status.orders and guest.power is not None and guest.vmid != old
+    if not is_restored or (want.power is Power.RUNNING and guest.power is not Power.RUNNING):
+        return _failure(order, want.name, source) or _unfinished(guest)
+    where = f"{want.name} is guest {guest.vmid} on {guest.node}"
+    health = guest.health if want.power is Power.RUNNING else None
+    if health is not None and guest.is_unhealthy and guest.name in status.unhealthy:
+        return OrderProgress(
+            Stage.FAILED,
+            f"{where}, but it is not healthy: {health.message}",
+            f"See `qlop explain {want.name}`.",
+        )
+    checks = source.desired.services[want.service].checks if want.power is Power.RUNNING else ()
+    if checks and (health is None or health.condition is not Condition.HEALTHY):
+        period = max(check.start_period for check in checks)
+        is_starting = health is not None and source.now <= health.since + period
+        stage = Stage.WORKING if is_starting else Stage.UNSURE
+        return OrderProgress(stage, f"{where}. Its health checks have not passed yet.")
+    state = "healthy" if checks else want.power.value
+    kept = f" Guest {old} is stopped and kept." if old is not None else ""
+    held = held_in(guest.verdict) if guest.inflight is None else None
+    rest = f"Other changes are held: {held.message}" if held is not None else ""
+    return OrderProgress(Stage.DONE, f"{where}, and is {state}.{kept}", rest)
+
+
+def _is_being_changed(guest: SubjectStatus) -> bool:
+    """Return whether an action runs or is planned. A restore does not wait for the next backup."""
+    planned = guest.verdict.actions if isinstance(guest.verdict, Act) else ()
+    running = [guest.inflight.intended.action] if guest.inflight is not None else []
+    return any(Verb(subject_and_verb(one)[1]) not in ROUTINE for one in (*planned, *running))
+
+
+def _failure(order: Followed, name: str, source: PlanInput) -> OrderProgress | None:
+    """Return the failure of an action on a guest since the order, None if none has failed."""
+    for action, failure in source.history.failures.items():
+        subject, verb = subject_and_verb(action)
+        if subject == name and failure.at >= order.at:
+            return OrderProgress(
+                Stage.FAILED,
+                f"The {verb} of {name} has failed: {failure.message}",
+                f"qlop may try again. To end the order: `qlop revoke {order.id}`.",
+            )
+    return None
+
+
+def _unfinished(guest: SubjectStatus | None) -> OrderProgress:
+    """Return what qlop does with a guest now, or why it does nothing."""
+    if guest is not None and guest.inflight is not None:
+        return OrderProgress(Stage.WORKING, guest.inflight.intended.summary)
+    if guest is None or isinstance(guest.verdict, Act):
+        return OrderProgress(Stage.UNSURE if guest is None else Stage.WORKING, "")
+    held = held_in(guest.verdict)
+    if held is None:
+        return OrderProgress(Stage.UNSURE, "")
+    if held.reason is Hold.IN_FLIGHT:
+        return OrderProgress(Stage.WORKING, "")
+    is_ending = held.reason in _ENDING or guest.has_backup_task
+    stage = Stage.UNSURE if held.reason in TEMPORARY_HOLDS else Stage.HELD
+    return OrderProgress(Stage.WORKING if is_ending else stage, held.message, held.remedy)

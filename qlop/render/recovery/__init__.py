@@ -1,1 +1,0 @@
-"""Show backups, dumps, healing and restore tests."""

@@ -1,1 +1,0 @@
-"""Show the traffic of the site."""

@@ -1,0 +1,129 @@
+"""Check that a plan respects the budgets, and only rolls back changes that failed."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+
+from qlop.model.action.action import RollbackSnapshot
+from qlop.model.action.traits import takes_down
+from qlop.model.desired.state import DesiredService
+from qlop.model.finding import Finding
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
+from qlop.model.guest.software_run import RunKind
+from qlop.model.history.trial import Trial
+from qlop.model.ids import ReplicaId, VmId
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
+from qlop.safety.finding import broken, refused
+from qlop.safety.managed_guests import managed_guests
+
+
+def check_budgets(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield the actions that take down more guests than a budget allows."""
+    guests: dict[ReplicaId, list[ObservedGuest]] = defaultdict(list)
+    for managed in managed_guests(source).values():
+        guests[managed.mark.service, managed.mark.index].append(managed.guest)
+    available = _available(source, guests)
+    disrupted = {
+        planned.action.vmid: planned
+        for planned in plan.on_guests
+        if takes_down(planned.action, planned.impact)
+    }
+    budget = source.desired.cluster.policy.budget
+    replicas = [
+        (want.service, want.index)
+        for want in source.desired.guests.values()
+        if want.power is Power.RUNNING
+    ]
+    for name, service in source.desired.services.items():
+        own = [replica for replica in replicas if replica[0] == name]
+        limit = service.update.max_unavailable
+        yield from _over_budget(name, own, available, disrupted, limit)
+    if budget.cluster is not None:
+        yield from _over_budget("all", replicas, available, disrupted, budget.cluster)
+    if budget.node is not None:
+        nodes = {replica: found[-1].node for replica, found in guests.items()}
+        for node in sorted(set(nodes.values())):
+            here = [replica for replica in replicas if nodes.get(replica) == node]
+            group = f"the guests on {node}"
+            yield from _over_budget(group, here, available, disrupted, budget.node)
+
+
+def _over_budget(
+    group: str,
+    replicas: Sequence[ReplicaId],
+    available: Mapping[ReplicaId, AbstractSet[VmId]],
+    disrupted: Mapping[VmId, PlannedAction],
+    limit: int,
+) -> Iterator[Finding]:
+    taken = [
+        replica
+        for replica in replicas
+        if replica in available and available[replica] <= disrupted.keys()
+    ]
+    down = sum(replica not in available for replica in replicas)
+    if taken and len(taken) + down > limit:
+        for vmid in sorted(vmid for replica in taken for vmid in available[replica]):
+            why = (
+                f"takes down one of {group}: {down} of them are down already, and the"
+                f" limit is {limit}"
+            )
+            yield refused(disrupted[vmid], "budget", why)
+
+
+def _available(
+    source: PlanInput, guests: Mapping[ReplicaId, Sequence[ObservedGuest]]
+) -> dict[ReplicaId, set[VmId]]:
+    """Return the available guests of each replica, without replicas that have none.
+
+    A guest is available if it runs, is not known to be unhealthy, and no action on it is in
+    flight. During a replacement, a replica can have two available guests.
+    """
+    in_flight = {action.intended.vmid for action in source.history.inflight.values()}
+    unhealthy = {
+        vmid
+        for vmid, health in source.observed.health.items()
+        if health.condition is Condition.UNHEALTHY
+    }
+    excluded = in_flight | unhealthy
+    found = {
+        replica: {
+            guest.vmid
+            for guest in own
+            if guest.power is Power.RUNNING and guest.vmid not in excluded
+        }
+        for replica, own in guests.items()
+    }
+    return {replica: vmids for replica, vmids in found.items() if vmids}
+
+
+def check_rollbacks(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield the rollbacks that no manifest allows, or that follow no failed change."""
+    for planned in plan.on_guests:
+        action = planned.action
+        if not isinstance(action, RollbackSnapshot):
+            continue
+        service = source.desired.services.get(planned.service)
+        trial = source.history.trials.get((planned.service, planned.index))
+        guest = source.observed.guests.get(action.vmid)
+        snapshots = guest.snapshots if guest is not None else None
+        if service is None or not _may_roll_back(service, trial):
+            yield refused(
+                planned, "data-loss", "would roll back disks although no manifest asks for it"
+            )
+        elif trial is None or trial.bad is None or trial.snapshot != action.snapshot:
+            yield refused(planned, "data-loss", "undoes a change that did not fail")
+        elif not isinstance(snapshots, Known) or not any(
+            snapshot.ours for snapshot in snapshots.value if snapshot.name == action.snapshot
+        ):
+            yield broken(
+                "not-ours", f"{planned.id} rolls back to a snapshot that qlop did not create"
+            )
+
+
+def _may_roll_back(service: DesiredService, trial: Trial | None) -> bool:
+    if trial is not None and trial.run is not None and trial.run.kind is RunKind.UPDATE:
+        return service.os_updates is not None and service.os_updates.rolls_back
+    return service.rollback.disks

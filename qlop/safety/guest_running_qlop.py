@@ -1,0 +1,32 @@
+"""Check that no plan interrupts the guest in which qlop runs."""
+
+from collections.abc import Iterator
+
+from qlop.model.action.action import MigrateGuest, MigrationMode
+from qlop.model.action.traits import Downtime, traits_of
+from qlop.model.finding import Finding
+from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
+from qlop.safety.finding import refused
+
+
+def check_own_guest(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield the actions that would stop qlop's own guest, or disconnect it from the network."""
+    for planned in plan.on_guests:
+        guest = source.observed.guests.get(planned.action.vmid)
+        if (
+            guest is not None
+            and _interrupts(planned)
+            and source.machine.is_guest(guest, source.history.last_known)
+        ):
+            yield refused(
+                planned, "own-guest", f"interrupts guest {guest.vmid}, in which qlop runs"
+            )
+
+
+def _interrupts(planned: PlannedAction) -> bool:
+    action = planned.action
+    if isinstance(action, MigrateGuest):
+        return action.mode is not MigrationMode.ONLINE
+    return traits_of(action).downtime in {Downtime.ALWAYS, Downtime.STOPPED} or any(
+        change.field.startswith("net") for change in planned.changes
+    )

@@ -1,0 +1,269 @@
+"""Check that a plan respects orders, approvals and maintenance windows.
+
+This uses only the orders, the manifests and the clock, not the results of ``planner.gates``.
+"""
+
+from collections.abc import Collection, Iterator
+
+from qlop.model.action.action import (
+    Creation,
+    DeleteSnapshot,
+    MarkForReplacement,
+    MigrateGuest,
+    ProvisionGuest,
+    RebootGuest,
+    RunAction,
+    ShutdownGuest,
+    WriteFile,
+    nodes_of,
+)
+from qlop.model.action.action_id import approval_key, subject_and_verb
+from qlop.model.active_orders import Orders, in_force
+from qlop.model.desired import maintenance_times
+from qlop.model.desired.change_policy import (
+    PLACEMENT,
+    POWER,
+    PROVISION,
+    REPLACE,
+    ChangeMode,
+    strictest,
+)
+from qlop.model.desired.scheduled_snapshot import is_scheduled
+from qlop.model.desired.site_policy import Disruption
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.finding import Finding
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.software_run import RunKind
+from qlop.model.history.backup_retention import RetentionApproved
+from qlop.model.history.trial import TrialRole
+from qlop.model.ids import GuestName, ServiceName, VmId
+from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
+from qlop.safety import firewall_cut_off, restores
+from qlop.safety.finding import broken, refused
+from qlop.safety.managed_guests import known_config, managed_guests
+
+_POWER_VERBS = frozenset({"shutdown", "start", "resume", "reboot", "rollback"})
+
+
+def check_orders(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield the actions that an order forbids, or that lack an approval."""
+    orders = in_force(source.orders, source.now)
+    if orders.freezes:
+        yield broken("frozen", "actions are planned although everything is frozen")
+    marked = {
+        planned.action.vmid
+        for planned in plan.on_guests
+        if isinstance(planned.action, MarkForReplacement)
+    }
+    for planned in plan.on_guests:
+        subject, nodes = planned.action.subject, nodes_of(planned.action)
+        for order in orders.suspensions:
+            if order.scope.covers(subject, planned.service, nodes):
+                yield refused(
+                    planned, "suspended", f"changes {order.scope.text()}, which is suspended"
+                )
+        if isinstance(planned.action, RunAction) or _completes_update(source, planned):
+            is_allowed = _is_run_allowed(source, orders, planned)
+        elif _prunes_a_schedule(planned):
+            is_allowed = is_approved(source, orders, planned)
+        else:
+            is_allowed = _is_allowed(source, orders, planned, marked)
+        if not is_allowed:
+            yield refused(planned, "consent", "lacks a required approval or maintenance window")
+
+
+def check_fuse(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield a finding if the plan affects more guests than the fuse allows."""
+    orders = in_force(source.orders, source.now)
+    fuse, total = source.desired.cluster.policy.fuse, len(managed_guests(source))
+    acknowledged = {action for order in orders.acknowledged for action in order.actions}
+    disrupted: dict[Disruption, set[VmId]] = {}
+    for planned in plan.on_guests:
+        disruption = planned.disruption
+        if disruption is None or planned.id in acknowledged or _is_emergency(orders, planned):
+            continue
+        disrupted.setdefault(disruption, set()).add(planned.action.vmid)
+    for cut in (one for one in plan.on_objects if one.id not in acknowledged):
+        service, scopes = ServiceName(cut.action.about.name), [o.scope for o in orders.emergencies]
+        disrupted.setdefault(Disruption.DISCONNECT, set()).update(
+            guest.vmid
+            for guest in cut.disconnected(source.observed)
+            if not any(one.covers(GuestName(guest.name), service, (guest.node,)) for one in scopes)
+        )
+        disrupted.setdefault(Disruption.SHORTEN, set()).update(cut.shortens)
+    for note in _shorter_retentions(plan):
+        if note.approval not in acknowledged:
+            owners = (key.partition("/")[2] for key in note.keys if not key.startswith("dump/"))
+            disrupted.setdefault(Disruption.SHORTEN, set()).update(
+                VmId(int(one)) for one in owners
+            )
+    rest = {vmid for kind, vmids in disrupted.items() if kind not in fuse.kinds for vmid in vmids}
+    if len(rest) > max(fuse.guests, int(fuse.share * total)) or any(
+        len(disrupted.get(kind, ())) > limit.of(total) for kind, limit in fuse.kinds.items()
+    ):
+        number = len({vmid for vmids in disrupted.values() for vmid in vmids})
+        yield broken(
+            "fuse", f"{number} of {total} guests would be interrupted, more than the fuse allows"
+        )
+
+
+def _shorter_retentions(plan: Plan) -> list[RetentionApproved]:
+    return [
+        one for one in plan.journal_notes if isinstance(one, RetentionApproved) and one.approval
+    ]
+
+
+def _is_allowed(
+    source: PlanInput, orders: Orders, planned: PlannedAction, marked: Collection[VmId]
+) -> bool:
+    """Return whether the manifest or a person allows an action.
+
+    ``marked`` are guests whose replacement begins with this plan. New guests need no approval,
+    because nobody uses them yet. For writes, only policies about whole fields are checked here.
+    """
+    want = source.desired.guests.get(planned.action.subject)
+    guest = source.observed.guests.get(planned.action.vmid)
+    if want is None or guest is None or isinstance(planned.action, Creation):
+        return True
+    if _is_already_approved(source, planned):
+        return True
+    reserved = source.history.reservations.get((planned.service, planned.index))
+    if reserved is not None and not reserved.ran:
+        return True
+    config = known_config(guest)
+    mark = config.mark if config is not None else None
+    if config is not None and (mark is None or mark.hardware_id != config.hardware_id):
+        return True
+    is_replaced = guest.vmid in marked or (mark is not None and bool(mark.next_build))
+    mode = _mode(source, want, planned, is_replaced=is_replaced)
+    if isinstance(planned.action, ShutdownGuest) and _was_shut_down(source, planned):
+        mode = want.change_policy.of_field(POWER) or ChangeMode.DO
+    if mode is ChangeMode.DO:
+        return True
+    if mode not in {ChangeMode.WINDOW, ChangeMode.ASK}:
+        return False
+    if planned.impact is not Impact.DATA_LOSS and _is_emergency(orders, planned):
+        return True
+    if mode is ChangeMode.WINDOW:
+        blackouts = source.desired.cluster.policy.blackouts
+        return maintenance_times.is_open(want.windows, blackouts, source.cluster_now)
+    return is_approved(source, orders, planned)
+
+
+def _prunes_a_schedule(planned: PlannedAction) -> bool:
+    """Return whether a scheduled snapshot is deleted for another reason than its retention."""
+    action = planned.action
+    is_loss = planned.impact is Impact.DATA_LOSS
+    return is_loss and isinstance(action, DeleteSnapshot) and is_scheduled(action.snapshot)
+
+
+def _completes_update(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether an action is the one reboot after an update of packages."""
+    trial = source.history.trials.get((planned.service, planned.index))
+    run = trial.run if trial is not None and isinstance(planned.action, RebootGuest) else None
+    return run is not None and run.kind is RunKind.UPDATE and not run.is_rebooted
+
+
+def _is_run_allowed(source: PlanInput, orders: Orders, planned: PlannedAction) -> bool:
+    """Return whether a run may begin. ``runs`` checks that only checks and new guests lack an impact."""
+    want = source.desired.guests.get(planned.action.subject)
+    if want is None or planned.undoes:
+        return _has_failed_trial(source, planned)
+    if planned.impact is Impact.NONE or is_approved(source, orders, planned):
+        return True
+    if isinstance(planned.action, ProvisionGuest):
+        mode = want.change_policy.of(PROVISION, planned.impact)
+        can_wait = mode in {ChangeMode.WINDOW, ChangeMode.ASK}
+        if mode is ChangeMode.DO or (can_wait and _is_emergency(orders, planned)):
+            return True
+        windows = want.windows if mode is ChangeMode.WINDOW else ()
+    else:
+        updates = source.desired.services[want.service].os_updates
+        is_wanted = updates and (updates.may_reboot or not isinstance(planned.action, RebootGuest))
+        windows = updates.windows if updates and is_wanted else ()
+    blackouts = source.desired.cluster.policy.blackouts
+    return maintenance_times.is_open(windows, blackouts, source.cluster_now)
+
+
+def _is_already_approved(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether an earlier decision includes this action.
+
+    The approval of a change includes its undoing. The order to restore a guest includes the steps
+    of its replacement.
+    """
+    if planned.role is TrialRole.UNDO:
+        return _has_failed_trial(source, planned)
+    is_step = isinstance(planned.action, MarkForReplacement | ShutdownGuest)
+    return is_step and restores.is_ordered_swap(source, planned)
+
+
+def is_approved(source: PlanInput, orders: Orders, planned: Planned) -> bool:
+    """Return whether an action has an approval that is valid now and was not used yet."""
+    key = approval_key(planned.action)
+    given = [orders.approvals.get(name) for name in {planned.id, key}]
+    for approval in (*given, *orders.approvals_before_rename(planned.action)):
+        if approval is None or (approval.since is not None and source.now < approval.since):
+            continue
+        names = {approval.action} if approval in given else {approval.action, key}
+        tries = (source.history.tried.get(name) for name in names)
+        if all(tried is None or tried < approval.at for tried in tries):
+            return True
+    return False
+
+
+def _was_shut_down(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether qlop shut down the guest, and has not started it since."""
+    ended = []
+    for action, done in source.history.repetitions.items():
+        subject, verb = subject_and_verb(action)
+        if subject == planned.action.subject and verb in _POWER_VERBS:
+            ended.append((done.at, verb))
+    return bool(ended) and max(ended)[1] == "shutdown"
+
+
+def _has_failed_trial(source: PlanInput, planned: PlannedAction) -> bool:
+    trial = source.history.trials.get((planned.service, planned.index))
+    return (
+        trial is not None and trial.bad is not None and trial.vmid in {None, planned.action.vmid}
+    )
+
+
+def _mode(
+    source: PlanInput, want: DesiredGuest, planned: PlannedAction, *, is_replaced: bool
+) -> ChangeMode:
+    """Return what the manifest requires for an action: nothing, a window, or an approval."""
+    policy, action = want.change_policy, planned.action
+    match action:
+        case RebootGuest():
+            fields = [applied.partition("=")[0] for applied in action.applies]
+            modes = {policy.of(name, Impact.REBOOT) for name in fields}
+            modes |= {policy.of(change.field, change.impact) for change in planned.changes}
+            return strictest(ChangeMode.DO, *(modes - {ChangeMode.WARN, ChangeMode.IGNORE}))
+        case WriteFile():
+            cuts_off = firewall_cut_off.write_cuts_off(source, want.service, action)
+            return ChangeMode.ASK if cuts_off else policy.hot
+        case MigrateGuest():
+            return policy.of(PLACEMENT, planned.impact)
+        case ShutdownGuest() if is_replaced:  # Its replacement was approved before.
+            is_window = policy.of(REPLACE, planned.impact) is ChangeMode.WINDOW
+            return ChangeMode.WINDOW if is_window else ChangeMode.DO
+        case ShutdownGuest():
+            return policy.of(POWER, planned.impact)
+        case MarkForReplacement():
+            return policy.of(REPLACE, planned.impact)
+        case _:
+            dotted = {name.partition(".")[0] for name in policy.fields if "." in name}
+            return strictest(
+                ChangeMode.DO,
+                *(
+                    policy.of_write(change.field, change.impact)
+                    for change in planned.changes
+                    if change.field.partition(".")[0] not in dotted
+                    and change.field not in {"owner mark", "smbios1"}
+                ),
+            )
+
+
+def _is_emergency(orders: Orders, planned: PlannedAction) -> bool:
+    subject, nodes = planned.action.subject, nodes_of(planned.action)
+    return any(order.scope.covers(subject, planned.service, nodes) for order in orders.emergencies)

@@ -1,0 +1,135 @@
+"""Without backup jobs, qlop makes each backup itself, and deletes only its own old ones."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from qlop.model.action.action import BackUpGuest, DeleteBackup
+from qlop.model.action.action_id import action_id
+from qlop.model.desired.features.backups import BackupMode
+from qlop.model.guest.impact import Impact
+from qlop.model.history.records import Failure, History, Repetition
+from qlop.model.observed.backups import Archive
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.verdict import Act, Held, Hold
+from qlop.planner import planner
+from qlop.safety.audit import audit
+from tests import builders as b
+from tests.features.backups.plan.retention.approved import approved
+from tests.features.backups.plan.test_backup_jobs import DAILY, OPTIONS, archive, source
+from tests.planner.test_existing_guest import task
+
+NO_JOBS = "Sys.Modify on /"
+MARK = "web [qlop/v1 testland]"
+TODAY = replace(archive(0, MARK), taken_at=b.NOW - timedelta(hours=5))
+POLICY = replace(DAILY, keep=replace(DAILY.keep, daily=2))
+
+
+def plan_of(plan_input: PlanInput) -> Plan:
+    plan = planner.plan(plan_input)
+    assert audit(plan_input, plan) == ()
+    return plan
+
+
+def steps(*archives: Archive, history: History | None = None) -> list[str]:
+    plan_input = source(archives=archives, lacking=NO_JOBS, policy=POLICY)
+    plan = plan_of(replace(plan_input, history=history or approved(POLICY.retention)))
+    found = []
+    for planned in plan.on_guests:
+        assert isinstance(planned.action, BackUpGuest | DeleteBackup)
+        is_new = isinstance(planned.action, BackUpGuest)
+        found.append("back up" if is_new else planned.action.volume)  # type: ignore[union-attr]
+    return found
+
+
+@pytest.mark.parametrize(
+    ("archives", "expected"),
+    [
+        pytest.param((), ["back up"], id="first"),
+        pytest.param((TODAY,), [], id="made-today"),
+        pytest.param((archive(3, MARK),), ["back up"], id="one-after-three-days-off"),
+        pytest.param((replace(TODAY, size_bytes=0),), ["back up"], id="empty-file"),
+        pytest.param((replace(TODAY, notes="by hand"),), [], id="made-by-a-person"),
+        pytest.param(
+            (TODAY, archive(1, MARK), archive(2, MARK), archive(3), archive(4, MARK)),
+            ["nas:backup/4", "nas:backup/2"],
+            id="own-old-ones-are-deleted",
+        ),
+        pytest.param(
+            (TODAY, archive(1, MARK), replace(archive(2, MARK), is_protected=True)),
+            [],
+            id="protected-one-is-kept",
+        ),
+    ],
+)
+def test_backups_follow_the_schedule(archives: tuple[Archive, ...], expected: list[str]) -> None:
+    assert steps(*archives) == expected
+
+
+@pytest.mark.parametrize(
+    ("changed", "is_backed_up"),
+    [
+        pytest.param({}, False, id="job-makes-the-backups"),
+        pytest.param({"enabled": "0"}, True, id="job-is-disabled"),
+        pytest.param({"vmid": "4711"}, True, id="guest-is-not-in-the-job"),
+    ],
+)
+def test_job_of_pve_has_priority(
+    changed: dict[str, str],
+    is_backed_up: bool,  # noqa: FBT001 - a column
+) -> None:
+    plan_input = source({**OPTIONS, **changed}, lacking=NO_JOBS)
+
+    assert bool(plan_of(plan_input).actions) is is_backed_up
+
+
+def due_backup() -> BackUpGuest:
+    (planned,) = plan_of(source(lacking=NO_JOBS)).on_guests
+    assert isinstance(planned.action, BackUpGuest)
+    return planned.action
+
+
+def test_backup_is_not_sent_into_the_queue_of_a_node() -> None:
+    plan_input = source(lacking=NO_JOBS)
+    observed = replace(plan_input.observed, tasks=(task("vzdump", vmid=4711),))
+
+    assert plan_of(replace(plan_input, observed=observed)).actions == ()
+
+
+def test_deleted_backup_is_not_made_again_before_the_next_time() -> None:
+    done = {action_id(due_backup()): Repetition(count=1, at=b.NOW)}
+
+    assert steps(history=History(repetitions=done)) == []
+
+
+def test_failing_backup_is_tried_three_times() -> None:
+    failure = Failure(count=3, at=b.NOW - timedelta(hours=1), error="transient", message="full")
+    history = History(failures={action_id(due_backup()): failure})
+
+    plan = plan_of(replace(source(lacking=NO_JOBS), history=history))
+
+    verdict = plan.verdicts[b.desired_guest().name].verdict
+    assert isinstance(verdict, Held)
+    assert verdict.reason is Hold.BACKOFF
+    assert "Last error: full" in verdict.message
+
+
+def test_backup_that_stops_the_guest_counts_as_downtime() -> None:
+    stopping = replace(DAILY, mode=BackupMode.STOP)
+    (planned,) = plan_of(source(lacking=NO_JOBS, policy=stopping)).on_guests
+
+    assert planned.impact is Impact.DOWNTIME
+
+
+def test_backup_does_not_wait_for_held_changes() -> None:
+    plan_input = source(lacking=NO_JOBS)
+    want = b.desired_guest(vmid=4711)
+    desired = replace(plan_input.desired, guests={want.name: want})
+
+    plan = plan_of(replace(plan_input, desired=desired))
+
+    verdict = plan.verdicts[want.name].verdict
+    assert isinstance(verdict, Act)
+    assert verdict.held is not None
+    assert [type(planned.action) for planned in plan.on_guests] == [BackUpGuest]

@@ -1,0 +1,39 @@
+"""The reports about dumps, as text and as JSON."""
+
+import json
+from dataclasses import replace
+
+from qlop.features.dumps.show import dumps
+from qlop.text import line
+from tests.features.dumps.test_archive import FLAWED, dump
+from tests.render import golden, worlds
+
+
+def test_dumps_are_listed_with_what_is_wrong() -> None:
+    golden.check("dumps.txt", line.plain(dumps.dumps_lines(worlds.DUMPS, worlds.NOW)))
+
+
+def test_dump_with_flaws_is_not_shown_as_good() -> None:
+    database = replace(dump(0).databases[0], flaws=("Table a changed.", "Column b is rounded."))
+    status = replace(worlds.DUMPS[0], dumps=(replace(dump(0, FLAWED), databases=(database,)),))
+
+    text = line.plain(dumps.dumps_lines([status], worlds.NOW))
+    (document,) = json.loads(json.dumps(dumps.dumps_document([status])))
+
+    assert "no verified dump" in text
+    assert "not verified, but restorable: Table a changed." in text
+    assert "Column b is rounded." in text
+    assert document["verified_at"] is None
+    assert [(one["verified"], one["restorable"]) for one in document["dumps"]] == [(False, True)]
+
+
+def test_without_manifests_the_list_says_so() -> None:
+    assert "the manifests have no DatabaseDump" in line.plain(dumps.dumps_lines((), worlds.NOW))
+
+
+def test_programs_get_the_dumps_without_their_tables() -> None:
+    first, *_ = dumps.dumps_document(worlds.DUMPS)
+
+    assert isinstance(first, dict)
+    assert (first["verified_at"], first["zone"]) == ("2026-03-01T03:00:00.000Z", "Asia/Jakarta")
+    assert "public.p" not in json.dumps(first)

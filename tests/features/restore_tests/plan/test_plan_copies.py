@@ -1,0 +1,193 @@
+"""A copy is made only on a closed network, and only a copy is deleted."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from qlop.model.action.action import DeleteCopy, RestoreGuest, StartGuest, Verb
+from qlop.model.desired.features.restore_tests import TestNetwork
+from qlop.model.desired.state import Desired
+from qlop.model.guest.guest import Power
+from qlop.model.guest.restore_test_copy import Purpose
+from qlop.model.history.records import Dispatched, Finished, JournalRecord, Outcome
+from qlop.model.history.restore_tests import EXPECTS_RUN
+from qlop.model.ids import GuestName, OrderId, StorageId, Upid, VmId
+from qlop.model.observed.node_offers import Bridge, Site
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.state import BackupContent, Observed, ObservedGuest
+from qlop.model.observed.vmid_uses import VmidUses
+from qlop.model.orders import MakeCopy
+from qlop.model.plan.plan import Plan
+from qlop.model.plan.verdict import Hold
+from qlop.safety.audit import checked
+from tests import builders as b
+from tests.planner import planning
+
+NETWORK = TestNetwork(
+    bridge="vmbr9", storage=StorageId("nas"), vmids=(9900, 9910), runner=VmId(800)
+)
+RUNNER = b.guest(
+    800,
+    name="runner",
+    config=b.config(hardware_id="uuid:r", nics=[b.nic(mac="BC:24:11:00:08:00", bridge="vmbr9")]),
+)
+WEB = b.guest(config=b.config(b.mark(), nics=[b.nic()]))
+VOLUME = b.backup().volume
+CONTENT = BackupContent(kind=WEB.kind, config=b.config(b.mark(), nics=[b.nic()]))
+NAME = "web@test-copy"
+UNTIL = b.NOW + timedelta(hours=3)
+
+
+def wanted(network: TestNetwork | None = NETWORK) -> Desired:
+    found = b.desired(b.desired_guest())
+    return replace(found, cluster=replace(found.cluster, test_network=network))
+
+
+def seen(*guests: ObservedGuest, closed: bool | None = True) -> Observed:
+    bridge = Bridge(name="vmbr9", is_closed=closed)
+    return replace(
+        b.observed(WEB, *guests),
+        site=Site(bridges={b.PVE1: {"vmbr9": bridge, "vmbr0": Bridge(name="vmbr0")}}),
+        backup_contents={VOLUME: Known(CONTENT)},
+        vmid_uses=VmidUses(),
+    )
+
+
+def order() -> MakeCopy:
+    return MakeCopy(
+        id=OrderId("c1"),
+        at=b.NOW,
+        by="ani",
+        reason="",
+        until=UNTIL,
+        service=b.WEB,
+        index=1,
+        purpose=Purpose.TEST_COPY,
+        volume=VOLUME,
+        taken_at=b.NOW,
+        kept_until=UNTIL,
+    )
+
+
+def restored(plan: Plan) -> RestoreGuest:
+    (action,) = [one for one in planning.actions(plan) if one.subject == NAME]
+    assert isinstance(action, RestoreGuest)
+    return action
+
+
+def copy(power: Power = Power.STOPPED, bridge: str = "vmbr9") -> ObservedGuest:
+    """Return the copy as PVE shows it after the restore."""
+    mark = replace(b.mark("test-copy/web", vmid=9900), until=UNTIL)
+    return b.guest(9900, power=power, config=b.config(mark, nics=[b.nic(bridge=bridge)]))
+
+
+def test_copy_has_its_own_identity_on_the_closed_bridge() -> None:
+    action = restored(planning.plan_of(wanted(), seen(RUNNER), orders=[order()]))
+
+    assert (action.vmid, action.node, action.storage) == (9900, b.PVE1, "nas")
+    assert action.params["net0"].endswith(",bridge=vmbr9")
+    assert "BC:24:11:00:00:01" not in action.params["net0"]
+    assert action.params["onboot"] == "0"
+
+
+@pytest.mark.parametrize(
+    ("have", "reason"),
+    [
+        pytest.param(seen(), Hold.NO_NODE, id="runner-missing"),
+        pytest.param(seen(replace(RUNNER, power=Power.STOPPED)), Hold.NO_NODE, id="runner-off"),
+        pytest.param(
+            seen(replace(RUNNER, config=Unknown("Permission check failed"))),
+            Hold.CONFIG_UNREAD,
+            id="runner-unreadable",
+        ),
+        pytest.param(seen(RUNNER, closed=False), Hold.NO_BRIDGE, id="bridge-with-a-port"),
+        pytest.param(seen(RUNNER, closed=None), Hold.NO_BRIDGE, id="bridge-unknown"),
+        pytest.param(
+            seen(b.guest(800, config=b.config(hardware_id="uuid:r", nics=[b.nic()]))),
+            Hold.NO_BRIDGE,
+            id="runner-on-another-bridge",
+        ),
+    ],
+)
+def test_no_copy_is_made_without_a_closed_network(have: Observed, reason: Hold) -> None:
+    plan = planning.plan_of(wanted(), have, orders=[order()])
+
+    assert planning.held(plan, NAME).reason is reason
+    assert planning.actions(plan) == ()
+
+
+def test_copy_on_an_open_bridge_is_changed_and_not_started() -> None:
+    plan = planning.plan_of(wanted(), seen(RUNNER, copy(bridge="vmbr0")), orders=[order()])
+
+    assert planning.verbs(plan, NAME) == ("configure",)
+
+
+def test_running_copy_on_an_open_bridge_is_stopped() -> None:
+    have = seen(RUNNER, copy(Power.RUNNING, "vmbr0"))
+
+    assert planning.verbs(planning.plan_of(wanted(), have, orders=[order()]), NAME) == (
+        "stop-copy",
+    )
+
+
+@pytest.mark.parametrize(
+    ("power", "verb"), [(Power.RUNNING, "stop-copy"), (Power.STOPPED, "delete-copy")]
+)
+def test_copy_is_deleted_after_its_time(power: Power, verb: str) -> None:
+    """Neither the journal nor an order is needed for this."""
+    source = planning.source_of(wanted(), seen(RUNNER, copy(power)))
+
+    plan = planning.audited(replace(source, now=UNTIL))
+
+    assert planning.verbs(plan, NAME) == (verb,)
+
+
+def test_copy_waits_for_another_one_with_its_address() -> None:
+    other = replace(copy(Power.RUNNING), vmid=VmId(9901), name="copy-web-2")
+
+    plan = planning.plan_of(wanted(), seen(RUNNER, copy(), other), orders=[order()])
+
+    assert planning.answer(plan, NAME) is Hold.ADDRESS_IN_USE
+
+
+@pytest.mark.parametrize("is_wanted", [True, False])
+def test_guest_of_a_person_on_the_vmid_of_a_failed_copy_is_left_alone(*, is_wanted: bool) -> None:
+    began = b.intended(
+        Verb.RESTORE, service="test-copy/web", vmid=9900, expects={EXPECTS_RUN: "c"}
+    )
+    journal: list[JournalRecord] = [
+        began,
+        Dispatched(at=b.NOW, action=began.action, attempt=1, upid=Upid("UPID:pve1:1")),
+        Finished(at=b.NOW, action=began.action, attempt=1, outcome=Outcome.FAILED),
+    ]
+    created = b.guest(9900, power=Power.STOPPED, config=b.config(nics=[b.nic()]))
+
+    plan = planning.plan_of(
+        wanted(), seen(RUNNER, created), journal, orders=[order()] if is_wanted else []
+    )
+
+    assert 9900 not in {action.vmid for action in planning.actions(plan)}
+
+
+def test_clone_of_a_copy_is_left_alone() -> None:
+    """It has the owner mark of the copy, and another VMID."""
+    clone = replace(copy(), vmid=VmId(9905))
+    source = planning.source_of(wanted(), seen(RUNNER, clone))
+
+    plan = planning.audited(replace(source, now=UNTIL))
+
+    assert planning.actions(plan) == ()
+    assert 9905 in {guest.vmid for guest in plan.unmanaged}
+
+
+def test_audit_refuses_to_delete_or_open_what_is_no_closed_copy() -> None:
+    source = planning.source_of(wanted(), seen(RUNNER, copy()), orders=[order()])
+    plan = planning.audited(source)
+    (start,) = [one for one in plan.on_guests if isinstance(one.action, StartGuest)]
+    other = DeleteCopy(subject=GuestName("web"), vmid=WEB.vmid, kind=WEB.kind, node=WEB.node)
+    deletion = replace(start, action=other, service=b.WEB)
+    opened = replace(source, observed=seen(RUNNER, copy(bridge="vmbr0")))
+
+    assert checked(source, replace(plan, actions=(deletion,))).actions == ()
+    assert checked(opened, replace(plan, actions=(start,))).actions == ()

@@ -1,0 +1,88 @@
+"""The values from before a change are kept as PVE accepts them, without secrets."""
+
+import pytest
+
+from qlop.guests.config import previous_values
+from qlop.model.action.action import ConfigureGuest
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import GuestName
+from tests import builders as b
+
+VM, CT = GuestKind.VM, GuestKind.CONTAINER
+HAVE = b.config(
+    b.mark(),
+    options={"cores": "2", "agent": {"enabled": "1", "type": "virtio"}, "cipassword": "hush"},
+    disks=[b.disk(volume="nas:vm-1-disk-0", discard="on")],
+    nics=[b.nic(tag="20")],
+)
+
+
+def write(kind: GuestKind = VM, *delete: str, **values: str) -> ConfigureGuest:
+    return ConfigureGuest(
+        subject=GuestName("web"),
+        vmid=b.WEB_VMID,
+        kind=kind,
+        node=b.PVE1,
+        digest="d1",
+        set=values,
+        delete=delete,
+    )
+
+
+@pytest.mark.parametrize(
+    ("key", "value"),
+    [
+        ("cores", "2"),
+        ("agent", "1,type=virtio"),
+        ("net0", "virtio=BC:24:11:00:00:01,bridge=vmbr0,tag=20"),
+        ("scsi0", "nas:vm-1-disk-0,discard=on,size=3G"),
+        ("cpulimit", ""),
+    ],
+)
+def test_current_value_has_the_format_of_pve(key: str, value: str) -> None:
+    assert previous_values.value_of(VM, key, HAVE) == value
+
+
+@pytest.mark.parametrize(
+    ("action", "before"),
+    [
+        pytest.param(write(cores="4"), {"cores": "2"}, id="changed-option"),
+        pytest.param(write(cpulimit="1"), {"cpulimit": ""}, id="new-option"),
+        pytest.param(write(VM, "agent"), {"agent": "1,type=virtio"}, id="deleted-option"),
+        pytest.param(write(cipassword="new", cores="4"), {"cores": "2"}, id="secret-is-left-out"),
+        pytest.param(write(scsi1="nas:8"), {}, id="new-disk-is-left-out"),
+        pytest.param(write(net1="virtio,bridge=vmbr0"), {"net1": ""}, id="new-nic"),
+    ],
+)
+def test_previous_values_of_a_write(action: ConfigureGuest, before: dict[str, str]) -> None:
+    assert previous_values.values_before(action, HAVE, {}) == before
+
+
+def test_values_from_before_an_earlier_write_are_kept() -> None:
+    before = previous_values.values_before(write(cores="4"), HAVE, {"cores": "1", "memory": "512"})
+
+    assert before == {"cores": "1", "memory": "512"}
+
+
+def test_only_changed_options_are_restored() -> None:
+    assert previous_values.differing(VM, {"cores": "1", "cpulimit": ""}, HAVE) == {"cores": "1"}
+
+
+def test_restored_disk_keeps_its_current_size() -> None:
+    """PVE does not check the size in the configuration."""
+    before = {"scsi0": "nas:vm-1-disk-0,discard=ignore,size=2G"}
+
+    assert previous_values.differing(VM, before, HAVE) == {
+        "scsi0": "nas:vm-1-disk-0,discard=ignore,size=3G"
+    }
+    assert (
+        previous_values.differing(VM, {"scsi0": "nas:vm-1-disk-0,discard=on,size=2G"}, HAVE) == {}
+    )
+
+
+def test_undone_owner_mark_does_not_name_the_old_password() -> None:
+    mark = "qlop/v1 cluster=c service=web index=1 vmid=100 login=secret:a@1 witness=uuid:1"
+
+    before = previous_values.values_before(write(cipassword="new"), HAVE, {"description": mark})
+
+    assert before == {"description": mark.replace(" login=secret:a@1", "")}
