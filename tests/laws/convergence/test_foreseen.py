@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from hypothesis import given
 
-from qlop.cli.support.applying.agreed_actions import agreed_action, placement_in
+from qlop.controller.prediction.agreed_actions import agreed_action, placement_in
 from qlop.controller.prediction.lookahead import look_ahead
 from qlop.model.guest.owner_mark import signed_description
 from qlop.model.ids import GuestName, NodeName

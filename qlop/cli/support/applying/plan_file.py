@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from qlop import atomic_file
-from qlop.cli.support.applying.agreed_actions import (
+from qlop.cli.support.terminal import CommandError
+from qlop.controller.prediction.agreed_actions import (
     AgreedAction,
     agreed_action,
     has_agreed_rules,
@@ -16,7 +17,6 @@ from qlop.cli.support.applying.agreed_actions import (
     is_step_of_agreed_job,
     placement_in,
 )
-from qlop.cli.support.terminal import CommandError
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot, SetServers
 from qlop.model.ids import ActionId, GuestName, NodeName
 from qlop.model.plan.plan import Plan, Planned, PlannedAction, PlannedObject

@@ -2,7 +2,7 @@
 
 import pytest
 
-from qlop.cli.support.applying.agreed_actions import agreed_action, is_step_of_agreed_job
+from qlop.controller.prediction.agreed_actions import agreed_action, is_step_of_agreed_job
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
 from qlop.model.observed.cluster_object import ObservedObject

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.cli.support.applying.agreed_actions import agreed_action
+from qlop.controller.prediction.agreed_actions import agreed_action
 from qlop.model.action.action import ConfigureGuest, GuestAction, RebootGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
