@@ -17,6 +17,7 @@ import structlog
 from pvesim.accidents import commands as sim_script
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import UserSpec
+from pvesim.core.engine import World
 from pvesim.messages import ScriptError
 from qlop.controller.cycle import CycleResult
 from qlop.journal import compact
@@ -58,6 +59,8 @@ class Played:
     """The result of the last cycle."""
     calls: frozenset[str] = frozenset()
     """The methods and routes of all calls of qlop."""
+    world: World | None = None
+    """The simulated cluster at the end."""
 
 
 def play(
@@ -170,10 +173,11 @@ class StoryRun:
             await daemon.ended()
             self._stopped.append(daemon)
         return Played(
-            transcript=self._script.text(),
+            transcript=self._script.text(self._story.transcript),
             broken=self._broken(),
             last=self._last,
             calls=frozenset(self._api.routes),
+            world=self._cluster.world,
         )
 
     async def _wait_until(self, at: float) -> None:

@@ -45,6 +45,7 @@ _KEYS = frozenset(
         "world",
         "start",
         "ssh",
+        "transcript",
         "node_ssh",
         "until",
         "limit",
@@ -107,6 +108,8 @@ class Story:
     """The API token of qlop: ``USER!ID=SECRET``."""
     runs_in: VmId | None
     """The guest in which qlop runs."""
+    transcript: str = "whole"
+    """Which lines the transcript has: a key of ``transcript.LEFT_OUT``."""
 
 
 def names() -> list[str]:
@@ -153,6 +156,7 @@ def read(name: str) -> Story:
         seed=int(raw.get("seed", 1)),
         token=raw.get("token", setup_token.TOKEN),
         runs_in=raw.get("runs_in"),
+        transcript=raw.get("transcript", "whole"),
     )
 
 

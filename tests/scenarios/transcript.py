@@ -17,6 +17,13 @@ _NOISE: tuple[tuple[re.Pattern[str], str], ...] = (
 _LONGEST = 240
 """The maximum length of a line. Longer texts are usually logs of tasks."""
 
+LEFT_OUT = {
+    "whole": re.compile("^$"),
+    "short": re.compile(r" (subject-converged:|drift-seen:|action-finished: .* done in|  sends) "),
+    "end": re.compile("^(?! +end )"),
+}
+"""The lines that a story leaves out, so that people can review the rest."""
+
 
 class Transcript:
     """The lines of a story. ``now_s`` returns its time."""
@@ -45,9 +52,9 @@ class Transcript:
             self._revisions.append(found[1])
         return f"revision {self._revisions.index(found[1]) + 1} is in force"
 
-    def text(self) -> str:
-        """Return the whole transcript."""
-        return "\n".join(self.lines) + "\n"
+    def text(self, part: str = "whole") -> str:
+        """Return the transcript, or the part that a key of ``LEFT_OUT`` names."""
+        return "".join(f"{line}\n" for line in self.lines if not LEFT_OUT[part].search(line))
 
     def _quiet(self, text: str) -> str:
         text = text.replace(self._root, "desired-state").replace("\n", "\\n")

@@ -4,5 +4,6 @@ start: empty
 until: converged
 expect:
   ready: 10
-  sent: {"DELETE *": 0, "POST */clone": 8, "POST */lxc": 2}
+  sent: {"*": 43, "DELETE *": 0, "POST */clone": 8, "POST */lxc": 2}
+transcript: short
 slow: creates ten guests

@@ -8,5 +8,6 @@ script:
   - {at: 400, replace: {web.yaml: ["cpu: {cores: 1}", "cpu: {cores: 4}\n  files: [{path: /etc/app.conf, content: workers=4}]"]}}
   - {at: 445, qlop: kill}
   - {at: 450, qlop: start}
-expect: {ready: 4, sent: {"DELETE *": 4, "POST */status/reboot": 3}}
+expect: {ready: 4, sent: {"*": 34, "DELETE *": 4, "POST */status/reboot": 3}}
+transcript: short
 slow: several load tests

@@ -1,6 +1,7 @@
 base: web
 runs_in: 500
 node_ssh: true
+transcript: short
 slow: a whole night
 script:
   - {at: 5, hand: "POST /cluster/ha/resources sid=vm:500"}

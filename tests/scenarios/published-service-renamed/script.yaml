@@ -1,4 +1,5 @@
 base: balanced
+transcript: short
 slow: five guests are created and equipped first
 script:
   - {at: 300, replace: {web.yaml: ["metadata: {name: web}", "metadata: {name: portal}"]}}
@@ -6,4 +7,4 @@ script:
   - {at: 350, order: rename web=portal 1h}
   - {at: 420, qlop: start}
 until: converged
-expect: {ready: 5}
+expect: {ready: 5, sent: 27}
