@@ -14,7 +14,7 @@ from typing_extensions import override
 
 from qlop.cli import main
 from qlop.cli.commands.recovery import recreate
-from qlop.cli.support.recovery import restore_orders
+from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.restore_test_copy import Purpose

@@ -9,7 +9,7 @@ from qlop.cli.commands.nodes.drain import unmanaged_on
 from qlop.cli.commands.ownership import claim as claims
 from qlop.cli.commands.ownership import rename
 from qlop.cli.commands.recovery.confirm_missing import unconfirmed
-from qlop.cli.support.recovery import restore_orders
+from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action_id import approval_key

@@ -13,6 +13,7 @@ from rich.console import Console
 from rich.text import Text
 
 from qlop.cli.support.site_zone import SITE_ZONE
+from qlop.model.command_error import CommandError as CommandError  # noqa: PLC0414 - commands import it from here
 from qlop.text.json_value import Plain
 from qlop.text.line import Line, Span, Tone, line
 
@@ -27,14 +28,6 @@ _STYLES: Final = {
     Tone.WARN: "yellow",
     Tone.BAD: "bold red",
 }
-
-
-class CommandError(Exception):
-    """A command failed. ``remedy`` says what a person can do."""
-
-    def __init__(self, message: str, remedy: str = "") -> None:
-        super().__init__(message)
-        self.remedy = remedy
 
 
 def console() -> Console:

@@ -19,8 +19,8 @@ from pvesim.accidents import commands
 from pvesim.core.state import Guest
 from pvesim.messages import ScriptError
 from qlop.cli.commands.ownership import rename
-from qlop.cli.support.recovery import restore_orders
 from qlop.cli.support.terminal import CommandError
+from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.manifest.load import load

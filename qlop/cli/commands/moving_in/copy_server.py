@@ -2,8 +2,7 @@
 
 import asyncio
 import re
-from dataclasses import dataclass, replace
-from datetime import timedelta
+from dataclasses import dataclass
 from functools import partial
 from ipaddress import IPv4Address
 from pathlib import Path, PurePosixPath
@@ -12,8 +11,7 @@ from typing import Annotated
 import typer
 
 from qlop.audit_trail.writer import Trail
-from qlop.cli.commands.moving_in import new_guest, permission, records
-from qlop.cli.commands.moving_in.records import RecordFile
+from qlop.cli.commands.moving_in import permission, records, server_guest
 from qlop.cli.commands.nodes import drain
 from qlop.cli.commands.recovery.restore_dump import Confirm
 from qlop.cli.support import options, terminal
@@ -21,14 +19,10 @@ from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.model import units
 from qlop.model.ids import ServiceName
-from qlop.moving_in import rsync, server_checks
 from qlop.moving_in.connections import Connections
-from qlop.moving_in.failure import CopyError
-from qlop.moving_in.server_copy import FAILURES, UNDO_STEPS, ServerCopy
-from qlop.moving_in.server_record import Request, ServerRecord, Step, Target
-from qlop.ports import PortError
-from qlop.settings.settings import Settings
-from qlop.telemetry.clock import SystemIds
+from qlop.moving_in.server_copy import FAILURES, UNDO_STEPS
+from qlop.moving_in.server_record import Request, ServerRecord, Step
+from qlop.moving_in.server_run import ServerRun
 from qlop.text.line import line
 
 _SOURCE = re.compile(r"(?:root@)?(\w[\w.-]*)(?::([1-9]\d{0,4}))?", re.ASCII)
@@ -136,7 +130,27 @@ def copy_server(
     connections = Connections(ssh.model_copy(update={"key_file": chosen.key or ssh.key_file}))
     trail = Trail(settings.log.audit_socket)
     with records.locked(settings, f"server-{service}", ServerRecord, trail) as file:
-        run = _Run(request, ServiceName(service), chosen, given, settings, connections, file)
+        run = ServerRun(
+            request=request,
+            service=ServiceName(service),
+            record=file.read(),
+            switch=chosen.switch,
+            undo=chosen.undo,
+            dry_run=chosen.dry_run,
+            discard_changes=chosen.discard_changes,
+            settings=settings,
+            connections=connections,
+            say=say,
+            warn=terminal.show_note,
+            confirm=partial(permission.confirm, service, given=chosen.confirm),
+            read=partial(drain.read_with, [], given),
+            is_off=partial(server_guest.is_off, settings),
+            save=file.save,
+            publish=partial(server_guest.publish, service=service, given=given),
+            suspensions=partial(server_guest.suspensions, service, given),
+            check_allowed=partial(server_guest.check_allowed, given=given),
+            check_no_freeze=partial(permission.check_no_freeze, given),
+        )
         try:
             asyncio.run(run.carry_out(small, watch))
         except (*FAILURES, KeyboardInterrupt) as error:
@@ -205,134 +219,3 @@ def state_text(record: ServerRecord | None) -> str:
 def say(text: str) -> None:
     """Print a message."""
     terminal.show(line(one) for one in text.splitlines())
-
-
-@dataclass(frozen=True, slots=True)
-class _Run:
-    request: Request
-    service: ServiceName
-    chosen: CopyOptions
-    given: OrderOptions
-    settings: Settings
-    connections: Connections
-    file: RecordFile[ServerRecord]
-
-    async def carry_out(self, small: int, watch: timedelta) -> None:
-        record = self._record()
-        try:
-            if record is None or (record.step is Step.COPY_FILES and not self.chosen.undo):
-                await self._forward(record, small, watch)
-            elif record.request.host != self.request.host:
-                raise CopyError(f"Service {self.service} has a copy of {record.request.host}.")
-            elif self.chosen.dry_run:
-                return
-            elif self.chosen.undo:
-                await self._undo(record)
-            elif record.step is Step.DONE:
-                new_guest.publish(record, self.service, self.given)
-            elif record.step in UNDO_STEPS:
-                raise CopyError("An undo was interrupted.")
-            else:
-                await self._forward(record, small, watch)
-        finally:
-            await self.connections.close()
-
-    def _record(self) -> ServerRecord | None:
-        """Return the record. If the copy was cancelled, people may have used the guest since."""
-        record = self.file.read()
-        if record is None and self.chosen.undo:
-            raise CopyError(
-                f"There is no record of a copy into service {self.service}.\n"
-                "Check the name. docs/moving-in.md shows how to go back without the record."
-            )
-        if record is None or record.step is not Step.COPY_FILES or record.is_used:
-            return record
-        if not new_guest.suspensions(self.service, self.given):
-            say(f"This copy was cancelled: it no longer suspends service {self.service}.")
-            record = replace(record, is_used=True)
-            if not self.chosen.dry_run:
-                self.file.save(record)
-        return record
-
-    async def _forward(self, record: ServerRecord | None, small: int, watch: timedelta) -> None:
-        guest = new_guest.find((await drain.read_with([], self.given))[0], self.service)
-        if record is None or record.step is Step.COPY_FILES:
-            is_same = record is not None and record.guest.hardware_id == guest.target.hardware_id
-            record = await self._checked(guest.target, record if is_same else None)
-        if self.chosen.dry_run:
-            return
-        guest.check_allowed(self.given)
-        is_switch = self.chosen.switch or record.step is not Step.COPY_FILES
-        purpose = "stop the source and switch to the guest" if is_switch else "copy the files"
-        permission.confirm(self.service, purpose, self.chosen.confirm)
-        copy = replace(self._copy(record), check_allowed=partial(guest.check_allowed, self.given))
-        new_guest.publish(record, self.service, self.given)
-        if record.step is Step.COPY_FILES:
-            await copy.copy_files(small)
-        if is_switch:
-            async with guest.health_check(self.settings) as check:
-                await copy.switch(check, watch)
-
-    async def _checked(self, target: Target, earlier: ServerRecord | None) -> ServerRecord:
-        """Check both machines, and show what the copy does."""
-        request = self.request
-        machines = (
-            await self.connections.named_source(request),
-            await self.connections.guest(target),
-        )
-        record, notes = await server_checks.checked_record(
-            request, target, machines, earlier or SystemIds().cycle_id()
-        )
-        if record.is_used and not self.chosen.discard_changes:
-            raise CopyError(f"Guest {target.name} was in service, so it is not overwritten.")
-        if earlier is not None and earlier.is_used and not self.chosen.discard_changes:
-            raise CopyError(f"Guest {target.name} may hold new data, so it is not overwritten.")
-        say(
-            f"Copy {', '.join(dict.fromkeys((*request.paths, *record.mounts)))} from {request.host} into guest {target.name}."
-        )
-        say(f"The switch stops these units: {', '.join((*record.schedulers, *record.units))}.")
-        for database in record.databases:
-            if request.is_whole:
-                say(f"The switch stops {database.unit}, and copies {', '.join(database.paths)}.")
-            else:
-                say(f"The switch dumps and stops {database.unit}.")
-        if (moving := record.addresses) is not None:
-            say(f"The switch moves {moving.moved} to the guest. The source gets {moving.spare}.")
-        say("\n".join(notes))
-        if self.chosen.dry_run:
-            arguments = await rsync.round_arguments(record, *machines)
-            found = [
-                await rsync.copy_database(one, *machines, say, "estimate")
-                for one in record.databases
-                if request.is_whole
-            ]
-            found.append(await rsync.run(*machines, ["--dry-run", *arguments], say))
-            files, size = sum(one.files for one in found), sum(one.size_bytes for one in found)
-            say(f"To copy: {units.counted(files, 'file')}, {units.rounded_size(size)}.")
-        return record
-
-    async def _undo(self, record: ServerRecord) -> None:
-        permission.check_no_freeze(self.given)
-        if record.is_used:
-            say(
-                f"The source has the data from before the switch. Newer data stays in guest {record.guest.name}."
-            )
-        permission.confirm(self.service, "go back to the source", self.chosen.confirm)
-        await self._copy(record).undo()
-
-    def _copy(self, record: ServerRecord) -> ServerCopy:
-        return ServerCopy(
-            record=record,
-            connections=self.connections,
-            save=self._save,
-            say=say,
-            check_allowed=partial(permission.check_no_freeze, self.given),
-            is_guest_off=partial(new_guest.is_off, self.settings, record.guest),
-        )
-
-    def _save(self, record: ServerRecord) -> None:
-        self.file.save(record)
-        try:
-            new_guest.publish(record, self.service, self.given)
-        except PortError as error:  # A daemon that hangs must not stop a switch or an undo.
-            terminal.show_note(f"`qlop status` does not show this step: {error}")

@@ -7,8 +7,9 @@ import typer
 
 from qlop.cli.support import options, order_options, read_cluster, terminal
 from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.recovery import chosen_backup, follow_order, restore_orders
+from qlop.cli.support.recovery import chosen_backup, follow_order
 from qlop.cli.support.terminal import CommandError
+from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.model.desired.features.backups import BackupMode

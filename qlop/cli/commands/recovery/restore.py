@@ -8,8 +8,9 @@ import typer
 
 from qlop.cli.support import options, order_options, read_cluster, terminal, typed_name
 from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.recovery import chosen_backup, follow_order, restore_orders
+from qlop.cli.support.recovery import chosen_backup, follow_order
 from qlop.cli.support.terminal import CommandError
+from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.restore_test_copy import Purpose

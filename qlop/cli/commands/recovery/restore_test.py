@@ -11,7 +11,8 @@ from qlop.cli.commands.state.status import show_reply
 from qlop.cli.support import daemon_client, options, order_options
 from qlop.cli.support.daemon_client import DaemonReply
 from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.recovery import chosen_backup, dump_tasks, follow_order, restore_orders
+from qlop.cli.support.recovery import chosen_backup, dump_tasks, follow_order
+from qlop.controller import restore_orders
 from qlop.features.restore_tests.show import restore_report
 from qlop.model.dump_status import VerifyRequest
 from qlop.model.guest.restore_test_copy import Purpose, Recovery

@@ -6,8 +6,8 @@ from typing import Annotated
 import typer
 
 from qlop.cli.support import read_cluster, terminal, typed_name, typed_time
-from qlop.cli.support.recovery import restore_orders
 from qlop.cli.support.terminal import CommandError
+from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.model.desired.state import DesiredGuest

@@ -4,12 +4,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import own_backups
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import previous
+from qlop.model.command_error import CommandError
 from qlop.model.desired.source_name import is_restored
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.restore_test_copy import Purpose, service_of_copy

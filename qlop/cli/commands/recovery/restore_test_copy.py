@@ -10,8 +10,9 @@ import typer
 from qlop.cli.commands.manifests import plan
 from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import EndOptions, OrderOptions
-from qlop.cli.support.recovery import chosen_backup, restore_orders
+from qlop.cli.support.recovery import chosen_backup
 from qlop.cli.support.terminal import CommandError
+from qlop.controller import restore_orders
 from qlop.features.restore_tests.plan import try_commit
 from qlop.manifest.load import load
 from qlop.model.desired.manifest_files import SourceTree
