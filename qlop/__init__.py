@@ -1,3 +1,6 @@
-"""qlop keeps the guests of a Proxmox VE cluster as YAML manifests describe them."""
+"""qlop keeps the guests of a Proxmox VE cluster as YAML manifests describe them.
+
+Its modules are no public interface.
+"""
 
 __version__ = "0.1.0"

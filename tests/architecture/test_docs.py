@@ -91,6 +91,17 @@ def test_every_safety_claim_has_a_test_and_a_story() -> None:
         assert "stor" in proof.split("`tests/")[-1] or claim in NO_STORY, claim
 
 
+def test_architecture_page_lists_every_feature() -> None:
+    table = (
+        (ROOT / "docs" / "architecture.md").read_text().partition("| feature | in manifests")[2]
+    )
+    folders = (ROOT / "qlop" / "features").glob("*/__init__.py")
+
+    listed = re.findall(r"^\| `(\w+)` ", table.partition("\n\n")[0], re.MULTILINE)
+
+    assert listed == sorted(path.parent.name for path in folders)
+
+
 def test_readme_links_every_page() -> None:
     readme = (ROOT / "README.md").read_text()
 
