@@ -1,89 +1,76 @@
 """Check whether the last plan, which was empty, is still valid.
 
 Most cycles of a healthy cluster find the same state as before. This check is much quicker than a
-new plan.
+new plan. Every field counts unless it is named here, so a new field is compared.
 """
 
+from collections.abc import Callable
+from dataclasses import fields
+from operator import attrgetter
+
+from qlop.model.observed.cluster_object import ObservedObjects
+from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.subject import SubjectKind
+
+
+def _all_but(kind: type, *left_out: str) -> Callable[[object], tuple[object, ...]]:
+    """Return a function that gives the other fields of a dataclass."""
+    names = [one.name for one in fields(kind)]
+    assert {*left_out} <= {*names}, f"{kind.__name__} has no such field"
+    return attrgetter(*(name for name in names if name not in left_out))
+
+
+_work = _all_but(
+    Plan,
+    *("reconsider_at", "load_tests"),  # See `is_unchanged`.
+    "seen",  # Recording it changes the history.
+    *("questions", "reread", "awaits_manifests"),  # What they read is part of the next input.
+    # These only describe the input:
+    *("revision", "verdicts", "object_verdicts", "unmanaged", "unknown"),
+    *("awaiting_approval", "fuses", "access"),
+)
+_input = _all_but(
+    PlanInput,
+    *("desired", "history", "observed"),  # See `is_unchanged`.
+    *("now", "reads"),  # A plan that waits for a time or a later read has `reconsider_at`.
+)
+_observed = _all_but(
+    Observed,
+    *("guests", "nodes", "storages", "objects"),  # See `_parts`.
+    "tasks",  # The running ones count. An ended one only delays actions.
+    "taken_at",  # As `now`.
+    "silent_s",  # A plan that depends on it is made again after 10 s.
+    "usage",  # The planner does not use it.
+)
+# Free memory and space matter for new guests and moves, and such a plan has `needs_room`. So the
+# note that a storage has no space for snapshots may appear some minutes late.
+_node = _all_but(ObservedNode, "memory_used_bytes", "uptime_s")  # The time of the boot stays.
+_storage = _all_but(ObservedStorage, "used_bytes", "total_bytes")  # On ZFS, both vary.
+_objects = _all_but(ObservedObjects, "read_at")  # Only for lost answers, which no plan settles.
 
 
 def is_unchanged(before: PlanInput, plan: Plan, now: PlanInput) -> bool:
-    """Return whether ``plan``, made for ``before``, is also valid for ``now``.
-
-    Used memory and space are ignored: they only matter for new guests, and then the plan is not
-    empty. So the note that a storage has no space for snapshots may appear some minutes late.
-    ``silent_s`` is ignored, too: a plan that depends on it is made again after 10 s.
-    """
-    if (
-        plan.actions
-        or plan.findings
-        or plan.journal_notes
-        or plan.trial_results
-        or plan.needs_room
-        or plan.load_tests.measurement is not None
-        or plan.drains
-        or plan.balance
-        or now.desired is not before.desired
-        or now.history is not before.history
-        or now.unusable_secrets != before.unusable_secrets
-        or now.orders != before.orders
-        or now.dumps != before.dumps
-        or now.cluster_ahead != before.cluster_ahead
-        or now.reads.busy != before.reads.busy
-    ):
-        return False
-    if plan.reconsider_at is not None and plan.reconsider_at <= now.now:
-        return False
-    return _is_same(before.observed, now.observed)
-
-
-def _is_same(before: Observed, now: Observed) -> bool:
+    """Return whether ``plan``, made for ``before``, is also valid for ``now``."""
     return (
-        now.guests is before.guests
-        and now.complete == before.complete
-        and now.quorate == before.quorate
-        and now.gaps == before.gaps
-        and now.health == before.health
-        and now.backups == before.backups
-        and now.guest_tasks == before.guest_tasks
-        and now.vmid_uses == before.vmid_uses
-        and now.firewalls == before.firewalls
-        and now.site == before.site
-        and now.archives == before.archives
-        and now.guest_files == before.guest_files
-        and now.guest_runs == before.guest_runs
-        and now.pruned == before.pruned
-        and now.replication == before.replication
-        and now.token_rights == before.token_rights
-        and now.node_limits.rules == before.node_limits.rules
-        and now.load_balancers == before.load_balancers
-        and now.backup_contents == before.backup_contents
-        and _objects(now) == _objects(before)
-        and _running(now) == _running(before)
-        and _nodes(now) == _nodes(before)
-        and _storages(now) == _storages(before)
+        not any(_work(plan))
+        and plan.load_tests.measurement is None
+        and (plan.reconsider_at is None or now.now < plan.reconsider_at)
+        and now.desired is before.desired
+        and now.history is before.history
+        and now.observed.guests is before.observed.guests
+        and now.reads.busy == before.reads.busy
+        and _input(now) == _input(before)
+        and _parts(now.observed) == _parts(before.observed)
     )
 
 
-def _running(observed: Observed) -> frozenset[str]:
-    return frozenset(task.upid for task in observed.tasks if not task.exit_status)
-
-
-def _nodes(observed: Observed) -> frozenset[tuple[str, bool, bool, int]]:
-    return frozenset(
-        (node.name, node.online, node.maintenance, node.memory_bytes)
-        for node in observed.nodes.values()
+def _parts(observed: Observed) -> tuple[object, ...]:
+    """Return what counts of an observation, besides its guests."""
+    return (
+        _observed(observed),
+        {task.upid for task in observed.tasks if not task.exit_status},
+        {*map(_node, observed.nodes.values())},
+        {*map(_storage, observed.storages.values())},
+        {kind: _objects(found) for kind, found in observed.objects.items()},
     )
-
-
-def _storages(observed: Observed) -> frozenset[tuple[str, str, bool, bool, frozenset[str]]]:
-    return frozenset(
-        (store.storage, store.node, store.shared, store.active, store.content)
-        for store in observed.storages.values()
-    )
-
-
-def _objects(observed: Observed) -> dict[SubjectKind, object]:
-    return {kind: (item.found, item.lacking) for kind, item in observed.objects.items()}

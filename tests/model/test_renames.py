@@ -49,6 +49,7 @@ IN_THE_CLUSTER = {
     "OwnerMark.service": "guests.adoption.renaming",
     "ObservedObject.subject.name": "features.backups.plan.undeclared_job, features.firewall.plan.former_groups",
     "ObservedBalancer.slots": "features.balancer.plan.renamed_routes",
+    "ObservedBalancer.answers": "asked again when the test requests get other names",
     "ObservedBalancer.slots.server.service": "features.balancer.plan.renamed_routes",
     "ObservedFile.endpoints.service": "features.balancer.plan.renamed_routes",
     "ObservedFile.settings.service": "features.balancer.plan.renamed_routes",

@@ -1,18 +1,21 @@
 """The last plan is used again only if the input could not lead to another plan."""
 
-from dataclasses import replace
+from dataclasses import fields, replace
 from datetime import timedelta
 
 import pytest
 
 from qlop.model.desired.state import EmptySource, Placement
+from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import History
+from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import Observed
-from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.plan import Plan, PlanInput
 from qlop.planner import planner
 from qlop.planner.unchanged import is_unchanged
 from tests import builders as b
+from tests.guests.existence import test_journal_gap as gap
 from tests.planner.test_existing_guest import task
 
 SOURCE = b.plan_input(
@@ -102,3 +105,53 @@ def test_waiting_plan_is_valid_until_its_time(after_s: int, *, valid: bool) -> N
     now = replace(SOURCE, now=SOURCE.now + timedelta(seconds=after_s))
 
     assert is_unchanged(SOURCE, plan, now) is valid
+
+
+def _ignored(kind, is_valid_with, *, but=()):
+    """Return the fields in which another value leaves the plan valid."""
+    names = [one.name for one in fields(kind) if one.name not in but]
+    return {name for name in names if is_valid_with({name: object()})}
+
+
+def test_every_field_of_the_input_counts_unless_it_is_named():
+    def of_input(change):
+        return is_unchanged(SOURCE, PLAN, replace(SOURCE, **change))
+
+    def of_observed(change):
+        return of_input({"observed": replace(SOURCE.observed, **change)})
+
+    def of_each(name):
+        parts = getattr(SOURCE.observed, name).items()
+        return lambda change: of_observed({name: {k: replace(v, **change) for k, v in parts}})
+
+    in_parts = ("nodes", "storages", "objects", "tasks")
+    assert _ignored(PlanInput, of_input, but=("observed", "reads")) == {"now"}
+    assert _ignored(Observed, of_observed, but=in_parts) == {"taken_at", "silent_s", "usage"}
+    assert _ignored(ObservedNode, of_each("nodes")) == {"memory_used_bytes", "uptime_s"}
+    assert _ignored(ObservedStorage, of_each("storages")) == {"used_bytes", "total_bytes"}
+
+
+def test_every_field_of_a_plan_is_work_unless_it_is_named():
+    def of_plan(change):
+        return is_unchanged(SOURCE, replace(PLAN, **change), SOURCE)
+
+    assert _ignored(Plan, of_plan, but=("load_tests", "reconsider_at")) == {
+        "revision", "verdicts", "object_verdicts", "unmanaged", "unknown", "awaiting_approval",
+        "fuses", "access", "seen", "questions", "reread", "awaits_manifests",
+    }  # fmt: skip
+
+
+def test_old_tasks_that_the_journal_lacks_are_noticed_when_they_are_read():
+    unread = replace(gap.WITH_WEB, past_tasks=None)
+    before = replace(
+        b.plan_input(b.desired(gap.WEB), unread),
+        history=fold(gap.KNOWS_WEB),
+        caller=gap.TOKEN,
+        checks_journal=True,
+    )
+    plan = planner.plan(before)
+    now = replace(before, observed=replace(unread, past_tasks=(gap.task(),)))
+
+    assert is_unchanged(before, plan, before)
+    assert planner.plan(now).seen.gap
+    assert not is_unchanged(before, plan, now)

@@ -1,15 +1,13 @@
 """Send a desired state to another process: only what has changed since the last time."""
 
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
 from itertools import islice
 
 from qlop.model.desired.commit import Commit
-from qlop.model.desired.features.dumps import DesiredDump
-from qlop.model.desired.features.restore_tests import DesiredRestoreTest
-from qlop.model.desired.state import Desired, DesiredCluster, DesiredGuest, DesiredService
+from qlop.model.desired.state import Desired, DesiredGuest, DesiredService
 from qlop.model.finding import Finding
-from qlop.model.ids import Revision, ServiceName
+from qlop.model.ids import ServiceName
 
 BATCH = 100
 """Services in one message. It is read in a few milliseconds, so other tasks run in between."""
@@ -29,18 +27,14 @@ class ReadResult:
     """The result of reading all manifests once.
 
     ``requests`` is the number of requests that it answers, 0 if a changed file was the reason.
-    ``cluster`` and ``revision`` are None if there was an error.
     """
 
     requests: int
     findings: tuple[Finding, ...]
     busy: str
     is_changed: bool
-    cluster: DesiredCluster | None = None
-    revision: Revision | None = None
-    restore_tests: tuple[DesiredRestoreTest, ...] = ()
-    dumps: tuple[DesiredDump, ...] = ()
-    secrets: Mapping[str, bytes] = field(default_factory=dict)
+    rest: Desired | None = None
+    """The state ``without_services``, None if there was an error."""
     removed: tuple[ServiceName, ...] = ()
     digest: bytes = b""
     """The ``digest_of_tree`` of the files, empty if there was an error."""
@@ -49,6 +43,11 @@ class ReadResult:
 
 
 Message = SomeServices | ReadResult
+
+
+def without_services(desired: Desired) -> Desired:
+    """Return the part of the state that is sent whole each time."""
+    return replace(desired, services={}, guests={})
 
 
 def services_changed(before: Desired | None, now: Desired) -> Iterator[SomeServices]:
@@ -84,14 +83,14 @@ class ReceivedState:
 
         Return None if the manifests have an error. ``desired`` does not change then.
         """
-        if result.cluster is None or result.revision is None:
+        if result.rest is None:
             self._pending.clear()
             return None
         is_same = (
             self.desired is not None
             and not self._pending
             and not result.removed
-            and (self.desired.cluster, self.desired.revision) == (result.cluster, result.revision)
+            and without_services(self.desired) == result.rest
         )
         if is_same:
             return self.desired
@@ -100,13 +99,9 @@ class ReceivedState:
         for name in result.removed:
             del self._services[name]
         ordered = [self._services[name] for name in sorted(self._services)]
-        self.desired = Desired(
-            revision=result.revision,
-            cluster=result.cluster,
+        self.desired = replace(
+            result.rest,
             services={service.name: service for service, _ in ordered},
             guests={guest.name: guest for _, guests in ordered for guest in guests},
-            restore_tests=result.restore_tests,
-            dumps=result.dumps,
-            secrets=result.secrets,
         )
         return self.desired

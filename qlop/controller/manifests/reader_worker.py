@@ -24,7 +24,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from qlop import workers
-from qlop.controller.manifests.delta import Message, ReadResult, services_changed, services_removed
+from qlop.controller.manifests import delta
+from qlop.controller.manifests.delta import Message, ReadResult
 from qlop.controller.manifests.reader_source import MEMORY_BYTES_MAX, Source, name_of, too_large
 from qlop.manifest.load import Loaded, load
 from qlop.manifest.yaml.document import digest_of_tree
@@ -139,17 +140,13 @@ class _Reader:
             findings=self._loaded.findings,
             busy=tree.busy,
             is_changed=is_changed,
-            cluster=fresh.cluster if fresh is not None else None,
-            revision=fresh.revision if fresh is not None else None,
-            restore_tests=fresh.restore_tests if fresh is not None else (),
-            dumps=fresh.dumps if fresh is not None else (),
-            secrets=fresh.secrets if fresh is not None else {},
-            removed=services_removed(self._sent, fresh) if fresh is not None else (),
+            rest=delta.without_services(fresh) if fresh is not None else None,
+            removed=delta.services_removed(self._sent, fresh) if fresh is not None else (),
             digest=digest_of_tree(tree) if fresh is not None else b"",
             commit=tree.commit,
         )
         if fresh is not None:
-            for some in services_changed(self._sent, fresh):
+            for some in delta.services_changed(self._sent, fresh):
                 self.send(some)
             self._sent = fresh
         self.send(result)

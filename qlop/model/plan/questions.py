@@ -1,6 +1,7 @@
 """Describe which data the planner needs in addition to a normal observation."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, fields, replace
+from operator import attrgetter
 
 from qlop.model.guest.guest_file import FileLocation
 from qlop.model.guest.software_run import RunPlace
@@ -14,7 +15,10 @@ from qlop.model.subject import OBJECT_KINDS, SubjectKind
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Questions:
-    """Data to read before the plan is carried out. The cycle reads it and plans again."""
+    """Data to read before the plan is carried out. The cycle reads it and plans again.
+
+    A field is a set, a flag or a name. It asks for nothing if it is empty.
+    """
 
     missing: frozenset[VmId] = frozenset()
     """Vanished guests: read the list of their backups."""
@@ -66,60 +70,24 @@ class Questions:
 
     def joined(self, other: "Questions") -> "Questions":
         """Return the questions of both."""
-        return Questions(
-            missing=self.missing | other.missing,
-            deleted=self.deleted | other.deleted,
-            vmid_uses=self.vmid_uses or other.vmid_uses,
-            vmids=self.vmids | other.vmids,
-            past_of=self.past_of or other.past_of,
-            archived=self.archived or other.archived,
-            site=self.site or other.site,
-            files=self.files | other.files,
-            backup_contents=self.backup_contents | other.backup_contents,
-            configurations=self.configurations | other.configurations,
-            firewalls=self.firewalls | other.firewalls,
-            objects=self.objects | other.objects,
-            guest_files=self.guest_files | other.guest_files,
-            guest_runs=self.guest_runs | other.guest_runs,
-            migrations=self.migrations | other.migrations,
-            load_balancers=self.load_balancers | other.load_balancers,
-            node_limits=self.node_limits or other.node_limits,
-            ha_rules=self.ha_rules or other.ha_rules,
-            balancer=self.balancer or other.balancer,
-            archives=self.archives or other.archives,
-            previews=self.previews | other.previews,
-            replication=self.replication or other.replication,
-            token_rights=self.token_rights or other.token_rights,
-        )
+        more = {
+            name: mine | theirs if mine else theirs
+            for name, mine, theirs in zip(_NAMES, _values(self), _values(other), strict=True)
+            if theirs and (not mine or (isinstance(mine, frozenset) and not theirs <= mine))
+        }
+        return replace(self, **more) if more else self
 
     def is_answered_by(self, other: "Questions") -> bool:
         """Return whether ``other`` includes all of these questions."""
-        return (
-            self.missing <= other.missing
-            and self.deleted <= other.deleted
-            and self.vmid_uses <= other.vmid_uses
-            and self.vmids <= other.vmids
-            and self.past_of in {"", other.past_of}
-            and self.archived <= other.archived
-            and self.site <= other.site
-            and self.files <= other.files
-            and self.backup_contents <= other.backup_contents
-            and self.configurations <= other.configurations
-            and self.firewalls <= other.firewalls
-            and self.objects <= other.objects
-            and self.guest_files <= other.guest_files
-            and self.guest_runs <= other.guest_runs
-            and self.migrations <= other.migrations
-            and self.load_balancers <= other.load_balancers
-            and self.node_limits <= other.node_limits
-            and self.ha_rules <= other.ha_rules
-            and self.balancer <= other.balancer
-            and self.archives <= other.archives
-            and self.previews <= other.previews
-            and self.replication <= other.replication
-            and self.token_rights <= other.token_rights
+        return self is other or all(
+            mine <= theirs if isinstance(mine, frozenset) else mine == theirs
+            for mine, theirs in zip(_values(self), _values(other), strict=True)
+            if mine
         )
 
+
+_NAMES = tuple(one.name for one in fields(Questions))
+_values = attrgetter(*_NAMES)
 
 NONE = Questions()
 FIRST = Questions(objects=OBJECT_KINDS)
