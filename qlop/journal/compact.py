@@ -5,21 +5,19 @@ often old actions were tried, repeated or not sent, old steps of healing and of 
 that matter only to an observation that is still running.
 """
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Container, Iterator, Mapping, Sequence
+from dataclasses import dataclass, fields, is_dataclass, replace
 from datetime import datetime
 
 import structlog
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
-from qlop.model.history.backup_retention import RetentionApproved
-from qlop.model.history.drain import HA_MODE, Home
-from qlop.model.history.firewall import AccessProbed
+from qlop.model.history.drain import HA_MODE
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.folds.outcomes import FAILS_BY_TARGET
 from qlop.model.history.folds.software_fold import CHANGING_RUNS, fingerprint_of
-from qlop.model.history.healing import Recovered, StepDue
+from qlop.model.history.lifetime import Lifetime
 from qlop.model.history.records import (
     EXPECTS_CLOUD_INIT,
     EXPECTS_COMPLETION,
@@ -35,13 +33,9 @@ from qlop.model.history.records import (
     History,
     Intended,
     JournalRecord,
-    ObjectIntended,
     Outcome,
-    Tombstone,
-    TombstoneCleared,
 )
 from qlop.model.history.trial import TrialRole, is_visible
-from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, ServiceName, VmId
 from qlop.model.observed.firewall import service_of
 
@@ -86,53 +80,32 @@ def outdated(
     records: Sequence[JournalRecord], history: History, keep_after: datetime
 ) -> frozenset[int]:
     """Return the indexes of the old records that no part of ``history`` should depend on."""
-    attempts = _attempts(records)
+    attempts, held = _attempts(records), {*map(id, _records_in(history))}
     needed = {*_needed(attempts)}
-    gone = frozenset(
-        index
-        for attempt in attempts
-        if attempt not in needed and attempt.newest < keep_after
-        for index in attempt.indexes
-    )
-    gone |= _outdated_notices(records, history, keep_after)
-    gone |= _outdated_guests_seen(records, keep_after)
-    return gone | _outdated_commits(records, history, keep_after)
+    ended = (one for one in attempts if one not in needed and one.newest < keep_after)
+    old = {index for index, record in enumerate(records) if record.at < keep_after}
+    unheld = {index for index, record in enumerate(records) if id(record) not in held}
+    gone: Mapping[Lifetime, Container[int]] = {
+        Lifetime.RECENT: old,
+        Lifetime.IN_HISTORY: old & unheld,
+        Lifetime.ONLY_IN_HISTORY: unheld,
+        Lifetime.WITH_ATTEMPT: {index for attempt in ended for index in attempt.indexes},
+        Lifetime.UNTIL_SEEN_AGAIN: _outdated_guests_seen(records, keep_after),
+        Lifetime.WITH_COMMIT: _outdated_commits(records, history, keep_after),
+        Lifetime.FOR_EVER: (),
+    }
+    return frozenset(index for index, one in enumerate(records) if index in gone[one.lifetime])
 
 
-def _outdated_notices(
-    records: Sequence[JournalRecord], history: History, keep_after: datetime
-) -> frozenset[int]:
-    """Return the indexes of old records about healing, and about invalid tombstones.
-
-    Of the heartbeats, all between the first and the last of a run are included, however new.
-    """
-    beats = {id(beat) for run in history.runs for beat in (run.first, run.last)}
-    return frozenset(
-        index
-        for index, record in enumerate(records)
-        if (isinstance(record, Heartbeat) and id(record) not in beats)
-        or (
-            isinstance(record, Tombstone | TombstoneCleared)
-            and record.at < keep_after
-            and history.tombstones.get(record.vmid) is not record
-        )
-        or (
-            isinstance(record, Home)
-            and record.at < keep_after
-            and history.drains.homes.get(record.vmid) is not record
-        )
-        or (
-            isinstance(record, AccessProbed)
-            and record.at < keep_after
-            and history.access_proofs.get(record.service) is not record
-        )
-        or (
-            isinstance(record, RetentionApproved)
-            and record.at < keep_after
-            and all(history.retentions[key] is not record for key in record.keys)
-        )
-        or (isinstance(record, StepDue | Recovered) and record.at < keep_after)
-    )
+def _records_in(value: object) -> Iterator[JournalRecord]:
+    """Yield the records that a part of the history contains."""
+    if isinstance(value, JournalRecord):
+        yield value
+    elif isinstance(value, dict | tuple):
+        for part in value.values() if isinstance(value, dict) else value:
+            yield from _records_in(part)
+    elif is_dataclass(value):
+        yield from _records_in(tuple(getattr(value, one.name) for one in fields(value)))
 
 
 def _outdated_commits(
@@ -176,24 +149,18 @@ def _attempts(records: Sequence[JournalRecord]) -> list[_Attempt]:
     attempts: list[_Attempt] = []
     latest: dict[tuple[ActionId, int], _Attempt] = {}
     for index, record in enumerate(records):
-        match record:
-            case Intended() | ObjectIntended():
-                attempt = _Attempt(intended=record, indexes=[index], newest=record.at)
-                attempts.append(attempt)
-                latest[record.action, record.attempt] = attempt
-            case Dispatched() | Finished():
-                known = latest.get((record.action, record.attempt))
-                if known is None:
-                    continue
-                known.indexes.append(index)
-                known.newest = max(known.newest, record.at)
-                known.was_sent |= (
-                    isinstance(record, Dispatched) or record.outcome is Outcome.UNKNOWN
-                )
-                if isinstance(record, Finished) and known.outcome in {None, Outcome.UNKNOWN}:
-                    known.outcome = record.outcome
-            case _:
-                pass
+        if isinstance(record, AnyIntended):
+            attempts.append(_Attempt(intended=record, indexes=[index], newest=record.at))
+            latest[record.action, record.attempt] = attempts[-1]
+        elif isinstance(record, Dispatched | Finished):
+            known = latest.get((record.action, record.attempt))
+            if known is None:
+                continue
+            known.indexes.append(index)
+            known.newest = max(known.newest, record.at)
+            known.was_sent |= isinstance(record, Dispatched) or record.outcome is Outcome.UNKNOWN
+            if isinstance(record, Finished) and known.outcome in {None, Outcome.UNKNOWN}:
+                known.outcome = record.outcome
     return attempts
 
 

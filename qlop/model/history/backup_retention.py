@@ -10,6 +10,7 @@ from datetime import datetime
 from enum import Enum
 
 from qlop.model.desired.backup_retention import Retention, RetentionPolicy
+from qlop.model.history.lifetime import Lifetime
 from qlop.model.ids import ActionId, ObjectId, ServiceName, VmId
 
 
@@ -32,6 +33,7 @@ class RetentionApproved:
     ``approval`` is what a person has approved. None: the policy deletes nothing sooner.
     """
 
+    lifetime = Lifetime.IN_HISTORY
     at: datetime
     service: ServiceName
     name: ObjectId

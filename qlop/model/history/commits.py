@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from qlop.model.desired.commit import Commit
+from qlop.model.history.lifetime import Lifetime
 from qlop.model.ids import ServiceName
 
 
@@ -15,6 +16,7 @@ from qlop.model.ids import ServiceName
 class CommitActive:
     """A commit is in force since ``at``. ``services`` are those that it has changed."""
 
+    lifetime = Lifetime.WITH_COMMIT
     at: datetime
     commit: Commit
     services: tuple[ServiceName, ...]
@@ -24,6 +26,7 @@ class CommitActive:
 class CommitDone:
     """All guests of the services that the commit has changed match their manifests and work."""
 
+    lifetime = Lifetime.WITH_COMMIT
     at: datetime
     commit: Commit
 

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from qlop.model.history.lifetime import Lifetime
 from qlop.model.ids import GuestName, NodeName, ObjectId, ServiceName, VmId
 
 NO_SERVICE = ServiceName("@unmanaged")
@@ -21,6 +22,7 @@ ENABLE, DISABLE = "enable", "disable"
 class Home:
     """A guest returns to ``node`` after a drain. None: the guest is back, or stays where it is."""
 
+    lifetime = Lifetime.IN_HISTORY
     at: datetime
     name: GuestName
     service: ServiceName

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from datetime import datetime
 
+from qlop.model.history.lifetime import Lifetime
 from qlop.model.ids import ServiceName
 
 
@@ -10,6 +11,7 @@ from qlop.model.ids import ServiceName
 class AccessProbed:
     """All paths to a service were probed. ``setup`` identifies the rules and the paths."""
 
+    lifetime = Lifetime.IN_HISTORY
     at: datetime
     service: ServiceName
     setup: str

@@ -7,6 +7,7 @@ for an hour. So a guest that fails again and again is one case, and not healed f
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
+from qlop.model.history.lifetime import Lifetime
 from qlop.model.ids import GuestName, ReplicaId, ServiceName
 
 CASE_END = timedelta(hours=1)
@@ -20,6 +21,7 @@ class StepDue:
     ``check`` has failed, ``step`` is the text of the ``HealingStep``.
     """
 
+    lifetime = Lifetime.RECENT
     at: datetime
     subject: GuestName
     service: ServiceName
@@ -40,6 +42,7 @@ class Recovered:
     ``was_restarted``: a task in PVE has started, restarted or reset the guest since then.
     """
 
+    lifetime = Lifetime.RECENT
     at: datetime
     subject: GuestName
     service: ServiceName

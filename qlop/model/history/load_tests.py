@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
 
+from qlop.model.history.lifetime import Lifetime
 from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import GuestName, ServiceName, VmId
 
@@ -44,6 +45,7 @@ class LoadTested:
     broken or was stopped.
     """
 
+    lifetime = Lifetime.FOR_EVER
     at: datetime
     service: ServiceName
     index: int

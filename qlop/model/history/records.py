@@ -20,6 +20,7 @@ from qlop.model.history.drain import DrainHistory, Home
 from qlop.model.history.firewall import AccessProbed
 from qlop.model.history.healing import HealingCase, Recovered, StepDue
 from qlop.model.history.interrupted_creation import InterruptedCreation
+from qlop.model.history.lifetime import Lifetime
 from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.restore_tests import CopyChecked, CopyRun, RestoreTested
 from qlop.model.history.trial import Changed, Trial, TrialJudged, TrialRole
@@ -97,6 +98,7 @@ class Intended:
     set), without secrets.
     """
 
+    lifetime = Lifetime.WITH_ATTEMPT
     at: datetime
     cycle: CycleId
     action: ActionId
@@ -141,6 +143,7 @@ class ObjectIntended:
     ``options`` has the options that it writes. They must not be secret.
     """
 
+    lifetime = Lifetime.WITH_ATTEMPT
     at: datetime
     cycle: CycleId
     action: ActionId
@@ -160,6 +163,7 @@ Intent_co = TypeVar("Intent_co", bound=AnyIntended, default=Intended, covariant=
 class Dispatched:
     """PVE has accepted the action. ``upid`` is its task, None if it was done at once."""
 
+    lifetime = Lifetime.WITH_ATTEMPT
     at: datetime
     action: ActionId
     attempt: int
@@ -170,6 +174,7 @@ class Dispatched:
 class Finished:
     """The action has ended. With ``UNKNOWN``, it stays in flight until a later record."""
 
+    lifetime = Lifetime.WITH_ATTEMPT
     at: datetime
     action: ActionId
     attempt: int
@@ -201,6 +206,7 @@ class Tombstone(_AboutGuest):
     The tombstone is valid only while the guest has this ``hardware_id`` and ``digest``.
     """
 
+    lifetime = Lifetime.IN_HISTORY
     hardware_id: str
     digest: str
 
@@ -209,6 +215,7 @@ class Tombstone(_AboutGuest):
 class TombstoneCleared(_AboutGuest):
     """The tombstone of ``vmid`` is no longer valid, because of ``reason``."""
 
+    lifetime = Lifetime.RECENT
     reason: str
 
 
@@ -237,6 +244,7 @@ class GuestsSeen:
     can't be recognised. ``returned`` are replicas whose guest exists again.
     """
 
+    lifetime = Lifetime.UNTIL_SEEN_AGAIN
     at: datetime
     guests: tuple[KnownGuest, ...] = ()
     gone: tuple[VmId, ...] = ()

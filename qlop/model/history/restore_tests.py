@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from enum import Enum
 
 from qlop.model.guest.restore_test_copy import Recovery
+from qlop.model.history.lifetime import Lifetime
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
 
 EXPECTS_RUN = "run"
@@ -38,6 +39,7 @@ class TestResult(Enum):
 class CopyChecked:
     """A copy was checked. ``service`` is the service name of the copy."""
 
+    lifetime = Lifetime.FOR_EVER
     at: datetime
     service: ServiceName
     index: int
@@ -59,6 +61,7 @@ class RestoreTested:
     from the beginning of the restore until the guest worked. None if it did not.
     """
 
+    lifetime = Lifetime.FOR_EVER
     at: datetime
     service: ServiceName
     index: int

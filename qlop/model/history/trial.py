@@ -13,6 +13,7 @@ from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.software_run import RunKind
+from qlop.model.history.lifetime import Lifetime
 from qlop.model.ids import GuestName, ReplicaId, ServiceName, VmId
 
 BAD_KEPT = 8
@@ -54,6 +55,7 @@ class TrialResult(Enum):
 class TrialJudged:
     """A trial has a result. ``fingerprint`` is that of the revision."""
 
+    lifetime = Lifetime.FOR_EVER
     at: datetime
     subject: GuestName
     service: ServiceName

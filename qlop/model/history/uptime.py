@@ -10,6 +10,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from qlop.model.history.lifetime import Lifetime
+
 HEARTBEAT_INTERVAL = timedelta(minutes=10)
 """How often the running time is recorded."""
 
@@ -21,6 +23,7 @@ RESTART_TIME_MAX = timedelta(minutes=15)
 class Heartbeat:
     """At the time ``at``, qlop had run for ``uptime`` in total."""
 
+    lifetime = Lifetime.ONLY_IN_HISTORY
     at: datetime
     uptime: timedelta
 
