@@ -72,7 +72,7 @@ class DecisionTrail:
         }
 
 
-def applies(order: orders.Order, planned: Planned) -> bool:
+def applies(order: orders.Order, planned: Planned) -> bool:  # noqa: C901 - a case for each order
     """Return whether an order in force is about an action, its guest or its node."""
     if isinstance(order, orders.Approve):
         return order.action in {planned.id, approval_key(planned.action)}
@@ -98,16 +98,10 @@ def applies(order: orders.Order, planned: Planned) -> bool:
                 original_service(planned.service),
                 planned.index,
             )
-        case (
-            orders.Adopt()
-            | orders.Release()
-            | orders.Claim()
-            | orders.Undelete()
-            | orders.Recreate()
-            | orders.Restore()
-            | orders.UndoRestore()
-            | orders.Restart()
-        ):
+        case orders.ReplicaOrder():
             return (order.service, order.index) == (planned.service, planned.index)
-        case _:
+        case (
+            orders.Suspend() | orders.Freeze() | orders.RunLoadTest() | orders.NotOurs()
+            | orders.CancelReturn() | orders.Rebalance() | orders.Revoke()
+        ):  # fmt: skip
             return False

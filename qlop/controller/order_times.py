@@ -4,20 +4,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
 
+from qlop.model import orders as kind
 from qlop.model.active_orders import Orders, orders_of
 from qlop.model.history.uptime import Run, permission_end, protection_end
-from qlop.model.orders import (
-    Acknowledge,
-    Approve,
-    BreakGlass,
-    Freeze,
-    Order,
-    Rebalance,
-    Restart,
-    RunLoadTest,
-    Suspend,
-    Undelete,
-)
+from qlop.model.orders import Order
 
 
 def with_true_ends(orders: Orders, runs: Sequence[Run], ahead: timedelta) -> Orders:
@@ -36,10 +26,18 @@ def with_true_ends(orders: Orders, runs: Sequence[Run], ahead: timedelta) -> Ord
 def _corrected(order: Order, runs: Sequence[Run], ahead: timedelta) -> Order:
     until = order.until
     match order:
-        case Freeze() | Suspend() | Undelete():
+        case kind.Freeze() | kind.Suspend() | kind.Undelete():
             until = protection_end(runs, order.at, order.until)
-        case Approve() | Acknowledge() | BreakGlass() | Restart() | Rebalance() | RunLoadTest():
+        case (
+            kind.Approve() | kind.Acknowledge() | kind.BreakGlass() | kind.Restart()
+            | kind.Rebalance() | kind.RunLoadTest()
+        ):  # fmt: skip
             until = min(permission_end(runs, order.at, order.until), order.until - ahead)
-        case _:
+        case (
+            kind.Recreate() | kind.Restore() | kind.UndoRestore() | kind.MakeCopy()
+            | kind.DeleteCopy() | kind.BackUp() | kind.Adopt() | kind.Release() | kind.Claim()
+            | kind.NotOurs() | kind.Rename() | kind.RenameCluster() | kind.ConfirmMissing()
+            | kind.Drain() | kind.CancelReturn() | kind.Revoke()
+        ):  # fmt: skip
             pass
     return order if until == order.until else replace(order, until=until)

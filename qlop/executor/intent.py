@@ -7,20 +7,10 @@ these may be secrets.
 from collections.abc import Mapping
 from datetime import datetime
 
+from qlop.model.action import action as act
 from qlop.model.action.action import (
-    BackUpGuest,
-    CheckSoftware,
     CloneGuest,
-    CreateSnapshot,
-    DeleteBackup,
-    DeleteSnapshot,
     GuestAction,
-    ProtectBackup,
-    ProvisionGuest,
-    ReassignDisk,
-    ResizeDisk,
-    RollbackSnapshot,
-    UpdatePackages,
     destination,
     verb_of,
 )
@@ -89,27 +79,34 @@ def intended_for(planned: Planned, *, cycle: CycleId, attempt: int, at: datetime
 
 def _expected_effect(action: GuestAction) -> Mapping[str, str]:
     match action:
-        case ProvisionGuest() | UpdatePackages() | CheckSoftware():
+        case act.ProvisionGuest() | act.UpdatePackages() | act.CheckSoftware():
             return {
                 software_fold.EXPECTS_RUN: action.run.value,
                 software_fold.EXPECTS_BASIS: action.basis,
                 software_fold.EXPECTS_TIMEOUT: str(action.timeout_s),
             }
-        case ResizeDisk():
+        case act.ResizeDisk():
             return {EXPECTS_SLOT: action.slot, EXPECTS_SIZE: str(action.size_bytes)}
-        case ReassignDisk():
+        case act.ReassignDisk():
             return {EXPECTS_SLOT: action.slot, EXPECTS_SUCCESSOR: str(action.successor)}
-        case BackUpGuest():
+        case act.BackUpGuest():
             return {EXPECTS_VOLUME: f"{action.storage}:", EXPECTS_HOLDER: action.node}
-        case DeleteBackup():
+        case act.DeleteBackup():
             return {EXPECTS_VOLUME: action.volume, EXPECTS_HOLDER: action.holder}
-        case ProtectBackup():
+        case act.ProtectBackup():
             return {
                 EXPECTS_VOLUME: action.volume,
                 EXPECTS_HOLDER: action.holder,
                 EXPECTS_PROTECTED: str(int(action.protected)),
             }
-        case CreateSnapshot() | DeleteSnapshot() | RollbackSnapshot():
+        case act.CreateSnapshot() | act.DeleteSnapshot() | act.RollbackSnapshot():
             return {EXPECTS_SNAPSHOT: action.snapshot}
-        case _:
+        case (
+            act.CreateGuest() | act.CloneGuest() | act.RestoreGuest() | act.ConfigureGuest()
+            | act.MarkForReplacement() | act.RegenerateCloudInit() | act.AssignPool()
+            | act.StartGuest() | act.ResumeGuest() | act.ShutdownGuest() | act.RebootGuest()
+            | act.RestartUnit() | act.WriteFile() | act.RestartGuest() | act.ResetGuest()
+            | act.SetServers() | act.MigrateGuest() | act.DestroyGuest() | act.StopCopy()
+            | act.DeleteCopy()
+        ):  # fmt: skip
             return {}

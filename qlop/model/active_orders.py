@@ -202,16 +202,12 @@ def _last_about_owner(
     owners: dict[VmId, Adopt | Release | Claim] = {}
     not_ours: dict[VmId, NotOurs] = {}
     for order in orders:
-        match order:
-            case Release():
-                owners[order.vmid] = order
-            case Adopt() | Claim():
-                owners[order.vmid] = order
+        if isinstance(order, Adopt | Release | Claim):
+            owners[order.vmid] = order
+            if not isinstance(order, Release):
                 not_ours.pop(order.vmid, None)
-            case NotOurs():
-                not_ours[order.vmid] = order
-                if not isinstance(owners.get(order.vmid), Release):
-                    owners.pop(order.vmid, None)
-            case _:
-                pass
+        elif isinstance(order, NotOurs):
+            not_ours[order.vmid] = order
+            if not isinstance(owners.get(order.vmid), Release):
+                owners.pop(order.vmid, None)
     return owners, not_ours

@@ -110,17 +110,16 @@ def _caused(
     services = {*active.services}
     caused: set[tuple[ActionId, int]] = set()
     for record in later:
-        match record:
-            case CommitDone(commit=commit) if commit.id == active.commit.id:
-                return caused, services, record.at
-            case CommitActive():
-                services -= {*record.services}
-            case Intended() if (
-                record.service in services and not _NOT_CAUSED & record.expects.keys()
-            ):
-                caused.add((record.action, record.attempt))
-            case _:
-                pass
+        if isinstance(record, CommitDone) and record.commit.id == active.commit.id:
+            return caused, services, record.at
+        if isinstance(record, CommitActive):
+            services -= {*record.services}
+        elif (
+            isinstance(record, Intended)
+            and record.service in services
+            and not _NOT_CAUSED & record.expects.keys()
+        ):
+            caused.add((record.action, record.attempt))
     return caused, services, None if active.services else active.at
 
 

@@ -1,16 +1,12 @@
 """Show the actions that follow a plan, in short form."""
 
 from collections.abc import Sequence
+from typing import assert_never
 
+from qlop.model.action import action as act
 from qlop.model.action.action import (
     Action,
-    CreateSnapshot,
     Creation,
-    DeleteBackup,
-    DeleteSnapshot,
-    ProtectBackup,
-    ReassignDisk,
-    ResizeDisk,
     SetServers,
     verb_of,
 )
@@ -66,12 +62,23 @@ def new_actions(plan: Plan, later: Sequence[Planned]) -> list[Planned]:
 def _target(action: Action) -> tuple[str, str, str]:
     """Return the subject and verb of an action, and the disk or snapshot that it changes."""
     match action:
-        case ResizeDisk() | ReassignDisk():
+        case act.ResizeDisk() | act.ReassignDisk():
             part = action.slot
-        case CreateSnapshot() | DeleteSnapshot():
+        case act.CreateSnapshot() | act.DeleteSnapshot():
             part = action.snapshot
-        case DeleteBackup() | ProtectBackup():
+        case act.DeleteBackup() | act.ProtectBackup():
             part = action.volume
-        case _:
+        case (
+            act.CreateGuest() | act.CloneGuest() | act.RestoreGuest() | act.ConfigureGuest()
+            | act.MarkForReplacement() | act.RegenerateCloudInit() | act.AssignPool()
+            | act.StartGuest() | act.ResumeGuest() | act.ShutdownGuest() | act.RebootGuest()
+            | act.RestartUnit() | act.WriteFile() | act.ProvisionGuest() | act.UpdatePackages()
+            | act.CheckSoftware() | act.RestartGuest() | act.ResetGuest() | act.SetServers()
+            | act.MigrateGuest() | act.RollbackSnapshot() | act.DestroyGuest() | act.BackUpGuest()
+            | act.StopCopy() | act.DeleteCopy() | act.AddObject() | act.EditObject()
+            | act.RemoveObject()
+        ):  # fmt: skip
             part = ""
+        case _:
+            assert_never(action)
     return action.subject, verb_of(action).value, part

@@ -190,10 +190,6 @@ def order_document(order: Order) -> Document:
 
 
 def _tone(order: Order) -> Tone:
-    match order:
-        case BreakGlass():
-            return Tone.BAD
-        case Freeze() | Suspend():
-            return Tone.WARN
-        case _:
-            return Tone.PLAIN
+    if isinstance(order, BreakGlass):
+        return Tone.BAD
+    return Tone.WARN if isinstance(order, Freeze | Suspend) else Tone.PLAIN

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from typing import Final
+from typing import Final, assert_never
 
 from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
@@ -70,8 +70,10 @@ def progress(
             found = _backup(order, want, source, status, records)
         case MakeCopy():
             found = _copy(order, want, source, status)
-        case _:
+        case Restore() | UndoRestore():
             found = _restore(order, want, source, status)
+        case _:
+            assert_never(order)
     if found.stage in {Stage.DONE, Stage.FAILED}:
         return found
     if order.until <= source.now:

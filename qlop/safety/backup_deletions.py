@@ -19,18 +19,17 @@ from qlop.safety.finding import refused
 def check_deleted_copies(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the deletions of backups and snapshots that are not allowed."""
     for planned in plan.on_guests:
-        match planned.action:
-            case DeleteBackup(volume=volume):
-                if why := _why_kept(source, planned, volume):
-                    yield refused(planned, "backup", f"deletes backup {volume}, {why}")
-            case DeleteSnapshot(snapshot=name):
-                if not _is_own_snapshot(source, planned, name):
-                    yield refused(planned, "snapshot", f"deletes snapshot {name} of a person")
-                elif _is_kept_snapshot(source, planned, name):
-                    why = "which the approved retention keeps"
-                    yield refused(planned, "snapshot", f"deletes snapshot {name}, {why}")
-            case _:
-                pass
+        action = planned.action
+        if isinstance(action, DeleteBackup):
+            if why := _why_kept(source, planned, action.volume):
+                yield refused(planned, "backup", f"deletes backup {action.volume}, {why}")
+        elif isinstance(action, DeleteSnapshot):
+            name = action.snapshot
+            if not _is_own_snapshot(source, planned, name):
+                yield refused(planned, "snapshot", f"deletes snapshot {name} of a person")
+            elif _is_kept_snapshot(source, planned, name):
+                why = "which the approved retention keeps"
+                yield refused(planned, "snapshot", f"deletes snapshot {name}, {why}")
 
 
 def _why_kept(source: PlanInput, planned: PlannedAction, volume: str) -> str:

@@ -21,13 +21,12 @@ def check_node_limits(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     allowed, because nothing else would end that change.
     """
     for planned in plan.on_guests:
-        match planned.action:
-            case ConfigureGuest(set=written) | CreateGuest(params=written) if not planned.undoes:
-                for missing in _missing(source, planned, written):
-                    why = f"needs {missing}, which node {planned.action.node} does not have"
-                    yield refused(planned, "node-limits", why)
-            case _:
-                pass
+        action = planned.action
+        if isinstance(action, ConfigureGuest | CreateGuest) and not planned.undoes:
+            written = action.set if isinstance(action, ConfigureGuest) else action.params
+            for missing in _missing(source, planned, written):
+                why = f"needs {missing}, which node {action.node} does not have"
+                yield refused(planned, "node-limits", why)
 
 
 def _missing(

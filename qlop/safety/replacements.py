@@ -6,19 +6,13 @@ This uses only the owner marks, the observation and the manifests.
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
+from qlop.model.action import action as act
 from qlop.model.action.action import (
-    AssignPool,
     CloneGuest,
     ConfigureGuest,
-    CreateGuest,
     Creation,
     MarkForReplacement,
     ReassignDisk,
-    ResizeDisk,
-    RestoreGuest,
-    ResumeGuest,
-    ShutdownGuest,
-    StartGuest,
 )
 from qlop.model.desired.rollout import ReplacementOrder
 from qlop.model.finding import Finding
@@ -48,24 +42,31 @@ def check_replacements(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     created: dict[VmId, OwnerMark] = {}
     for planned in plan.on_guests:
         match planned.action:
-            case (CreateGuest() | CloneGuest() | RestoreGuest()) as action:
+            case (act.CreateGuest() | act.CloneGuest() | act.RestoreGuest()) as action:
                 yield from _check_creation(managed, planned, action, created)
-            case MarkForReplacement() as action:
+            case act.MarkForReplacement() as action:
                 yield from _check_marking(source, managed, planned, action)
                 _apply_mark(managed, action)
-            case ReassignDisk() as action:
+            case act.ReassignDisk() as action:
                 yield from _check_disk_move(managed, planned, action, shut_down, created)
                 moved.add((action.vmid, action.slot))
-            case StartGuest() | ResumeGuest():
+            case act.StartGuest() | act.ResumeGuest():
                 yield from _check_start(source, managed, planned, shut_down, moved)
-            case ConfigureGuest() as action:
+            case act.ConfigureGuest() as action:
                 yield from _check_new_disks(managed, planned, action)
                 yield from _check_successor(managed, planned)
-            case ResizeDisk() | AssignPool():
+            case act.ResizeDisk() | act.AssignPool():
                 yield from _check_successor(managed, planned)
-            case ShutdownGuest() as action:
+            case act.ShutdownGuest() as action:
                 shut_down.add(action.vmid)
-            case _:
+            case (
+                act.RegenerateCloudInit() | act.RebootGuest() | act.RestartUnit() | act.WriteFile()
+                | act.ProvisionGuest() | act.UpdatePackages() | act.CheckSoftware()
+                | act.RestartGuest() | act.ResetGuest() | act.SetServers() | act.MigrateGuest()
+                | act.CreateSnapshot() | act.DeleteSnapshot() | act.RollbackSnapshot()
+                | act.DestroyGuest() | act.BackUpGuest() | act.DeleteBackup() | act.ProtectBackup()
+                | act.StopCopy() | act.DeleteCopy()
+            ):  # fmt: skip
                 pass
 
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from qlop.model.action.action import RemoveObject, Verb, WriteFile
+from qlop.model.action.traits import TRAITS
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, NodeName
 from qlop.model.observed import backup_job
@@ -133,13 +134,10 @@ def placement_in(document: Mapping[str, Any]) -> tuple[GuestName, NodeName] | No
     Raises:
         KeyError: if a part is missing.
     """
-    match document["verb"]:
-        case Verb.CREATE.value | Verb.RESTORE.value:
-            node = document["node"]
-        case Verb.CLONE.value:
-            node = document["details"]["target"]
-        case _:
-            return None
+    verb = document["verb"]
+    if not any(one.value == verb and traits.is_creation for one, traits in TRAITS.items()):
+        return None
+    node = document["details"]["target"] if verb == Verb.CLONE.value else document["node"]
     return GuestName(str(document["subject"])), NodeName(str(node))
 
 

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 
 from qlop.features.healing.plan.heal_guests import RESTARTING_TASKS
 from qlop.guests.builder.approvals import is_used
+from qlop.model import orders as kind
 from qlop.model.action.action import Verb
 from qlop.model.active_orders import in_force
 from qlop.model.desired.maintenance_times import next_opening
@@ -23,20 +24,7 @@ from qlop.model.observed.node import ObservedNode
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import Usage
-from qlop.model.orders import (
-    Approve,
-    BackUp,
-    CancelReturn,
-    ConfirmMissing,
-    DeleteCopy,
-    MakeCopy,
-    Order,
-    Recreate,
-    Restart,
-    Restore,
-    RunLoadTest,
-    UndoRestore,
-)
+from qlop.model.orders import Order, Restore, UndoRestore
 from qlop.model.plan.drain import DrainState, NodeDrain
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Act, SubjectVerdict
@@ -121,37 +109,42 @@ def orders(source: PlanInput) -> tuple[Order, ...]:
     return tuple(order for order in active if not _is_used(order, source))
 
 
-def _is_used(order: Order, source: PlanInput) -> bool:
+def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901 - a case for each order
     """Return whether an order that applies only once was used."""
     history = source.history
     match order:
-        case Approve():
+        case kind.Approve():
             return is_used(order, history)
-        case Restore(replaces=vmid) | UndoRestore(vmid=vmid) if vmid is not None:
+        case kind.Restore(replaces=vmid) | kind.UndoRestore(vmid=vmid) if vmid is not None:
             is_gone = vmid not in source.observed.guests and source.observed.complete
             return is_gone or _is_replaced(order, source.observed)
-        case MakeCopy(purpose=Purpose.RESTORE_TEST):
+        case kind.MakeCopy(purpose=Purpose.RESTORE_TEST):
             results = history.restore_tests.get((order.service, order.index), ())
             return any(result.run == order.id for result in results)
-        case RunLoadTest():
+        case kind.RunLoadTest():
             records = history.load_tests.get(order.service, ())
             return any(record.run == order.id and record.is_final for record in records)
-        case DeleteCopy():
+        case kind.DeleteCopy():
             names = (order.service, *former_names(source.orders.renames, order.service))
             copied = (service_of_copy(Purpose.TEST_COPY, name) for name in names)
             return not any(_marks(name, order.index, source.observed) for name in copied)
-        case Recreate() | Restore():
+        case kind.Recreate() | kind.Restore():
             missing = history.vanished.get((order.service, order.index))
             return missing is None or missing.since != order.missing_since
-        case CancelReturn(node=node, at=at):
+        case kind.CancelReturn(node=node, at=at):
             return not any(
                 home.node == node and home.at <= at for home in history.drains.homes.values()
             )
-        case Restart() | BackUp():
+        case kind.Restart() | kind.BackUp():
             return order.id in history.restarted
-        case ConfirmMissing():
+        case kind.ConfirmMissing():
             return not history.gap or order.id == history.former_confirmation
-        case _:
+        case (
+            kind.Suspend() | kind.Freeze() | kind.BreakGlass() | kind.Acknowledge() | kind.Drain()
+            | kind.Undelete() | kind.UndoRestore() | kind.MakeCopy() | kind.Adopt() | kind.Claim()
+            | kind.Release() | kind.NotOurs() | kind.Rename() | kind.RenameCluster()
+            | kind.Rebalance() | kind.Revoke()
+        ):  # fmt: skip
             return False
 
 

@@ -9,7 +9,11 @@ from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import replica_of
 from qlop.guests.placement import choose_node, find_template
-from qlop.model.action.action import CloneGuest, CreateGuest, MigrateGuest, RestoreGuest
+from qlop.model.action.action import (
+    Creation,
+    MigrateGuest,
+    destination,
+)
 from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.ids import NodeName
 
@@ -56,13 +60,8 @@ def _warnings(
 def _node(builder: PlanBuilder, want: DesiredGuest) -> NodeName | None:
     """Return the node of a guest after the plan, None if it has none."""
     for planned in builder.actions.get(want.name, ()):
-        match planned.action:
-            case CloneGuest(target=node) | MigrateGuest(target=node):
-                return node
-            case CreateGuest(node=node) | RestoreGuest(node=node):
-                return node
-            case _:
-                pass
+        if isinstance(planned.action, Creation | MigrateGuest):
+            return destination(planned.action)
     guest = builder.ownership.owned.get(replica_of(want))
     return guest.node if guest is not None else None
 

@@ -15,10 +15,15 @@ from qlop.model.action.action import (
     CreateGuest,
     MarkForReplacement,
     ProvisionGuest,
+    RebootGuest,
+    RegenerateCloudInit,
+    ResizeDisk,
     StartGuest,
+    UpdatePackages,
     WriteFile,
     nodes_of,
 )
+from qlop.model.action.traits import traits_of
 from qlop.model.desired.source_name import is_restored
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.guest import Power
@@ -60,8 +65,10 @@ def _is_change(planned: PlannedAction) -> bool:
             return not is_restored(build)
         case ProvisionGuest():
             return planned.impact > Impact.NONE
-        case _:
+        case ResizeDisk() | RegenerateCloudInit() | RebootGuest() | UpdatePackages():
             return False
+        case _:
+            return traits_of(planned.action).is_change
 
 
 def _noticeable(write: ConfigureGuest) -> list[str]:

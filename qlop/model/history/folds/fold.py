@@ -339,7 +339,7 @@ class HistoryFold:
                 is_certain=in_flight.dispatched,
             )
 
-    def _succeed(self, intended: Intended) -> None:
+    def _succeed(self, intended: Intended) -> None:  # noqa: C901 - a case for each verb
         self._update_last_known(intended)
         self._guest_runs.succeed(intended)
         reserved = self._reservations.get(intended.replica)
@@ -366,8 +366,15 @@ class HistoryFold:
                 self._interrupted.pop(intended.vmid, None)
                 self._last_known.pop(intended.vmid, None)
                 self._stale_cloud_init.discard(intended.subject)
-            case _:
-                pass
+            case (
+                Verb.REPLACE | Verb.HAND_OVER | Verb.RESIZE | Verb.ASSIGN_POOL | Verb.RESUME
+                | Verb.SHUTDOWN | Verb.RESTART_UNIT | Verb.WRITE_FILE | Verb.RESET
+                | Verb.SET_SERVERS | Verb.PROVISION | Verb.UPDATE_PACKAGES | Verb.CHECK_SOFTWARE
+                | Verb.MIGRATE | Verb.SNAPSHOT | Verb.DELETE_SNAPSHOT | Verb.ROLLBACK
+                | Verb.BACK_UP | Verb.DELETE_BACKUP | Verb.STOP_COPY | Verb.DELETE_COPY | Verb.ADD
+                | Verb.EDIT | Verb.REMOVE
+            ):  # fmt: skip
+                pass  # The other folds remember these, or nothing has to.
 
     def _protect(self, intended: Intended) -> None:
         before = self._protected.pop(intended.replica, frozenset())

@@ -62,15 +62,12 @@ class CopyFold:
             ended = MeasuredStep(begun_at=intended.at, error=error)
             copy = replace(copy, steps={**copy.steps, step: ended})
         if finished.outcome is Outcome.SUCCEEDED:
-            match intended.verb:
-                case Verb.RESTORE:
-                    copy = replace(copy, restored_at=finished.at, error="")
-                case Verb.START:
-                    copy = replace(copy, started_at=copy.started_at or finished.at)
-                case Verb.DELETE_COPY:
-                    copy = replace(copy, deleted_at=finished.at)
-                case _:
-                    pass
+            if intended.verb is Verb.RESTORE:
+                copy = replace(copy, restored_at=finished.at, error="")
+            elif intended.verb is Verb.START:
+                copy = replace(copy, started_at=copy.started_at or finished.at)
+            elif intended.verb is Verb.DELETE_COPY:
+                copy = replace(copy, deleted_at=finished.at)
         self.copies[intended.replica] = copy
 
     def note(self, record: CopyChecked | RestoreTested | LoadTested) -> None:

@@ -1,0 +1,73 @@
+"""No ``case _`` hides a new action, order or record. Without one, mypy names the missing case."""
+
+import ast
+import re
+from typing import get_args
+
+import pytest
+
+from qlop.model.action.action import Action
+from qlop.model.history.records import JournalRecord
+from qlop.model.orders import Order
+from tests.architecture.source_text import assert_only, files
+
+KINDS = "|".join(one.__name__ for kind in (Action, Order, JournalRecord) for one in get_args(kind))
+PATTERN = re.compile(rf"\b({KINDS})\(|\bVerb\.")
+
+FITS_EVERY_NEW_ONE = {
+    "predicted_effect._after": "it calls `_changed`, which has a case for each action",
+    "guest_running_qlop._held": "a general remedy",
+    "orders._mode": "the change policy applies to the changes of any action",
+    "history.entries": "it shows the record, and mypy asks for its text",
+    "renames._renamed": "tests/model/test_renames.py finds each name",
+    "renamed_records._renamed": "tests/model/test_renames.py finds each name",
+    "healing.judged_cases": "a report on some records",
+    "restore_report.report": "a report on some records",
+    "run_adoption.marked": "it follows one action",
+}
+
+
+def silent_wildcards(source):
+    """Yield the functions with a last case that takes everything, and does not ask the traits."""
+    for function in ast.walk(ast.parse(source)):
+        if not isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef):
+            continue
+        for match in (node for node in ast.walk(function) if isinstance(node, ast.Match)):
+            last = match.cases[-1]
+            if (
+                isinstance(last.pattern, ast.MatchAs)
+                and last.pattern.pattern is last.guard is None
+                and any(PATTERN.search(ast.unparse(case.pattern)) for case in match.cases)
+                and not re.search(r"assert_never\(|traits_of\(|TRAITS\[", ast.unparse(last))
+            ):
+                yield function.name
+
+
+@pytest.mark.parametrize(
+    ("cases", "found"),
+    [
+        ("case act.StartGuest(): pass\n  case _: pass", ["f"]),
+        ("case Verb.START: pass\n  case other: pass", ["f"]),
+        ("case StartGuest(): pass\n  case _ as never: assert_never(never)", []),
+        ("case StartGuest(): pass\n  case _: return traits_of(x).is_change", []),
+        ("case str(): pass\n  case _: pass", []),
+    ],
+)
+def test_wildcard_is_recognised(cases, found):
+    assert [*silent_wildcards(f"def f(x):\n match x:\n  {cases}")] == found
+
+
+@pytest.mark.slow  # the source is parsed
+def test_no_wildcard_hides_a_new_action_order_or_record():
+    found = {
+        f"{path.rpartition('/')[2].removesuffix('.py')}.{name}"
+        for path, source in files("**/*.py").items()
+        if re.search(r"case \w+( as (?!never)\w+)?:", source) and PATTERN.search(source)
+        for name in silent_wildcards(source)
+    }
+
+    assert_only(
+        found,
+        FITS_EVERY_NEW_ONE,
+        "name every case, ask model/action/traits.py, or use `isinstance` for a mere filter",
+    )
