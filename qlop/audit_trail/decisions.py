@@ -1,6 +1,7 @@
 """Record why each action is taken: its reason, its commit, and the orders of people."""
 
 from collections.abc import Callable, Collection
+from typing import assert_never
 
 from qlop.audit_trail.writer import Trail
 from qlop.model import active_orders, orders
@@ -105,3 +106,5 @@ def applies(order: orders.Order, planned: Planned) -> bool:  # noqa: C901 - a ca
             | orders.CancelReturn() | orders.Rebalance() | orders.Revoke()
         ):  # fmt: skip
             return False
+        case _ as never:
+            assert_never(never)

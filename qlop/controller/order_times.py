@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
+from typing import assert_never
 
 from qlop.model import orders as kind
 from qlop.model.active_orders import Orders, orders_of
@@ -40,4 +41,6 @@ def _corrected(order: Order, runs: Sequence[Run], ahead: timedelta) -> Order:
             | kind.Drain() | kind.CancelReturn() | kind.Revoke()
         ):  # fmt: skip
             pass
+        case _ as never:
+            assert_never(never)
     return order if until == order.until else replace(order, until=until)

@@ -6,6 +6,7 @@ these may be secrets.
 
 from collections.abc import Mapping
 from datetime import datetime
+from typing import assert_never
 
 from qlop.model.action import action as act
 from qlop.model.action.action import (
@@ -110,3 +111,5 @@ def _expected_effect(action: GuestAction) -> Mapping[str, str]:
             | act.DeleteCopy()
         ):  # fmt: skip
             return {}
+        case _ as never:
+            assert_never(never)

@@ -5,6 +5,7 @@ This uses only the owner marks, the observation and the manifests.
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from typing import assert_never
 
 from qlop.model.action import action as act
 from qlop.model.action.action import (
@@ -68,6 +69,8 @@ def check_replacements(source: PlanInput, plan: Plan) -> Iterator[Finding]:
                 | act.StopCopy() | act.DeleteCopy()
             ):  # fmt: skip
                 pass
+            case _ as never:
+                assert_never(never)
 
 
 def _apply_mark(managed: Managed, action: MarkForReplacement) -> None:

@@ -1,4 +1,8 @@
-"""No ``case _`` hides a new action, order or record. Without one, mypy names the missing case."""
+"""No ``case _`` hides a new action, order or record.
+
+A ``match`` over them ends with ``assert_never``, so mypy names a missing case. Its own check
+``exhaustive-match`` does not find every one.
+"""
 
 import ast
 import re
@@ -13,6 +17,7 @@ from tests.architecture.source_text import assert_only, files
 
 KINDS = "|".join(one.__name__ for kind in (Action, Order, JournalRecord) for one in get_args(kind))
 PATTERN = re.compile(rf"\b({KINDS})\(|\bVerb\.")
+LAST_CASE = re.compile(r"assert_never\(|traits_of\(|TRAITS\[")
 
 FITS_EVERY_NEW_ONE = {
     "predicted_effect._after": "it calls `_changed`, which has a case for each action",
@@ -28,18 +33,13 @@ FITS_EVERY_NEW_ONE = {
 
 
 def silent_wildcards(source):
-    """Yield the functions with a last case that takes everything, and does not ask the traits."""
+    """Yield the functions with a ``match`` whose last case neither fails nor asks the traits."""
     for function in ast.walk(ast.parse(source)):
         if not isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef):
             continue
         for match in (node for node in ast.walk(function) if isinstance(node, ast.Match)):
-            last = match.cases[-1]
-            if (
-                isinstance(last.pattern, ast.MatchAs)
-                and last.pattern.pattern is last.guard is None
-                and any(PATTERN.search(ast.unparse(case.pattern)) for case in match.cases)
-                and not re.search(r"assert_never\(|traits_of\(|TRAITS\[", ast.unparse(last))
-            ):
+            is_about_kinds = any(PATTERN.search(ast.unparse(one.pattern)) for one in match.cases)
+            if is_about_kinds and not LAST_CASE.search(ast.unparse(match.cases[-1])):
                 yield function.name
 
 
@@ -50,6 +50,7 @@ def silent_wildcards(source):
         ("case Verb.START: pass\n  case other: pass", ["f"]),
         ("case StartGuest(): pass\n  case _ as never: assert_never(never)", []),
         ("case StartGuest(): pass\n  case _: return traits_of(x).is_change", []),
+        ("case Verb.START: pass", ["f"]),
         ("case str(): pass\n  case _: pass", []),
     ],
 )
@@ -62,12 +63,12 @@ def test_no_wildcard_hides_a_new_action_order_or_record():
     found = {
         f"{path.rpartition('/')[2].removesuffix('.py')}.{name}"
         for path, source in files("**/*.py").items()
-        if re.search(r"case \w+( as (?!never)\w+)?:", source) and PATTERN.search(source)
+        if " case " in source and PATTERN.search(source)
         for name in silent_wildcards(source)
     }
 
     assert_only(
         found,
         FITS_EVERY_NEW_ONE,
-        "name every case, ask model/action/traits.py, or use `isinstance` for a mere filter",
+        "end with `assert_never`, ask model/action/traits.py, or use `isinstance` for a filter",
     )

@@ -193,6 +193,8 @@ def _with_archives(
                 else backup
                 for backup in own
             )
+        case _ as never:
+            assert_never(never)
     on_storage = {**known.on_storage, storage: Known({**listed.value, action.vmid: own})}
     return replace(observed, archives=replace(known, on_storage=on_storage))
 

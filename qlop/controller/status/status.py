@@ -3,6 +3,7 @@
 from collections import Counter
 from dataclasses import replace
 from datetime import datetime, timedelta
+from typing import assert_never
 
 from qlop.features.healing.plan.heal_guests import RESTARTING_TASKS
 from qlop.guests.builder.approvals import is_used
@@ -146,6 +147,8 @@ def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901 - a case fo
             | kind.Rebalance() | kind.Revoke()
         ):  # fmt: skip
             return False
+        case _ as never:
+            assert_never(never)
 
 
 def _is_replaced(order: Restore | UndoRestore, observed: Observed) -> bool:

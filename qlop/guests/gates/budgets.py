@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import partial
+from typing import assert_never
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import replica_of
@@ -160,6 +161,8 @@ def _is_ordered(builder: PlanBuilder, want: DesiredGuest) -> bool:
             return found == (vmid, generation)
         case None:
             return False
+        case _ as never:
+            assert_never(never)
 
 
 def _unknown_health(name: GuestName) -> Held:

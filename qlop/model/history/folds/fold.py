@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
 from datetime import UTC, datetime
+from typing import assert_never
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
@@ -146,6 +147,8 @@ class HistoryFold:
                 self._commits.note(record)
             case Heartbeat():
                 self._runs = with_beat(self._runs, record)
+            case _ as never:
+                assert_never(never)
 
     def trust_clock(self) -> None:
         """Use the times of all later records as they are."""
@@ -375,6 +378,8 @@ class HistoryFold:
                 | Verb.EDIT | Verb.REMOVE
             ):  # fmt: skip
                 pass  # The other folds remember these, or nothing has to.
+            case _ as never:
+                assert_never(never)
 
     def _protect(self, intended: Intended) -> None:
         before = self._protected.pop(intended.replica, frozenset())
