@@ -15,6 +15,7 @@ from qlop.controller.status import status, status_events
 from qlop.executor.executor import Executor
 from qlop.features.backups.run import backup_status
 from qlop.features.drain.run.failure_check import FailureCheck
+from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.load_tests.run.runner import LoadTestRunner, failed_tests
 from qlop.guests.lost_answers import FollowTask, Settled, settle, settle_object
 from qlop.guests.removal import backup_check
@@ -125,6 +126,7 @@ class CycleRunner:
     """Whether it still has to be checked that the journal has all actions of qlop."""
     source_findings: Callable[[], tuple[Finding, ...]] = tuple
     """Returns the problems with the git repository of the manifests."""
+    maintenance: MaintenanceFile | None = None
     also_read: Questions = NO_QUESTIONS
     """Data that a command needs in addition to the plan."""
     for_previews: Questions = NO_QUESTIONS
@@ -350,6 +352,7 @@ class CycleRunner:
                 *_failed_tests(source),
                 *failed_tests(source),
                 *_unusable_secrets(source),
+                *(self.maintenance.findings(source) if self.maintenance is not None else ()),
                 *(self.cluster_clock.findings() if self.cluster_clock is not None else ()),
                 *plan.findings,
             ),

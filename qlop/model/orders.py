@@ -344,6 +344,7 @@ class Drain(_Order):
     unmanaged: Mapping[VmId, str] = field(default_factory=dict)
     targets: Mapping[VmId, NodeName] = field(default_factory=dict)
     """The preferred node of each guest. ``qlop maintain`` has checked these for a failure."""
+    is_for_maintenance: bool = field(default=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -21,7 +21,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.history.load_tests import LOAD_TEST_FAILED
 from qlop.model.history.restore_tests import RESTORE_TEST_FAILED
 from qlop.model.orders import BreakGlass, approval_id
-from qlop.model.plan.drain import DrainState
+from qlop.model.plan.drain import MAINTENANCE_INTERRUPTED, DrainState
 from qlop.model.plan.verdict import Act, Hold, held_in
 from qlop.model.status import STANDBY_NOT_READY, Status, SubjectStatus
 from qlop.model.text import sentence
@@ -281,7 +281,7 @@ def _warnings(status: Status) -> Iterator[Problem]:
                 title=f"{found.title}.",
                 details=(found.detail,),
             )
-        elif found.code == LOAD_TEST_FAILED:
+        elif found.code in {LOAD_TEST_FAILED, MAINTENANCE_INTERRUPTED}:
             yield Problem(
                 key=found.title,
                 topic=Topic.HOLDS,

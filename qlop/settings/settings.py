@@ -122,6 +122,11 @@ class Settings(Section):
         return paths.socket_of(self.journal, self.socket)
 
     @property
+    def maintenance_file(self) -> Path:
+        """Return the file with the progress of ``qlop maintain``."""
+        return self.journal.with_name("maintenance.json")
+
+    @property
     def git_directory(self) -> Path:
         """Return the directory for the local copy of the git repository."""
         return self.journal.with_name("git")

@@ -17,6 +17,7 @@ from qlop.controller.order_watch import OrderWatch
 from qlop.controller.triggers import Triggers
 from qlop.executor.executor import Executor
 from qlop.executor.sender import GuestShells
+from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.dumps.run.runner import DumpAccess, DumpRunner
 from qlop.features.firewall.run.path_prober import SiteProber
 from qlop.features.gateways.run.gateway_trail import GatewayTrail
@@ -153,6 +154,7 @@ def _assemble(
         cluster_clock=cluster_clock,
         use_secrets=secrets.use,
         also_read=Questions(node_limits=True),
+        maintenance=MaintenanceFile(settings.maintenance_file),
         has_node_ssh=settings.node_ssh is not None,
         machine=own_machine(settings.own_guest),
         health_monitor=health_monitor,

@@ -84,6 +84,7 @@ def _set_up(guide: Guide, directory: Path, server: sshd.Node) -> dict[str, str]:
     shell = Shell(directory=directory, replace=examples)
     examples["PUBLIC-KEY"] = guide.run(shell, "ssh-keygen").splitlines()[-1]
     shell.path("/etc/pve/priv").mkdir(parents=True)
+    shell.path("/var/run").mkdir(parents=True)
     shell.path("/etc/pve/priv/authorized_keys").symlink_to(server.directory / "authorized_keys")
     guide.run(shell, "authorized_keys")
     return {

@@ -67,10 +67,16 @@ def _maintain(guide: Guide, shell: Shell, node: SimulatedNode) -> None:
     runner.write_text("memory: 512\n")
 
     assert "All nodes are done" in guide.run(shell, "--patch", typed="yes\n")
+    assert shell.path("/var/run/qlop-upgraded").exists()
+    assert node.ssh("upgraded pve3") == ""
     assert shell.path("/node/apt.log").read_text() == "update\ndist-upgrade\n"
     assert node.commands[2:] == ["node pve3 down", "node pve3 up"]
 
     script = guide.take("maintain --all").strip() + " --include-unmanaged"
     output = shell.run(script, typed="yes\npve3\n", code=1)  # Ctrl-D at the second node.
     assert "Node pve3 is done" in output
-    assert "`qlop maintain pve2 pve1`" in output
+    assert "To continue: `qlop maintain --all --include-unmanaged`" in output
+    assert "The maintenance of node pve2 was interrupted" in shell.run("qlop status --fresh")
+    assert "Done: pve3." in shell.run(f"{script} --dry-run")
+    shell.run("qlop maintain --cancel")
+    assert "Continuing" not in shell.run(f"{script} --dry-run", code=3)

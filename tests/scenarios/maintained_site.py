@@ -2,10 +2,11 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from qlop.controller.cycle import CycleResult, wanted_reads
 from qlop.features.drain.run.maintain import DaemonView, DeviationError, Maintenance
+from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.drain.show.drain import step_lines
 from qlop.model.action.action_id import approval_key
 from qlop.model.active_orders import orders_of
@@ -27,23 +28,23 @@ class SimSite:
     last: Callable[[], CycleResult | None]
     simulate: Callable[[str], Awaitable[None]]
     daemons: Mapping[str, DaemonRun]
+    ids: SystemIds = field(default_factory=lambda: SystemIds(9))
+
+    def maintenance(self, **more) -> Maintenance:
+        """Return what a new command has."""
+        file = MaintenanceFile(self.environment.root.with_name("maintenance.json"))
+        shown = {"say": self._say, "show_progress": self._say}
+        given = {"site": self, "file": file, "ids": self.ids, "by": "siti", **shown, **more}
+        return Maintenance(clock=self.environment.clock, **given)
 
     async def maintain_all(self) -> None:
         """Take all steps, until the first deviation."""
-        run = Maintenance(
-            site=self,
-            clock=self.environment.clock,
-            ids=SystemIds(9),
-            say=self._say,
-            show_progress=self._say,
-            by="siti",
-        )
-        steps = await run.steps((await self.read([]))[0].observed.nodes)
-        for shown in step_lines(steps):
+        run, (source, _) = self.maintenance(), await self.read([])
+        progress = await run.planned([*source.observed.nodes], source, "qlop maintain --all")
+        for shown in step_lines(progress.steps):
             self._say("".join(span.text for span in shown))
         try:
-            for step in steps:
-                await run.carry_out(step)
+            await run.carry_out(progress)
         except DeviationError as error:
             self._say(f"stopped: {error}")
 
@@ -79,13 +80,14 @@ class SimSite:
         for daemon in self.daemons.values():
             daemon.triggers.request_cycle()
 
-    async def run_on(self, node: NodeName, command: str) -> None:
+    async def run_on(self, node: NodeName, command: str) -> str:
         """Take a minute, in which a node that reboots is down."""
         if command == "reboot":
             await self.simulate(f"node {node} down")
         await asyncio.sleep(60)
         if command == "reboot":
             await self.simulate(f"node {node} up")
+        return ""
 
     def _seen(self) -> CycleResult:
         last = self.last()

@@ -10,6 +10,7 @@ from qlop.model.plan.verdict import Hold
 
 BY_MANIFEST = "spec.maintenance of the Cluster document"
 """The cause of a drain without an order."""
+MAINTENANCE_INTERRUPTED = "maintenance-interrupted"
 
 
 class DrainState(Enum):

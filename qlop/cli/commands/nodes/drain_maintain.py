@@ -13,12 +13,12 @@ from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.features.drain.run.maintain import DaemonView, DeviationError, Maintenance
+from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.drain.show.drain import step_lines
 from qlop.model.guest.health import Condition
 from qlop.model.guest.restore_test_copy import purpose_of
 from qlop.model.ids import NodeName
 from qlop.model.orders import Order
-from qlop.model.plan.drain import MaintenanceStep
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.ports import ErrorKind, PortError
 from qlop.remote.node_shell import NodeShell
@@ -26,7 +26,7 @@ from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.text.line import Span, Tone, line
 from qlop.wiring import cluster_access
 
-COMMAND_TIMEOUT_S = {"upgrade": 2 * 3600.0, "reboot": 60.0}
+COMMAND_TIMEOUT_S = {"upgrade": 2 * 3600.0, "upgraded": 2 * 3600.0, "reboot": 60.0}
 
 Nodes = Annotated[
     list[str] | None, typer.Argument(help="Nodes of the cluster.", show_default=False)
@@ -41,14 +41,17 @@ Patch = Annotated[
 NoSpare = Annotated[
     bool, typer.Option("--no-spare", help="Do not require room for the failure of another node.")
 ]
+Cancel = Annotated[bool, typer.Option("--cancel", help="Give up a run that was interrupted.")]
 
 
 def maintain(
+    context: typer.Context,
     nodes: Nodes = None,
     *,
     everything: All = False,
     patch: Patch = False,
     no_spare: NoSpare = False,
+    cancel: Cancel = False,
     dry_run: drain.DryRun = False,
     include_unmanaged: drain.Unmanaged = False,
     yes: drain.Yes = False,
@@ -56,10 +59,18 @@ def maintain(
 ) -> int:
     """Drain, patch, reboot and refill nodes, one after the other.
 
-    All steps are checked before anything moves. Exit codes: 0 done, 3 not possible, 1 stopped.
+    All steps are checked before anything moves. After an interruption, run the same command again.
+    Exit codes: 0 done, 3 not possible, 1 stopped.
     """
-    if everything == bool(nodes):
-        raise typer.BadParameter("give either nodes or --all")
+    if [everything, bool(nodes), cancel].count(True) != 1 or (cancel and dry_run):
+        raise typer.BadParameter("give either nodes or --all, or only --cancel")
+    file = MaintenanceFile(options.settings_of(given.config, given.overrides).maintenance_file)
+    if not (dry_run or context.with_resource(file.locked())):
+        raise CommandError("Another `qlop maintain` is running.", "Wait for it, or end it.")
+    if cancel:
+        file.path.unlink(missing_ok=True)
+        _say("No maintenance is left to continue. A drained node stays so until `qlop undrain`.")
+        return 0
     _show_progress("Reading the cluster.")
     source, plan = asyncio.run(drain.read_with([], given))
     names = sorted(
@@ -67,6 +78,7 @@ def maintain(
     )
     run = Maintenance(
         site=_Site(given, _shells(names, source, given) if patch else {}),
+        file=file,
         clock=SystemClock(),
         ids=SystemIds(),
         say=_say,
@@ -81,7 +93,13 @@ def maintain(
         },
         hand_over=None if patch else _hand_over,
     )
-    steps = asyncio.run(run.steps(names))
+    flags = {"--all": everything, "--patch": patch, "--no-spare": no_spare}
+    flags["--include-unmanaged"] = include_unmanaged
+    command = " ".join(["qlop maintain", *(nodes or ()), *filter(flags.get, flags)])
+    progress = asyncio.run(run.planned(names, source, command))
+    steps = progress.steps
+    if progress.done or progress.stage:
+        _say(f"Continuing at node {steps[0].node}. Done: {', '.join(progress.done) or 'none'}.")
     terminal.show(step_lines(steps))
     if any(map(run.obstacles, steps)):
         hint = "" if any(step.obstacles for step in steps) else " To accept this risk: --no-spare"
@@ -98,22 +116,14 @@ def maintain(
         or terminal.is_confirmed("yes", "Type yes to approve these moves and begin", flag="--yes")
     ):
         return options.ERROR
-    _carry_out(run, steps)
-    return 0
-
-
-def _carry_out(run: Maintenance, steps: Sequence[MaintenanceStep]) -> None:
-    for position, step in enumerate(steps):
-        try:
-            asyncio.run(run.carry_out(step))
-        except (DeviationError, PortError, CommandError, KeyboardInterrupt, typer.Abort) as error:
-            rest = " ".join(one.node for one in steps[position:])
-            raise CommandError(
-                f"The maintenance has stopped at {step.node}. {error}",
-                f"The node may still be drained: see `qlop status`. When it works: `qlop undrain {step.node}`.\n"
-                f"Then continue, with the same options: `qlop maintain {rest}`.",
-            ) from None
+    try:
+        asyncio.run(run.carry_out(progress))
+    except (DeviationError, PortError, CommandError, KeyboardInterrupt, typer.Abort) as error:
+        last = file.read() or progress
+        problem = f"The maintenance has stopped at {last.steps[0].node}. {error}"
+        raise CommandError(problem, last.remedy()) from None
     _say("All nodes are done.")
+    return 0
 
 
 def _say(text: str) -> None:
@@ -186,5 +196,7 @@ class _Site:
         if orders:
             order_options.deliver(orders, self.given)
 
-    async def run_on(self, node: NodeName, command: str) -> None:
-        await self.shells[node].run(f"{command} {node}", timeout_s=COMMAND_TIMEOUT_S[command])
+    async def run_on(self, node: NodeName, command: str) -> str:
+        return await self.shells[node].run(
+            f"{command} {node}", timeout_s=COMMAND_TIMEOUT_S[command]
+        )

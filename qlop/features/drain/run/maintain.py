@@ -1,18 +1,21 @@
 """Drain, patch, reboot and refill one node after the other. Any deviation stops the run.
 
-The daemon moves the guests. This module only gives orders and checks the results. So a run that is
-interrupted leaves at most one drained node.
+The daemon moves the guests. This module only gives orders and checks the results. It saves its
+progress before each change, so an interrupted run can continue.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
-from typing import Protocol
+from functools import partial
+from typing import Any, Protocol
 
 from qlop.features.drain.plan.maintenance_step import step_of
+from qlop.features.drain.run.maintenance_file import MaintenanceFile, Progress, Stage
 from qlop.features.drain.show.drain import summary_text
 from qlop.model.ids import ActionId, NodeName, OrderId, VmId
 from qlop.model.observed.state import Observed
+from qlop.model.order_head import Head
 from qlop.model.orders import NO_END, Approve, Drain, Order, Revoke, approval_id
 from qlop.model.plan.drain import DrainState, MaintenanceStep, NodeDrain
 from qlop.model.plan.plan import Plan, PlanInput
@@ -27,6 +30,8 @@ BLOCKED_MAX = timedelta(minutes=3)
 """Guests that are blocked for so long need a person."""
 TIMEOUT = timedelta(minutes=20)
 """How long a node may take to reboot, or a guest to become healthy."""
+SHUTDOWN = timedelta(minutes=5)
+"""A node that still runs so long after a reboot was due has not got the command."""
 SLOWER_MAX = 5
 """Migrations may take so many times their expected time, in addition to ``TIMEOUT``."""
 
@@ -60,8 +65,8 @@ class MaintainedSite(Protocol):
         """Give orders to the daemon."""
         ...
 
-    async def run_on(self, node: NodeName, command: str) -> None:
-        """Run ``upgrade`` or ``reboot`` on a node."""
+    async def run_on(self, node: NodeName, command: str) -> str:
+        """Run ``upgrade``, ``upgraded`` or ``reboot`` on a node, and return its output."""
         ...
 
 
@@ -70,6 +75,7 @@ class Maintenance:
     """A run over several nodes."""
 
     site: MaintainedSite
+    file: MaintenanceFile
     clock: Clock
     ids: Ids
     say: Callable[[str], None]
@@ -81,54 +87,78 @@ class Maintenance:
     unmanaged: Mapping[VmId, str] = field(default_factory=dict)
     hand_over: Callable[[NodeName], None] | None = None
     """Returns when a person has patched a drained node. None: qlop patches and reboots it."""
-    _known_drains: set[OrderId] = field(default_factory=set, init=False)
-    """The orders of this run, and those from before it. The run ends only these."""
 
-    async def steps(self, nodes: Iterable[NodeName]) -> list[MaintenanceStep]:
+    async def _steps(self, nodes: Iterable[NodeName]) -> list[MaintenanceStep]:
         """Return the steps in their order, and change nothing.
 
         All guests return after each step, so every order works if one does. The node with the
         fewest guests tries the update first. The node on which qlop runs is the last.
         """
-        source, _ = await self.site.read([])
-        self._known_drains.update(order.id for order in source.orders.drains)
         found = [await self._step(node) for node in nodes]
         return sorted(found, key=lambda step: (step.runs_qlop, len(step.guests), step.node))
+
+    async def planned(
+        self, nodes: Sequence[NodeName], source: PlanInput, command: str
+    ) -> Progress:
+        """Return the interrupted run for these nodes, or a new one. This changes nothing."""
+        found = self.file.resumed(nodes, source)
+        if found is not None and found.stage is not Stage.CHECK:
+            return replace(found, command=command)  # Other nodes can't be checked beside this one.
+        found = found or Progress(
+            command=command,
+            at=source.now,
+            cluster=frozenset(source.observed.nodes),
+            steps=(),
+            earlier_drains=frozenset(order.id for order in source.orders.drains),
+        )
+        steps = await self._steps(node for node in nodes if node not in found.done)
+        return replace(found, command=command, steps=tuple(steps))
 
     def obstacles(self, step: MaintenanceStep) -> tuple[str, ...]:
         """Return why a step must not be taken."""
         return step.obstacles or (step.without_spare if self.needs_spare else ())
 
-    async def carry_out(self, step: MaintenanceStep) -> None:
-        """Take one step.
+    async def carry_out(self, run: Progress) -> None:
+        """Take the steps of a run, from its stage on.
 
         Raises:
             DeviationError: nothing more is done then. A drained node stays drained.
             PortError: as the site does.
         """
-        node, working = step.node, self.site.view().working
-        again = await self._step(node)
+        while run.steps:
+            step, node = run.steps[0], run.steps[0].node
+            if run.stage is Stage.CHECK:
+                run = await self._begin(self._saved(run))
+            if run.stage is Stage.DRAIN:
+                await self._follow(step, run.order, DrainState.DRAINED)
+            if run.stage < Stage.RETURN:
+                run = self._saved(await self._patch(run), stage=Stage.RETURN)
+            await self._await_node(node, partial(_missing, node, run.storages))
+            source, _ = await self.site.read([])
+            _check_drains(source, run)
+            drains = (one.id for one in source.orders.drains if one.node == node)
+            self.site.give([Revoke(**self._head(), order=one) for one in drains])
+            await self._follow(step, run.order, None)
+            await self._await_working(run.working)
+            run = self._saved(run, done=(*run.done, node), steps=run.steps[1:], stage=Stage.CHECK)
+            self.say(f"Node {node} is done.")
+
+    def _saved(self, run: Progress, **changes: Any) -> Progress:
+        self.file.save(run := replace(run, at=self.clock.now(), **changes))
+        return run
+
+    async def _begin(self, run: Progress) -> Progress:
+        step, working = run.steps[0], self.site.view().working
+        again = await self._step(step.node)
         self._check(again)
-        if {(one.vmid, one.mode) for one in again.guests} - {
-            (one.vmid, one.mode) for one in step.guests
-        }:
-            raise DeviationError(f"Node {node} has other guests than when the run was planned.")
-        order = replace(self._drain(node, "drain"), targets=again.targets)
+        if _moves(again) - _moves(step):
+            raise DeviationError(
+                f"Node {step.node} has other guests than when the run was planned."
+            )
+        order = replace(self._drain(step.node, "drain"), targets=again.targets)
+        run = self._saved(run, stage=Stage.DRAIN, order=order.id, working=working)
         self.site.give([order])
-        await self._follow(step, order.id, DrainState.DRAINED)
-        await self._await_working(working)
-        before = await self._check_empty(node)
-        if self.hand_over is not None:
-            self.hand_over(node)
-        else:
-            await self._upgrade_and_reboot(node)
-        await self._await_node(node, lambda now: _missing(node, before.observed, now))
-        source, _ = await self.site.read([])
-        self._check_drains(source, node)
-        self.site.give([self._revoke(one.id) for one in source.orders.drains if one.node == node])
-        await self._follow(step, order.id, None)
-        await self._await_working(working)
-        self.say(f"Node {node} is done.")
+        return run
 
     async def _step(self, node: NodeName) -> MaintenanceStep:
         self.show_progress(f"Checking where the guests of node {node} can go.")
@@ -138,43 +168,63 @@ class Maintenance:
         if obstacles := self.obstacles(step):
             raise DeviationError(obstacles[0])
 
-    def _check_drains(self, source: PlanInput, node: NodeName) -> None:
-        """Check that nobody else has begun to work on the node."""
-        for order in source.orders.drains:
-            if order.node == node and order.id not in self._known_drains:
-                raise DeviationError(f"{order.by} has also drained {node}. Ask this person why.")
-
-    async def _check_empty(self, node: NodeName) -> PlanInput:
+    async def _check_empty(self, run: Progress) -> Observed:
         """Read the cluster again, and check that the node may be rebooted now."""
-        source, plan = await self.site.read([])
+        node, (source, plan) = run.steps[0].node, await self.site.read([])
         if not any((one.node, one.state) == (node, DrainState.DRAINED) for one in plan.drains):
             raise DeviationError(f"Node {node} is no longer drained.")
-        self._check_drains(source, node)
+        _check_drains(source, run)
         self._check(step_of(source, plan, node))
-        return source
+        return source.observed
 
-    async def _upgrade_and_reboot(self, node: NodeName) -> None:
-        """Patch a node. The drain is ordered again before each command, so the history has it."""
-        self.say(f"Upgrading node {node}.")
-        self.site.give([self._drain(node, "upgrade")])
-        await self.site.run_on(node, "upgrade")
+    async def _patch(self, run: Progress) -> Progress:
+        """Patch and reboot a node. Look up what an interrupted run may have sent.
+
+        The drain is ordered again before each command, so the history has it.
+        """
+        node, stage, due = run.steps[0].node, run.stage, run.at + SHUTDOWN
+
+        def not_rebooted(now: Observed) -> str:
+            return "" if run.has_rebooted(now) else f"Node {node} has not rebooted."
+
+        if stage is Stage.REBOOT:
+            await self._await_node(node, lambda now: not_rebooted(now) * (now.taken_at < due))
+            if run.has_rebooted((await self.site.read([]))[0].observed):
+                return run
+        elif stage is Stage.PATCH:
+            await self._await_node(node, lambda _: "")
+        await self._await_working(run.working)
+        before = await self._check_empty(run)
+        if stage is Stage.DRAIN:
+            run = self._saved(run, stage=Stage.PATCH, storages=_storages(node, before))
+        if self.hand_over is not None:
+            self.hand_over(node)
+            return run
+        if stage is Stage.DRAIN or (stage is Stage.PATCH and not await self._is_upgraded(node)):
+            self.say(f"Upgrading node {node}.")
+            self.site.give([self._drain(node, "upgrade")])
+            await self.site.run_on(node, "upgrade")
         await self._await_node(node, lambda _: "")  # An upgrade restarts the services of PVE.
-        before = (await self._check_empty(node)).observed
+        before = await self._check_empty(run)
         self.say(f"Rebooting node {node}.")
         self.site.give([self._drain(node, "reboot")])
+        uptime = before.taken_at, before.nodes[node].uptime_s
+        run = self._saved(run, stage=Stage.REBOOT, uptime=uptime)
         try:
             await self.site.run_on(node, "reboot")
         except PortError as error:
             if error.kind is not ErrorKind.AMBIGUOUS:  # A reboot may end the connection.
                 raise
-
-        def not_rebooted(now: Observed) -> str:
-            limit = max(
-                before.nodes[node].uptime_s, (now.taken_at - before.taken_at).total_seconds()
-            )
-            return "" if now.nodes[node].uptime_s < limit else f"Node {node} has not rebooted."
-
         await self._await_node(node, not_rebooted)
+        return run
+
+    async def _is_upgraded(self, node: NodeName) -> bool:
+        self.show_progress(f"Asking node {node} for the result of its upgrade.")
+        try:
+            return bool((await self.site.run_on(node, "upgraded")).strip())
+        except PortError as error:
+            remedy = "Install the script of docs/drain.md again, or continue without --patch."
+            raise DeviationError(f"The upgrade may still run ({error}). {remedy}") from None
 
     async def _follow(self, step: MaintenanceStep, order: OrderId, end: DrainState | None) -> None:
         """Wait for the end of the drain or of the return, and approve the planned restarts."""
@@ -209,27 +259,14 @@ class Maintenance:
         self, step: MaintenanceStep, drain: NodeDrain, view: DaemonView, approved: set[ActionId]
     ) -> bool:
         """Approve one move that the person has confirmed. A move that has failed is not approved again."""
-        planned = {(guest.vmid, guest.mode) for guest in step.guests}
         if approved.intersection(view.asks):
             return False
         for action in view.asks:
             guests = {
                 (one.vmid, one.mode) for one in drain.guests if one.approval == approval_id(action)
             }
-            if guests and guests <= planned:
-                now, name = self.clock.now(), OrderId(self.ids.cycle_id())
-                self.site.give(
-                    [
-                        Approve(
-                            id=name,
-                            at=now,
-                            by=self.by,
-                            reason=self.reason,
-                            until=now + TIMEOUT,
-                            action=action,
-                        )
-                    ]
-                )
+            if guests and guests <= _moves(step):
+                self.site.give([Approve(**self._head(), action=action)])
                 approved.add(action)
                 return True
         return False
@@ -263,33 +300,34 @@ class Maintenance:
                 shown, repeat_at = text, now + REPEAT
             await self.clock.sleep(READ_POLL)
 
-    def _drain(self, node: NodeName, purpose: str) -> Drain:
-        name, reason = OrderId(self.ids.cycle_id()), f"{self.reason}: {purpose}"
-        self._known_drains.add(name)
-        return Drain(
-            id=name,
-            at=self.clock.now(),
-            by=self.by,
-            reason=reason,
-            until=NO_END,
-            node=node,
-            unmanaged=self.unmanaged,
-        )
-
-    def _revoke(self, order: OrderId) -> Revoke:
+    def _head(self) -> Head:
         now, name = self.clock.now(), OrderId(self.ids.cycle_id())
-        return Revoke(
-            id=name, at=now, by=self.by, reason=self.reason, until=now + TIMEOUT, order=order
-        )
+        return Head(id=name, at=now, by=self.by, reason=self.reason, until=now + TIMEOUT)
+
+    def _drain(self, node: NodeName, purpose: str) -> Drain:
+        order = Drain(**self._head(), node=node, unmanaged=self.unmanaged, is_for_maintenance=True)
+        return replace(order, reason=f"{self.reason}: {purpose}", until=NO_END)
 
 
-def _missing(node: NodeName, before: Observed, now: Observed) -> str:
+def _moves(step: MaintenanceStep) -> set[tuple[object, ...]]:
+    return {(one.vmid, one.mode) for one in step.guests}
+
+
+def _check_drains(source: PlanInput, run: Progress) -> None:
+    """Check that nobody else has begun to work on the node."""
+    for one in source.orders.drains:
+        is_known = one.is_for_maintenance or one.id in run.earlier_drains
+        if one.node == run.steps[0].node and not is_known:
+            raise DeviationError(f"{one.by} has also drained {one.node}. Ask this person why.")
+
+
+def _storages(node: NodeName, now: Observed) -> frozenset[str]:
+    return frozenset(
+        one.storage for one in now.storages.values() if one.node == node and one.active
+    )
+
+
+def _missing(node: NodeName, before: frozenset[str], now: Observed) -> str:
     """Return a storage that the node has lost, empty if there is none."""
-    for key, storage in sorted(before.storages.items()):
-        if (
-            storage.node == node
-            and storage.active
-            and not (key in now.storages and now.storages[key].active)
-        ):
-            return f"Storage {storage.storage} is no longer active on {node}."
-    return ""
+    lost = before - _storages(node, now)
+    return f"Storage {min(lost)} is no longer active on {node}." if lost else ""
