@@ -21,6 +21,7 @@ from qlop.model.history.records import (
     Intended,
 )
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
+from qlop.model.pauses import grown
 from qlop.ports import Clock, ErrorKind, PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_archives import parse_archives
@@ -85,7 +86,7 @@ async def wait_for_effect(
             return MissingEffect(message=text, error=error_kind)
         await clock.sleep(timedelta(seconds=pause_s))
         waited_s += pause_s
-        pause_s = min(pause_s * 2, POLL_MAX_S)
+        pause_s = grown(pause_s, POLL_MAX_S)
 
 
 def _timeout(verb: Verb, upid: Upid | None) -> timedelta:

@@ -35,6 +35,7 @@ from qlop.model.history.records import (
 )
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, CycleId, SubjectId, Upid
+from qlop.model.pauses import grown
 from qlop.model.plan.plan import Plan
 from qlop.ports import (
     Clock,
@@ -289,7 +290,7 @@ class Executor:
         pause_s = JOURNAL_PAUSE_FIRST_S
         while not self._write(record):
             await self._clock.sleep(timedelta(seconds=pause_s))
-            pause_s = min(pause_s * 2, JOURNAL_PAUSE_MAX_S)
+            pause_s = grown(pause_s, JOURNAL_PAUSE_MAX_S)
 
     def _write(self, record: JournalRecord) -> bool:
         """Write ``record`` to the journal, and return whether that worked."""

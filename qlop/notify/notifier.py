@@ -10,6 +10,7 @@ import structlog
 
 from qlop import atomic_file
 from qlop.model.finding import Finding, Severity
+from qlop.model.pauses import grown
 from qlop.model.status import NOTIFICATION_FAILED, Status
 from qlop.notify import destination, message, outbox
 from qlop.notify.destination import Destination
@@ -102,7 +103,7 @@ class Notifier:
         pause_s = self._settings.group_wait.total_seconds()
         await asyncio.sleep(pause_s)
         while not await self._attempt(delivery):
-            pause_s = min(2 * pause_s, RETRY_MAX_S)
+            pause_s = grown(pause_s, RETRY_MAX_S)
             await asyncio.sleep(pause_s)
         delivery.task = None
 

@@ -11,11 +11,9 @@ from qlop.model.guest import agent_limits
 from qlop.model.history.records import Failure, History, Repetition
 from qlop.model.ids import ActionId
 from qlop.model.local_time import utc_seconds_text
+from qlop.model.pauses import grown
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
-
-MAX_DOUBLINGS = 16
-"""Limits the size of the numbers. The longest wait is reached much earlier."""
 
 UNSENT_MAX = timedelta(minutes=1)
 """The longest wait for an action that could not be sent, so that it continues soon after an
@@ -106,5 +104,4 @@ def repeat_at(repetition: Repetition, policy: Policy) -> datetime:
 
 
 def _wait(count: int, policy: Policy) -> timedelta:
-    doublings = min(count - 1, MAX_DOUBLINGS)
-    return min(policy.backoff_first * float(2**doublings), policy.backoff_max)
+    return grown(policy.backoff_first, policy.backoff_max, count - 1)

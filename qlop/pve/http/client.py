@@ -30,11 +30,12 @@ from typing_extensions import override
 from urllib3.exceptions import HTTPError
 
 from qlop.model.observed.reading import Known
+from qlop.model.pauses import grown
 from qlop.ports import ErrorKind, Json, Method, PortError, PveApi, PveCall, Scalar
 from qlop.pve.calls import read_calls
 from qlop.pve.http import no_answer, tls
 from qlop.pve.http.answer import HttpAnswer, NoAnswerError, data_of, date_of, utf8_reason
-from qlop.pve.http.endpoints import Endpoints
+from qlop.pve.http.endpoints import REST_MAX_S, Endpoints
 from qlop.pve.http.mask_answer import AnswerMasker
 from qlop.pve.parsers import parse_resources
 from qlop.settings.connections import ApiSettings
@@ -123,7 +124,8 @@ class ProxmoxerApi(PveApi):
 
     def _pause_s(self, state: tenacity.RetryCallState) -> float:
         """Return the time until the next attempt. It grows, and has a random part."""
-        return READ_RETRY_FIRST_S * 2.0 ** (state.attempt_number - 1) * (0.5 + self._jitter())
+        pause_s = grown(READ_RETRY_FIRST_S, REST_MAX_S, state.attempt_number - 1)
+        return pause_s * (0.5 + self._jitter())
 
     async def _attempt(self, call: PveCall, timeout_s: float) -> Json:
         """Try one endpoint after the other until one answers."""

@@ -9,6 +9,8 @@ import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
+from qlop.model.pauses import grown
+
 REST_FIRST_S = 1.0
 """pveproxy needs about a second to restart."""
 REST_MAX_S = 30.0
@@ -77,8 +79,7 @@ class Endpoints:
         """Note that an endpoint has not answered. Return whether this opens the circuit."""
         was_open = self._is_open()
         endpoint = self._all[authority]
-        pause_s = min(REST_MAX_S, REST_FIRST_S * 2 ** min(endpoint.failures, 10))
-        endpoint.paused_until = now + pause_s
+        endpoint.paused_until = now + grown(REST_FIRST_S, REST_MAX_S, endpoint.failures)
         endpoint.failures += 1
         endpoint.error = error
         return self._is_open() and not was_open

@@ -7,6 +7,7 @@ from typing import Final
 
 from qlop.guests.builder import schedule_times
 from qlop.model.desired.features.dumps import DesiredDump
+from qlop.model.pauses import grown
 from qlop.model.stored_dump import StoredDump
 
 FIRST_PAUSE: Final = timedelta(minutes=15)
@@ -32,5 +33,4 @@ def due(dump: DesiredDump, dumps: Sequence[StoredDump], now: datetime) -> Due:
 
 def pause_after(failures: int) -> timedelta:
     """Return the pause after this number of failures in a row."""
-    doublings = min(failures - 1, 10)
-    return min(FIRST_PAUSE * (1 << doublings), LONGEST_PAUSE)
+    return grown(FIRST_PAUSE, LONGEST_PAUSE, failures - 1)

@@ -17,6 +17,7 @@ from qlop.model.action.action import RunAction
 from qlop.model.guest.software_run import GuestRun, RunKind, RunState
 from qlop.model.history.folds.software_fold import EXPECTS_TIMEOUT, kind_of, place_of, run_id
 from qlop.model.history.records import Intended
+from qlop.model.pauses import grown
 from qlop.model.units import counted
 from qlop.ports import Clock, CommandResult, ErrorKind, PortError
 from qlop.pve.calls import software_scripts
@@ -130,7 +131,7 @@ class GuestRunner:
                     return run
                 answered_s = waited_s
             await self.clock.sleep(timedelta(seconds=pause_s))
-            waited_s, pause_s = waited_s + pause_s, min(pause_s * 1.3, POLL_MAX_S)
+            waited_s, pause_s = waited_s + pause_s, grown(pause_s, POLL_MAX_S, factor=1.3)
 
     async def _keep_output(self, intended: Intended, run: GuestRun) -> None:
         if self.outputs is None:

@@ -9,6 +9,7 @@ from qlop.features.software.run.run_records import RunReader
 from qlop.model.guest.software_run import GuestRuns, RunPlace, RunState
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Known, Unknown
+from qlop.model.pauses import grown
 from qlop.ports import PortError
 from qlop.pve.reads.guest_files import DEADLINE_S, PERIOD, RETRY
 
@@ -48,7 +49,7 @@ class GuestRunReader:
 
     async def _read(self, place: RunPlace, now: datetime, *, is_first: bool) -> None:
         _, before = self._read_at.get(place.vmid, (now, SOON / 2))
-        pause = min(before * 2, RETRY)
+        pause = grown(before, RETRY)
         # A slow guest must not always be read first.
         found: Known[GuestRuns] | Unknown = Unknown(f"no answer in {DEADLINE_S:.0f} s")
         if is_first:
