@@ -74,7 +74,7 @@ class Observer:
         self._reader = GuestReader(api, self._options)
         self._events = ChangeLog()
         self._backups = BackupReader(api, self._options)
-        self._answers = AnswerReader(api, logins)
+        self._answers = AnswerReader(api, clock, logins)
         self._ha_modes = HaModeReader(api)
         self._silence = SilenceWatch()
         self.usage = UsageReader(api, clock)

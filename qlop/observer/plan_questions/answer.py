@@ -18,7 +18,7 @@ from qlop.observer.plan_questions.guest_tasks import GuestTaskReader
 from qlop.observer.plan_questions.migrations import MigrationReader
 from qlop.observer.plan_questions.token_rights import TokenRightsReader
 from qlop.observer.plan_questions.vmid_uses import VmidUseReader
-from qlop.ports import GuestLogins, PveApi
+from qlop.ports import Clock, GuestLogins, PveApi
 from qlop.pve.reads.assemble import Overview
 from qlop.pve.reads.guest_files import GuestFileReader
 from qlop.pve.reads.limits import WantedReads
@@ -29,13 +29,13 @@ from qlop.pve.reads.replication import ReplicationReader
 class AnswerReader:
     """Reads the answers to ``Questions``. Without a question, nothing is read."""
 
-    def __init__(self, api: PveApi, logins: GuestLogins | None = None) -> None:
+    def __init__(self, api: PveApi, clock: Clock, logins: GuestLogins | None = None) -> None:
         self._guest_runs = GuestRunReader(RunReader(api, logins))
         self._guest_tasks = GuestTaskReader(api)
         self._vmid_uses = VmidUseReader(api)
         self._past = PastReader(api)
         self._migrations = MigrationReader(api)
-        self.balancers = BalancerReader(api)
+        self.balancers = BalancerReader(api, clock)
         self._node_limits = NodeLimitReader(api)
         self._site = SiteReader(api)
         self.firewalls = FirewallReader(api)

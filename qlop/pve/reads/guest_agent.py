@@ -1,12 +1,17 @@
 """Run commands in a VM through its guest agent."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
 from datetime import timedelta
+from itertools import repeat
+from math import ceil
 from typing import Protocol
 
 from qlop.model.action.action import GuestAction
+from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.firewall import GuestPlace
-from qlop.ports import Clock, CommandResult, ErrorKind, PortError, PveApi
+from qlop.model.observed.reading import Unknown
+from qlop.ports import Clock, CommandResult, ErrorKind, PortError, PveApi, PveCall
 from qlop.pve.calls import action_calls, read_calls
 from qlop.pve.parsers.parse_agent import parse_process_id, parse_program_result
 from qlop.pve.reads import live_guest
@@ -35,36 +40,60 @@ def error_text(result: CommandResult) -> str:
     return " ".join(result.errors.split())[:ERROR_CHARS]
 
 
+@dataclass(frozen=True, slots=True)
+class Program:
+    """A program that a guest agent has started."""
+
+    api: PveApi
+    status_call: PveCall
+
+    async def result(self) -> CommandResult | None:
+        """Return the result, None while the program runs. The agent tells a result only once."""
+        return live_guest.value_of(parse_program_result(await self.api.call(self.status_call)))
+
+    async def wait(self, clock: Clock, pauses_s: Iterable[float]) -> CommandResult | None:
+        """Ask for the result now and after each pause. Return None if the program still runs."""
+        for pause_s in pauses_s:
+            if (result := await self.result()) is not None:
+                return result
+            await clock.sleep(timedelta(seconds=pause_s))
+        return await self.result()
+
+
+async def start(
+    api: PveApi,
+    vm: tuple[NodeName, VmId],
+    command: Sequence[str],
+    stdin: str = "",
+    *,
+    only_reads: bool = False,
+) -> Program:
+    """Start ``command`` in a VM. After a lost answer it is sent again only if it ``only_reads``."""
+    call = action_calls.agent_exec(*vm, tuple(command), stdin)
+    pid = parse_process_id(await api.call(replace(call, only_reads=only_reads)))
+    if isinstance(pid, Unknown):
+        raise PortError(ErrorKind.AMBIGUOUS, pid.reason, status=SENT)
+    return Program(api, read_calls.agent_exec_status(*vm, pid.value))
+
+
+@dataclass(frozen=True, slots=True)
 class GuestAgent:
     """Runs commands in a VM through its guest agent."""
 
-    def __init__(self, api: PveApi, clock: Clock, guest: GuestAction | GuestPlace) -> None:
-        self._api = api
-        self._clock = clock
-        self._node, self._vmid = guest.node, guest.vmid
+    api: PveApi
+    clock: Clock
+    guest: GuestAction | GuestPlace
 
     async def run(
         self, command: Sequence[str], *, timeout_s: float, stdin: str = ""
     ) -> CommandResult:
         """Run ``command``, as described in ``CommandRunner``. ``stdin`` must be ASCII."""
-        answer = await self._api.call(
-            action_calls.agent_exec(self._node, self._vmid, tuple(command), stdin)
-        )
+        program = await start(self.api, (self.guest.node, self.guest.vmid), command, stdin)
         try:
-            pid = live_guest.value_of(parse_process_id(answer))
-            return await self._result_of(pid, timeout_s)
+            result = await program.wait(self.clock, repeat(POLL_S, ceil(timeout_s / POLL_S)))
         except PortError as error:
             raise PortError(ErrorKind.AMBIGUOUS, str(error), status=SENT) from error
-
-    async def _result_of(self, pid: int, timeout_s: float) -> CommandResult:
-        call = read_calls.agent_exec_status(self._node, self._vmid, pid)
-        waited_s = 0.0
-        while waited_s < timeout_s:
-            result = live_guest.value_of(parse_program_result(await self._api.call(call)))
-            if result is not None:
-                return result
-            await self._clock.sleep(timedelta(seconds=POLL_S))
-            waited_s += POLL_S
-        raise PortError(
-            ErrorKind.AMBIGUOUS, f"the command did not end within {timeout_s:.0f} s", status=SENT
-        )
+        if result is None:
+            message = f"the command did not end within {timeout_s:.0f} s"
+            raise PortError(ErrorKind.AMBIGUOUS, message, status=SENT)
+        return result

@@ -4,17 +4,14 @@ The guest agent of the VM starts ``curl``. For both kinds of check, its report s
 was a connection, and the status of the answer.
 """
 
-from dataclasses import replace
 from datetime import timedelta
 
 from typing_extensions import override
 
 from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.reading import Unknown
 from qlop.ports import Clock, CommandResult, PortError, Prober, PveApi
-from qlop.pve.calls import action_calls, read_calls
-from qlop.pve.parsers.parse_agent import parse_process_id, parse_program_result
+from qlop.pve.reads import guest_agent
 
 POLL = timedelta(seconds=0.5)
 
@@ -42,7 +39,7 @@ class GuestProber(Prober):
 
     @override
     async def probe(self, address: str, check: NetworkCheck) -> Answer:
-        words = (*command(address, check),)
+        words = command(address, check)
         try:
             ended = await self._run(("/bin/sh", "-c", _SCRIPT, "sh", self._gateway, *words), check)
         except PortError as error:
@@ -72,23 +69,10 @@ class GuestProber(Prober):
         Raises:
             PortError: if the agent does not answer.
         """
-        call = action_calls.agent_exec(*self._runner, command)
-        if headers := header_lines(check):
-            call = replace(call, params={"input-data": headers})
-        started = parse_process_id(await self._api.call(call))
-        if isinstance(started, Unknown):
-            return CommandResult(status=-1, errors=started.reason)
-        waited = timedelta()
-        while waited <= 2 * check.timeout + timedelta(seconds=5):
-            await self._clock.sleep(POLL)
-            waited += POLL
-            call = read_calls.agent_exec_status(*self._runner, started.value)
-            ended = parse_program_result(await self._api.call(call))
-            if isinstance(ended, Unknown):
-                return CommandResult(status=-1, errors=ended.reason)
-            if ended.value is not None:
-                return ended.value
-        return None
+        program = await guest_agent.start(self._api, self._runner, command, header_lines(check))
+        await self._clock.sleep(POLL)
+        polls = (2 * check.timeout + timedelta(seconds=5)) // POLL
+        return await program.wait(self._clock, [POLL.total_seconds()] * polls)
 
 
 def header_lines(check: NetworkCheck) -> str:

@@ -4,14 +4,16 @@ import asyncio
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
+from itertools import count
 
 from qlop.model.guest.balancer_request import RouteRequest
 from qlop.model.ids import ServiceName, VmId
 from qlop.model.observed.balancer import BalancerQuestion, ObservedBalancer
 from qlop.model.observed.reading import Known, Reading, Unknown
-from qlop.ports import PortError, PveApi
-from qlop.pve.calls import action_calls, balancer_socket, read_calls
-from qlop.pve.parsers.parse_agent import parse_process_id, parse_program_result
+from qlop.model.pauses import grown
+from qlop.ports import Clock, PortError, PveApi
+from qlop.pve.calls import balancer_socket
+from qlop.pve.reads import guest_agent
 
 PERIOD = timedelta(seconds=30)
 """After this time a change by hand is noticed."""
@@ -30,8 +32,8 @@ POLL_S, POLL_MAX_S = 0.1, 0.8
 class BalancerReader:
     """Reads load balancers, and keeps the results as long as a plan asks for them."""
 
-    def __init__(self, api: PveApi) -> None:
-        self._api = api
+    def __init__(self, api: PveApi, clock: Clock) -> None:
+        self._api, self._clock = api, clock
         self._read_at: dict[VmId, datetime] = {}
         self._requests: dict[VmId, tuple[RouteRequest, ...]] = {}
         self._failing_since: dict[VmId, dict[ServiceName, datetime]] = {}
@@ -84,29 +86,16 @@ class BalancerReader:
         return is_in_doubt or abs(now - read_at) >= PERIOD
 
     async def _read(self, question: BalancerQuestion) -> Reading[ObservedBalancer]:
+        vm = question.node, question.vmid
+        command = balancer_socket.read_command(question.certificates, question.requests)
+        pauses_s = (grown(POLL_S, POLL_MAX_S, times) for times in count())
         try:
             async with asyncio.timeout(DEADLINE_S):
-                return await self._run(question)
+                program = await guest_agent.start(self._api, vm, command, only_reads=True)
+                result = await program.wait(self._clock, pauses_s)
         except PortError as error:
             return Unknown(str(error))
         except TimeoutError:
             return Unknown(f"no answer in {DEADLINE_S:.0f} s")
-
-    async def _run(self, question: BalancerQuestion) -> Reading[ObservedBalancer]:
-        node, vmid = question.node, question.vmid
-        call = action_calls.agent_exec(
-            node, vmid, balancer_socket.read_command(question.certificates, question.requests)
-        )
-        pid = parse_process_id(await self._api.call(replace(call, only_reads=True)))
-        if not isinstance(pid, Known):
-            return pid
-        pause_s = POLL_S
-        while True:
-            answer = await self._api.call(read_calls.agent_exec_status(node, vmid, pid.value))
-            result = parse_program_result(answer)
-            if not isinstance(result, Known):
-                return result
-            if result.value is not None:
-                return balancer_socket.parse_balancer(result.value, question.requests)
-            await asyncio.sleep(pause_s)
-            pause_s = min(2 * pause_s, POLL_MAX_S)
+        assert result is not None, "the pauses have no end"
+        return balancer_socket.parse_balancer(result, question.requests)

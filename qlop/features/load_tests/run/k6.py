@@ -14,10 +14,10 @@ from qlop.model.history.restore_tests import TestResult
 from qlop.model.observed.usage import Load
 from qlop.model.plan.load_tests import Measurement
 from qlop.ports import Clock, CommandResult, PortError, PveApi
-from qlop.pve.calls import action_calls, read_calls
-from qlop.pve.parsers.parse_agent import parse_process_id, parse_program_result
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_usage import parse_guest_load
-from qlop.pve.reads.live_guest import value_of
+from qlop.pve.reads import guest_agent
+from qlop.pve.reads.guest_agent import Program
 
 POLL = timedelta(seconds=2.5)
 USAGE_EVERY_S = 10
@@ -41,18 +41,15 @@ class K6:
         runner = measurement.runner
         loads: list[Load] = []
         try:
-            start = action_calls.agent_exec(
-                *runner, k6_script.start(measurement), k6_script.files(measurement)
+            k6 = await guest_agent.start(
+                self.recorded, runner, k6_script.start(measurement), k6_script.files(measurement)
             )
-            pid = value_of(parse_process_id(await self.recorded.call(start)))
-            ended = await self._follow(measurement, pid, loads, why_stop)
+            ended = await self._follow(measurement, k6, loads, why_stop)
         except PortError as error:
             ended = f"guest {runner[1]} can't run k6: {error}"
         if isinstance(ended, str):
             with contextlib.suppress(PortError):  # Then k6 ends by itself.
-                await self.recorded.call(
-                    action_calls.agent_exec(*runner, k6_script.stop(measurement))
-                )
+                await guest_agent.start(self.recorded, runner, k6_script.stop(measurement))
             return replace(measurement.record, result=TestResult.NOT_VERIFIED, message=ended)
         record = k6_script.judged(measurement, ended)
         if record.figures is None or not loads:
@@ -64,7 +61,7 @@ class K6:
         return replace(record, figures=figures)
 
     async def _follow(
-        self, measurement: Measurement, pid: int, loads: list[Load], why_stop: Callable[[], str]
+        self, measurement: Measurement, k6: Program, loads: list[Load], why_stop: Callable[[], str]
     ) -> CommandResult | str:
         """Return the output of k6, or why it has to be stopped.
 
@@ -74,17 +71,15 @@ class K6:
         loop, failures = asyncio.get_running_loop(), 0
         began, usage_at = loop.time(), float(USAGE_FROM_S)
         limit_s = (measurement.test.duration + OVERTIME).total_seconds()
+        keep_running = k6_script.keep_running(measurement)
         while (elapsed := loop.time() - began) < limit_s:
             if reason := why_stop():
                 return f"qlop stopped it. {reason}"
             try:
-                call = action_calls.agent_exec(
-                    *measurement.runner, k6_script.keep_running(measurement)
-                )
-                signal = value_of(parse_process_id(await self.api.call(call)))
+                signal = await guest_agent.start(self.api, measurement.runner, keep_running)
                 await self.clock.sleep(POLL)
-                await self._result(measurement, signal)  # The agent keeps it until it is read.
-                if (ended := await self._result(measurement, pid)) is not None:
+                await signal.result()  # The agent keeps it until it is read.
+                if (ended := await k6.result()) is not None:
                     return ended
                 if elapsed >= usage_at:
                     usage_at = elapsed + USAGE_EVERY_S
@@ -98,7 +93,3 @@ class K6:
                     raise
                 await self.clock.sleep(POLL)
         return f"k6 did not end within {limit_s:.0f} s"
-
-    async def _result(self, measurement: Measurement, pid: int) -> CommandResult | None:
-        answer = await self.api.call(read_calls.agent_exec_status(*measurement.runner, pid))
-        return value_of(parse_program_result(answer))
