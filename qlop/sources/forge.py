@@ -7,7 +7,6 @@ Both have the same API. Only these requests are used:
 - ``PATCH repos/OWNER/REPO/issues/comments/ID``
 """
 
-import asyncio
 import hmac
 import json
 from dataclasses import dataclass
@@ -19,10 +18,10 @@ from urllib.parse import urlsplit
 
 from pydantic import SecretStr
 
+from qlop import http_client
 from qlop.tls import client_context
 
-TIMEOUT_S: Final = 30.0
-ANSWER_BYTES_MAX: Final = 16 * 1024**2
+HTTP: Final = http_client.Client(timeout_s=30, bytes_max=16 * 1024**2, uses_proxy=True)
 PULL_REQUESTS_MAX: Final = 50
 """The servers do not return more in one answer."""
 
@@ -97,35 +96,23 @@ class Forge:
         Raises:
             ForgeError: if there is no valid answer.
         """
-        import aiohttp  # noqa: PLC0415 - its import would delay every command
-
         headers = {
             "Authorization": f"token {self._token.get_secret_value()}",
             "Accept": "application/json",
         }
+        url = f"{self._api}/{path}"
         try:
-            context = client_context(self._ca_file)
-            async with (
-                asyncio.timeout(TIMEOUT_S),
-                aiohttp.ClientSession(headers=headers, trust_env=True) as session,
-                session.request(
-                    method, f"{self._api}/{path}", json=body, ssl=context, allow_redirects=False
-                ) as answer,
-            ):
-                if answer.status == HTTPStatus.NOT_FOUND and method == "GET" and "/" in path:
-                    return None
-                if answer.status not in {HTTPStatus.OK, HTTPStatus.CREATED, HTTPStatus.NO_CONTENT}:
-                    raise ForgeError(f"{method} {path}: HTTP {answer.status} {answer.reason}")
-                text = await answer.content.read(ANSWER_BYTES_MAX)
-                while more := await answer.content.read(ANSWER_BYTES_MAX):
-                    text += more
-                    if len(text) > ANSWER_BYTES_MAX:
-                        raise ForgeError(f"{method} {path}: the answer is too large")
-                return parse_answer(text)
-        except TimeoutError:
-            raise ForgeError(f"no answer within {TIMEOUT_S:.0f} s") from None
-        except (OSError, aiohttp.ClientError, ValueError) as error:
-            raise ForgeError(str(error) or type(error).__name__) from error
+            tls = client_context(self._ca_file)
+            answer = await HTTP.send(method, url, tls=tls, headers=headers, body=body)
+        except (http_client.HttpError, OSError) as error:
+            raise ForgeError(str(error)) from error
+        if answer.status == HTTPStatus.NOT_FOUND and method == "GET" and "/" in path:
+            return None
+        if answer.status not in {HTTPStatus.OK, HTTPStatus.CREATED, HTTPStatus.NO_CONTENT}:
+            raise ForgeError(f"{method} {path}: HTTP {answer.status} {answer.reason}")
+        if answer.is_cut:
+            raise ForgeError(f"{method} {path}: the answer is too large")
+        return parse_answer(answer.body)
 
 
 def parse_answer(text: bytes) -> object:

@@ -6,17 +6,16 @@ from collections.abc import Callable
 from contextlib import suppress
 from http import HTTPStatus
 
-import aiohttp
 import structlog
 
+from qlop import http_client
 from qlop.model.finding import Finding, Severity
 from qlop.settings.reporting import UptimeKumaSettings
 from qlop.tls import client_context
 from qlop.web import health
 from qlop.web.view import View
 
-TIMEOUT_S = 10.0
-ANSWER_BYTES_MAX = 4096
+HTTP = http_client.Client(timeout_s=10, bytes_max=4096)
 PROBLEMS_SENT = 5
 """The message is part of the URL, so it must be short."""
 
@@ -67,18 +66,14 @@ class UptimeKuma:
         except OSError:
             return f"uptime_kuma.ca_file {self._settings.ca_file} is not a readable certificate"
         try:
-            async with (
-                asyncio.timeout(TIMEOUT_S),
-                aiohttp.ClientSession() as session,
-                session.get(url, params=query, ssl=context, allow_redirects=False) as answer,
-            ):
-                return _refusal(answer.status, await answer.content.read(ANSWER_BYTES_MAX))
-        except aiohttp.ClientConnectorCertificateError:
+            answer = await HTTP.send("GET", url, tls=context, query=query)
+        except http_client.UntrustedError:
             return "its certificate is not trusted; set uptime_kuma.ca_file"
-        except (aiohttp.NonHttpUrlClientError, ValueError):
+        except http_client.InvalidRequestError:
             return "the URL is invalid; write https://HOST/api/push/TOKEN"
-        except (aiohttp.ClientError, OSError):
+        except http_client.HttpError:
             return "the server does not answer"
+        return _refusal(answer.status, answer.body)
 
 
 def _refusal(status: int, body: bytes) -> str:

@@ -154,12 +154,12 @@ PROGRAMS: Mapping[str, Parser] = {
         _lease_in_etcd,
         orjson.dumps({"kvs": [_LEASE]}).decode(),
         (PortError,),
-        etcd_store.ANSWER_BYTES_MAX,
+        etcd_store.HTTP.bytes_max,
     ),
     "answer of Uptime Kuma": Parser(
         lambda text: not uptime_kuma._refusal(200, as_bytes(text)),  # noqa: SLF001 - its caller needs a server
         '{"ok": true}',
-        limit=uptime_kuma.ANSWER_BYTES_MAX,
+        limit=uptime_kuma.HTTP.bytes_max,
     ),
     "update for a standby": Parser(
         lambda text: peer_link.Update.model_validate_json(as_bytes(text)),
@@ -170,7 +170,7 @@ PROGRAMS: Mapping[str, Parser] = {
         lambda text: peer_link.Receipt.model_validate_json(as_bytes(text)),
         '{"positions": {"a": "1-b"}, "problem": "c"}',
         (ValueError,),
-        peer_link.ANSWER_BYTES_MAX,
+        peer_link.HTTP.bytes_max,
     ),
     "settings of the VPN": Parser(
         lambda text: vpn.parse(text).admitted(1),
@@ -189,6 +189,6 @@ PROGRAMS: Mapping[str, Parser] = {
         lambda text: forge.parse_pull_request(forge.parse_answer(as_bytes(text))),
         '{"number": 1, "head": {"sha": "a"}, "base": {"ref": "b"}}',
         (forge.ForgeError,),
-        forge.ANSWER_BYTES_MAX,
+        forge.HTTP.bytes_max,
     ),
 }

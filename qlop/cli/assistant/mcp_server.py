@@ -5,16 +5,16 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from pathlib import Path
 
-import aiohttp
 from mcp.server import MCPServer
 from mcp.server.mcpserver.exceptions import ToolError
 from mcp.types import ToolAnnotations
 
-from qlop import __version__
+from qlop import __version__, http_client
 from qlop.cli.assistant import daemon_access
 from qlop.cli.support.daemon_client import TIMEOUT_S
 from qlop.cli.support.terminal import CommandError
 
+HTTP = http_client.Client(timeout_s=TIMEOUT_S, bytes_max=16 * 1024**2)
 INSTRUCTIONS = (
     "qlop keeps the guests (VMs and containers) of a Proxmox VE cluster as manifests describe"
     " them. Begin with `status`, then use `explain` to find out why. A held guest is one that qlop"
@@ -48,30 +48,24 @@ class Tools:
         return await self._ask("history", name)
 
     async def _ask(self, question: str, name: str = "") -> str:
+        url = f"{self.url}/assistant/{question}"
         try:
-            async with (
-                aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=TIMEOUT_S)) as session,
-                session.get(
-                    f"{self.url}/assistant/{question}",
-                    params={"name": name},
-                    headers={"Authorization": f"Bearer {daemon_access.token(self.token_file)}"},
-                    ssl=self.tls,
-                    allow_redirects=False,
-                ) as response,
-            ):
-                text = await response.text(errors="replace")
+            login = {"Authorization": f"Bearer {daemon_access.token(self.token_file)}"}
+            answer = await HTTP.send("GET", url, tls=self.tls, headers=login, query={"name": name})
         except CommandError as error:
             raise ToolError(f"{error}; {error.remedy}") from None
-        except (aiohttp.ClientError, TimeoutError) as error:
+        except http_client.HttpError as error:
             raise ToolError(
-                f"qlop at {self.url} does not answer ({str(error) or 'timeout'})."
-                " The state of the cluster is unknown."
+                f"qlop at {self.url} does not answer ({error}). The state of the cluster is unknown."
             ) from None
-        if response.status == HTTPStatus.UNAUTHORIZED:
+        if answer.status == HTTPStatus.UNAUTHORIZED:
             raise ToolError(f"qlop refuses the token in {self.token_file}. Create a new one.")
-        if response.content_type != "text/plain":
-            raise ToolError(f"The answer of {self.url} is not from qlop (HTTP {response.status}).")
-        if response.status != HTTPStatus.OK:
+        if answer.content_type != "text/plain":
+            raise ToolError(f"The answer of {self.url} is not from qlop (HTTP {answer.status}).")
+        if answer.is_cut:
+            raise ToolError(f"The answer of {self.url} is too large. Ask about one guest.")
+        text = answer.body.decode(errors="replace")
+        if answer.status != HTTPStatus.OK:
             raise ToolError(text)
         return text
 

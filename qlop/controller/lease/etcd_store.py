@@ -11,17 +11,14 @@ from collections import deque
 from contextlib import suppress
 from http import HTTPStatus
 
-import aiohttp
-
-from qlop.controller.lease.answer_body import body_of
+from qlop import http_client
 from qlop.model.privileges import LEASE_FREE, LEASE_HELD
 from qlop.ports import ErrorKind, Json, LeaseEntry, PortError
 from qlop.settings.high_availability import EtcdSettings
 from qlop.tls import client_context
 
-TIMEOUT_S = 3.0
+HTTP = http_client.Client(timeout_s=3, bytes_max=64 * 1024)
 """If a member hangs, the others must be asked before the lease expires."""
-ANSWER_BYTES_MAX = 64 * 1024
 _COMPACT = "; compact it and set --auto-compaction-retention, see docs/high-availability.md"
 
 
@@ -73,26 +70,21 @@ class EtcdStore:
     async def _post(self, path: str, sent: Json) -> dict[str, Json]:
         member = self._members[0]
         if self._context is None:
-            context = await asyncio.to_thread(_context_for, self._settings)
-            self._context = context
+            self._context = await asyncio.to_thread(_context_for, self._settings)
+        url = f"{member.url}/v3/{path}"
         try:
-            async with (
-                asyncio.timeout(TIMEOUT_S),
-                aiohttp.ClientSession(headers=self._login) as session,
-                session.post(
-                    f"{member.url}/v3/{path}", json=sent, ssl=self._context, allow_redirects=False
-                ) as answer,
-            ):
-                body = await body_of(answer, ANSWER_BYTES_MAX)
-        except aiohttp.ClientConnectorCertificateError:
+            answer = await HTTP.send(
+                "POST", url, tls=self._context, headers=self._login, body=sent
+            )
+        except http_client.UntrustedError:
             reason = "has a certificate that is not trusted; check etcd.ca_file"
-        except (aiohttp.ClientError, OSError, ValueError):
+        except http_client.HttpError:
             reason = "does not answer, or does not accept etcd.cert_file"
         else:
-            found = _object_in(body)
+            found = _object_in(answer.body)
             if answer.status == HTTPStatus.OK and "header" in found:
                 return found
-            text = found.get("message") or body.decode(errors="replace").strip()
+            text = found.get("message") or answer.body.decode(errors="replace").strip()
             reason = f"answers with the status {answer.status}: {text!r:.160}"
             if "database space exceeded" in reason:
                 reason += _COMPACT

@@ -3,28 +3,24 @@
 The daemon's port has no TLS. Each answer is bound to its request, so an old one can't be replayed.
 """
 
-import asyncio
 import hmac
-import io
 import os
 from collections.abc import Callable
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Final
 
-import aiohttp
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 from pydantic import BaseModel, Field
 
-from qlop.controller.lease.answer_body import body_of
+from qlop import http_client
 from qlop.journal.replica import Batch
 from qlop.paths import STANDBY_ROUTE
 from qlop.settings.high_availability import StandbySettings
 
-TIMEOUT_S: Final = 3.0
-"""If the standby fails, one change waits this long. The later ones do not wait."""
-ANSWER_BYTES_MAX: Final = 8192
+HTTP: Final = http_client.Client(timeout_s=3, bytes_max=8192)
+"""If the standby fails, one change waits for this time limit. The later ones do not wait."""
 _NONCE_BYTES: Final = 12
 
 
@@ -54,16 +50,11 @@ class PeerLink:
         sent = self._sealed(update, b"")
         url = f"http://{self.settings.peer.authority}{STANDBY_ROUTE}"
         try:
-            async with (
-                asyncio.timeout(TIMEOUT_S),
-                aiohttp.ClientSession() as session,
-                session.post(url, data=io.BytesIO(sent), allow_redirects=False) as answer,
-            ):
-                body = await body_of(answer, ANSWER_BYTES_MAX)
+            answer = await HTTP.send("POST", url, body=sent)
             if answer.status == HTTPStatus.FORBIDDEN:
                 return Receipt(problem="its standby.lease_token_secret or its version differs")
-            return Receipt.model_validate_json(self._opened(body, sent[:_NONCE_BYTES]))
-        except (aiohttp.ClientError, OSError):
+            return Receipt.model_validate_json(self._opened(answer.body, sent[:_NONCE_BYTES]))
+        except http_client.HttpError:
             return Receipt(problem="it does not answer")
         except (InvalidTag, ValueError):
             return Receipt(problem="the program at this address is not a standby")
