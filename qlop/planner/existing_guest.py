@@ -5,7 +5,7 @@ from dataclasses import replace
 from qlop.features.backups.plan import ordered_backups, routine_copies
 from qlop.features.software.plan import run_trial
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, precondition_of, replica_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of, replica_of
 from qlop.guests.changes import migration, power, reboot, snapshots, snippets
 from qlop.guests.config import allowed_changes, config_actions, config_diff, root_only
 from qlop.guests.creation import vmid_owner
@@ -216,9 +216,7 @@ def _cloud_init(
     has_drive = any("cloudinit" in disk.volume for disk in have.disks.values())
     if not has_drive or not (is_stale or changes):
         return ()
-    action = RegenerateCloudInit(
-        subject=want.name, vmid=guest.vmid, kind=want.kind, node=guest.node
-    )
+    action = RegenerateCloudInit(**on_guest(want.name, guest))
     return (
         ProposedAction(
             action=action,

@@ -10,7 +10,7 @@ from datetime import timedelta
 
 from qlop.guests.adoption import release, renaming
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import power
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
@@ -204,9 +204,7 @@ def _destroy(builder: PlanBuilder, deletion: _Deletion) -> None:
         return
     restorable = f"backup {backup.volume}" if backup else "the policy requires no backup"
     step = ProposedAction(
-        action=DestroyGuest(
-            subject=orphan.name, vmid=guest.vmid, kind=guest.kind, node=guest.node
-        ),
+        action=DestroyGuest(**on_guest(orphan.name, guest)),
         reason=f"the guest was {orphan.why}; its grace period began at"
         f" {utc_text(deletion.tombstone.at)}; {restorable}",
         impact=Impact.DATA_LOSS,
@@ -220,9 +218,7 @@ def _undeleted(orphan: _Orphan, order: Undelete) -> Proposal:
     guest = orphan.guest
     if guest.power is Power.STOPPED and orphan.may_start:
         start = ProposedAction(
-            action=StartGuest(
-                subject=orphan.name, vmid=guest.vmid, kind=guest.kind, node=guest.node
-            ),
+            action=StartGuest(**on_guest(orphan.name, guest)),
             reason=f"{order.by} cancelled its deletion",
             impact=Impact.HOT,
             precondition=precondition_of(orphan.have, guest.power),

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import on_guest
 from qlop.guests.config.config_diff import change_of
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.desired.state import DesiredGuest
@@ -108,13 +109,7 @@ def owner_step(
     The guest does not need an owner mark before, unlike with all other actions.
     """
     action = ConfigureGuest(
-        subject=name,
-        vmid=guest.vmid,
-        kind=guest.kind,
-        node=guest.node,
-        digest=have.digest,
-        set=written,
-        delete=deleted,
+        **on_guest(name, guest), digest=have.digest, set=written, delete=deleted
     )
     owner = OURS if parse_mark(written.get("description", "")) else UNMANAGED
     return ProposedAction(

@@ -2,13 +2,14 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
+from typing import TypedDict
 
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import queues_of
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import Power
-from qlop.model.ids import GuestName, ServiceName
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.plan.plan import OtherGuest, PlannedAction, Precondition, ProposedAction
 from qlop.model.plan.verdict import Held
@@ -23,6 +24,20 @@ class Proposal:
     note: str = ""
     warnings: tuple[str, ...] = ()
     """Differences that the manifest only reports (``changes: warn``)."""
+
+
+class OnGuest(TypedDict):
+    """The fields that all actions on guests have."""
+
+    subject: GuestName
+    vmid: VmId
+    kind: GuestKind
+    node: NodeName
+
+
+def on_guest(name: GuestName, guest: ObservedGuest) -> OnGuest:
+    """Return the fields that direct an action at an existing guest."""
+    return OnGuest(subject=name, vmid=guest.vmid, kind=guest.kind, node=guest.node)
 
 
 def precondition_of(

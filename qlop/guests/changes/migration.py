@@ -8,7 +8,7 @@ from datetime import timedelta
 from qlop.guests.builder import backoff
 from qlop.guests.builder.capacity import Capacity, promised_bytes, storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal
+from qlop.guests.builder.proposal import Proposal, on_guest
 from qlop.guests.changes import replication_targets
 from qlop.guests.changes.power import is_ha_managed
 from qlop.guests.config import allowed_changes, node_check
@@ -226,10 +226,7 @@ def migration_step(
     """Return the migration of a guest. A container may take ``grace`` to shut down."""
     mode, have = mode_of(guest), config_of(guest)
     action = MigrateGuest(
-        subject=name,
-        vmid=guest.vmid,
-        kind=guest.kind,
-        node=guest.node,
+        **on_guest(name, guest),
         target=target,
         mode=mode,
         with_local_disks=any(is_local(disk, guest.node, observed) for disk in volumes(have)),

@@ -3,7 +3,7 @@
 from datetime import timedelta
 from typing import assert_never
 
-from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
@@ -64,12 +64,7 @@ def shutdown(
     After that, PVE stops the guest by force if ``force_stop`` is set. If not, the shutdown fails.
     """
     return ShutdownGuest(
-        subject=subject,
-        vmid=guest.vmid,
-        kind=guest.kind,
-        node=guest.node,
-        grace_s=int(grace.total_seconds()),
-        force_stop=force_stop,
+        **on_guest(subject, guest), grace_s=int(grace.total_seconds()), force_stop=force_stop
     )
 
 
@@ -97,7 +92,7 @@ def ha_recovery(guest: ObservedGuest) -> str:
 def _start(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> ProposedAction:
     action_type = ResumeGuest if guest.power is Power.PAUSED else StartGuest
     return ProposedAction(
-        action=action_type(subject=want.name, vmid=guest.vmid, kind=want.kind, node=guest.node),
+        action=action_type(**on_guest(want.name, guest)),
         reason=f"the guest is {guest.power.value}, should be running",
         impact=Impact.HOT,
         precondition=precondition_of(have, guest.power),

@@ -11,7 +11,7 @@ Other causes have their own rules: ``healing/`` for failed health checks and ``q
 """
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.config import allowed_changes, config_diff, undeclared_pending, vm_hotplug
 from qlop.model.action.action import (
     RebootGuest,
@@ -80,10 +80,7 @@ def _step(
         slots = ", ".join(change.field for change in changes)
         reason += f". Users would be disconnected: no manifest asks for the new {slots}"
     action = RebootGuest(
-        subject=want.name,
-        vmid=guest.vmid,
-        kind=want.kind,
-        node=guest.node,
+        **on_guest(want.name, guest),
         grace_s=int(want.shutdown_timeout.total_seconds()),
         applies=(
             *(f"{key}={_wanted(want, key)}" for key in pending),

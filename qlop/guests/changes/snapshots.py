@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import snapshot_support
 from qlop.guests.config import allowed_changes
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
@@ -113,10 +113,7 @@ def creation_step(
     assert have.mark is not None, "only managed guests are planned"
     return ProposedAction(
         action=CreateSnapshot(
-            subject=want.name,
-            vmid=guest.vmid,
-            kind=want.kind,
-            node=guest.node,
+            **on_guest(want.name, guest),
             snapshot=name,
             description=mark_text(have.mark),
             memory=memory,
@@ -139,12 +136,7 @@ def deletion_step(
     """Return the action that deletes a snapshot."""
     return ProposedAction(
         action=DeleteSnapshot(
-            subject=want.name,
-            vmid=guest.vmid,
-            kind=want.kind,
-            node=guest.node,
-            snapshot=snapshot.name,
-            force=bool(snapshot.stage),
+            **on_guest(want.name, guest), snapshot=snapshot.name, force=bool(snapshot.stage)
         ),
         reason=reason,
         impact=impact,

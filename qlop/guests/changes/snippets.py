@@ -5,7 +5,7 @@ PVE/Storage.pm). But it reads them when it writes the cloud-init drive, and fail
 """
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.config import drives
 from qlop.model.action.action import RegenerateCloudInit
 from qlop.model.action.action_id import action_id
@@ -61,4 +61,4 @@ def _unchecked(
 
 
 def _action(want: DesiredGuest, guest: ObservedGuest) -> RegenerateCloudInit:
-    return RegenerateCloudInit(subject=want.name, vmid=guest.vmid, kind=want.kind, node=guest.node)
+    return RegenerateCloudInit(**on_guest(want.name, guest))

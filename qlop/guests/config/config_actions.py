@@ -1,6 +1,6 @@
 """Turn differences between a guest and its manifest into actions."""
 
-from qlop.guests.builder.proposal import precondition_of
+from qlop.guests.builder.proposal import on_guest, precondition_of
 from qlop.guests.config import clone_check, config_diff, disk_growth, root_only
 from qlop.model.action.action import AssignPool, ConfigureGuest
 from qlop.model.desired.state import DesiredGuest
@@ -51,10 +51,7 @@ def steps_for(
     fields = [change.field for change in diff.changes]
     write = ProposedAction(
         action=ConfigureGuest(
-            subject=want.name,
-            vmid=guest.vmid,
-            kind=want.kind,
-            node=guest.node,
+            **on_guest(want.name, guest),
             digest="" if growth and not diff.sets_hardware_id else digest,
             set=diff.set,
             delete=tuple(diff.delete),
@@ -79,14 +76,7 @@ def pool_step(
         return None
     if want.leaves_pool and pool.lower() == "none":
         return None  # The manifest may mean this pool.
-    action = AssignPool(
-        subject=want.name,
-        vmid=guest.vmid,
-        kind=want.kind,
-        node=guest.node,
-        pool=pool,
-        leaves=want.leaves_pool,
-    )
+    action = AssignPool(**on_guest(want.name, guest), pool=pool, leaves=want.leaves_pool)
     return ProposedAction(
         action=action,
         reason=f"the guest belongs in {'no pool' if want.leaves_pool else f'pool {pool}'}",

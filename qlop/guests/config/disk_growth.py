@@ -14,7 +14,7 @@ this would need a reboot, so a person has to run ``pct rescan``.
 from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import precondition_of
+from qlop.guests.builder.proposal import on_guest, precondition_of
 from qlop.guests.config.config_diff import ConfigDiff
 from qlop.model.action.action import ConfigureGuest, ResizeDisk
 from qlop.model.action.action_id import action_id
@@ -148,10 +148,7 @@ def _size_reading(
     """
     disk = have.disks[slot]
     return ConfigureGuest(
-        subject=want.name,
-        vmid=guest.vmid,
-        kind=want.kind,
-        node=guest.node,
+        **on_guest(want.name, guest),
         digest=digest,
         set={slot: disk_text(disk.volume, size_bytes, disk.properties)},
     )

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import precondition_of, replica_of
+from qlop.guests.builder.proposal import on_guest, precondition_of, replica_of
 from qlop.guests.config.config_diff import OWNER_MARK, change_of
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import generations, needs_hardware_id
@@ -152,12 +152,7 @@ def _write(
     """Return the write of an owner mark. ``onboot`` is part of it, and needs no approval."""
     have = config_of(guest)
     action = ConfigureGuest(
-        subject=name,
-        vmid=guest.vmid,
-        kind=guest.kind,
-        node=guest.node,
-        digest=have.digest,
-        set={**notes_with_mark(have, mark), **options},
+        **on_guest(name, guest), digest=have.digest, set={**notes_with_mark(have, mark), **options}
     )
     return ProposedAction(
         action=action,

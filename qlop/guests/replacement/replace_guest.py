@@ -18,6 +18,7 @@ from qlop.guests.builder.capacity import promised_bytes
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import (
     Proposal,
+    on_guest,
     precondition_of,
     relying_on,
     replica_of,
@@ -158,10 +159,7 @@ def _mark_for_replacement(
         line=generations(builder.ownership, replica_of(want), guest).line,
     )
     action = MarkForReplacement(
-        subject=want.name,
-        vmid=guest.vmid,
-        kind=guest.kind,
-        node=guest.node,
+        **on_guest(want.name, guest),
         digest=have.digest,
         build=mark.next_build,
         moved_disks=mark.moved_disks,
@@ -381,13 +379,7 @@ def _disk_moves(
     return (handover.stay_off(want, guest) if slots else ()) + tuple(
         ProposedAction(
             action=ReassignDisk(
-                subject=want.name,
-                vmid=guest.vmid,
-                kind=guest.kind,
-                node=guest.node,
-                slot=slot,
-                successor=successor,
-                digest="",
+                **on_guest(want.name, guest), slot=slot, successor=successor, digest=""
             ),
             reason=f"{slot} is persistent and moves to the new guest {successor}",
             impact=Impact.NONE,

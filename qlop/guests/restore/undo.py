@@ -8,7 +8,13 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, precondition_of, replica_of, unchanged_guest
+from qlop.guests.builder.proposal import (
+    Proposal,
+    on_guest,
+    precondition_of,
+    replica_of,
+    unchanged_guest,
+)
 from qlop.guests.changes import power
 from qlop.guests.creation import create_guest
 from qlop.guests.existence import missing_guest
@@ -90,10 +96,7 @@ def _marking(
 ) -> ProposedAction:
     mark = replace(mark_of(guest), next_build=build, moved_disks=())
     action = MarkForReplacement(
-        subject=want.name,
-        vmid=guest.vmid,
-        kind=guest.kind,
-        node=guest.node,
+        **on_guest(want.name, guest),
         digest=have.digest,
         build=build,
         moved_disks=(),

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import power
 from qlop.guests.config import previous_values
 from qlop.model.action.action import (
@@ -83,12 +83,7 @@ def _rollback(
     ):
         return None
     action = RollbackSnapshot(
-        subject=want.name,
-        vmid=guest.vmid,
-        kind=want.kind,
-        node=guest.node,
-        snapshot=trial.snapshot,
-        start=want.power is Power.RUNNING,
+        **on_guest(want.name, guest), snapshot=trial.snapshot, start=want.power is Power.RUNNING
     )
     return Proposal(steps=(_step(action, trial, Impact.DATA_LOSS, precondition_of(have)),))
 
@@ -105,10 +100,7 @@ def _configure(
     if has_drive and any(is_cloud_init(key) for key in options):
         expects[EXPECTS_CLOUD_INIT] = "changed"
     action = ConfigureGuest(
-        subject=want.name,
-        vmid=guest.vmid,
-        kind=want.kind,
-        node=guest.node,
+        **on_guest(want.name, guest),
         digest=have.digest,
         set={key: value for key, value in options.items() if value},
         delete=tuple(key for key, value in options.items() if not value),
@@ -139,7 +131,7 @@ def _restart(
     if want.power is not Power.RUNNING:
         return ()
     if guest.power is Power.STOPPED:
-        start = StartGuest(subject=want.name, vmid=guest.vmid, kind=want.kind, node=guest.node)
+        start = StartGuest(**on_guest(want.name, guest))
         return (_step(start, trial, Impact.HOT, precondition_of(have, Power.STOPPED)),)
     is_pending = bool(have.pending & trial.before.keys())
     is_applied = trial.applied_at is not None and not trial.failed
@@ -157,10 +149,7 @@ def _reboot(want: DesiredGuest, guest: ObservedGuest, trial: Trial) -> RebootGue
     if want.may_stop:
         return power.shutdown(want.name, guest, want.shutdown_timeout, force_stop=True)
     return RebootGuest(
-        subject=want.name,
-        vmid=guest.vmid,
-        kind=want.kind,
-        node=guest.node,
+        **on_guest(want.name, guest),
         grace_s=int(want.shutdown_timeout.total_seconds()),
         applies=("what was before", *sorted(trial.before)),
     )

@@ -11,7 +11,7 @@ from datetime import datetime
 from qlop.features.backups.plan import backup_jobs, job_retention
 from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, precondition_of, replica_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of, replica_of
 from qlop.guests.lost_answers import SKEW
 from qlop.model.action.action import BackUpGuest, DeleteBackup, OlderBackups
 from qlop.model.action.action_id import action_id
@@ -90,10 +90,7 @@ def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
     due: datetime,
 ) -> Proposal:
     action = BackUpGuest(
-        subject=want.name,
-        vmid=guest.vmid,
-        kind=want.kind,
-        node=guest.node,
+        **on_guest(want.name, guest),
         storage=policy.storage,
         mode=policy.mode,
         notes=backups.notes_template(builder.source.desired.cluster.name),
@@ -160,12 +157,7 @@ def _deletions(  # noqa: PLR0917 - the parameters of every rule, and two more
     return tuple(
         ProposedAction(
             action=DeleteBackup(
-                subject=want.name,
-                vmid=guest.vmid,
-                kind=want.kind,
-                node=guest.node,
-                volume=backup.volume,
-                holder=backup.node,
+                **on_guest(want.name, guest), volume=backup.volume, holder=backup.node
             ),
             reason=f"the manifest keeps {policy.keep.pve_text()}",
             impact=Impact.NONE,

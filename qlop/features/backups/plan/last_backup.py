@@ -11,7 +11,7 @@ from itertools import pairwise
 from qlop.features.backups.plan import backup_jobs, backups, job_guests, job_retention
 from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.lost_answers import SKEW
 from qlop.guests.ownership.line import was_used
 from qlop.guests.ownership.marks import config_of
@@ -95,10 +95,7 @@ def _last_backup(
     if due is None or any(due <= end for end in ends) or backups.is_node_busy(builder, guest):
         return Proposal()
     action = BackUpGuest(
-        subject=name,
-        vmid=guest.vmid,
-        kind=guest.kind,
-        node=guest.node,
+        **on_guest(name, guest),
         storage=storage,
         mode=BackupMode.SNAPSHOT,
         notes=NOTE + archive.notes_template(source.desired.cluster.name),

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from qlop.features.backups.plan import backups
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, precondition_of, replica_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of, replica_of
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.preconditions import availability
 from qlop.model.action.action import BackUpGuest, OlderBackups, ResumeGuest, StartGuest
@@ -46,10 +46,7 @@ def first(
     may_keep = rights and not rights.lacks("Datastore.Allocate", f"/storage/{order.storage}")
     step = ProposedAction(
         action=BackUpGuest(
-            subject=want.name,
-            vmid=guest.vmid,
-            kind=guest.kind,
-            node=guest.node,
+            **on_guest(want.name, guest),
             storage=order.storage,
             mode=BackupMode.SNAPSHOT,
             notes=NOTES,

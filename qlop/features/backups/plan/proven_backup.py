@@ -4,7 +4,7 @@ Newer backups may be damaged without anybody knowing it. PVE never deletes a pro
 """
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import precondition_of, replica_of
+from qlop.guests.builder.proposal import on_guest, precondition_of, replica_of
 from qlop.model.action.action import ProtectBackup
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.impact import Impact
@@ -68,13 +68,7 @@ def _step(
     protected: bool,
 ) -> ProposedAction:
     action = ProtectBackup(
-        subject=want.name,
-        vmid=guest.vmid,
-        kind=want.kind,
-        node=guest.node,
-        volume=backup.volume,
-        holder=backup.node,
-        protected=protected,
+        **on_guest(want.name, guest), volume=backup.volume, holder=backup.node, protected=protected
     )
     return ProposedAction(
         action=action,

@@ -13,7 +13,7 @@ from qlop.features.balancer.plan import (
 from qlop.features.balancer.plan.balancer_guest import BalancerGuest, balancer_guests, name_of
 from qlop.features.balancer.plan.servers import Leaving
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import in_sequence, precondition_of, replica_of
+from qlop.guests.builder.proposal import in_sequence, on_guest, precondition_of, replica_of
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability, suspend
 from qlop.model.action.action import SetServers, Verb, verb_of
@@ -97,10 +97,7 @@ def _action(
     reasons = "; ".join(_reasons(builder, balancer, wanted, leaving))
     step = ProposedAction(
         action=SetServers(
-            subject=balancer.want.name,
-            vmid=guest.vmid,
-            kind=guest.kind,
-            node=guest.node,
+            **on_guest(balancer.want.name, guest),
             servers=wanted,
             removed=tuple(sorted(used - {server.replica for server in wanted})),
         ),

@@ -3,7 +3,7 @@
 from typing import assert_never
 
 from qlop.features.healing.plan.next_step import NextStep
-from qlop.guests.builder.proposal import precondition_of
+from qlop.guests.builder.proposal import on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit
 from qlop.model.desired.features.healing import HealingStep, StepKind
@@ -52,23 +52,14 @@ def restart_action(
 def _action(
     want: DesiredGuest, guest: ObservedGuest, step: HealingStep, order: OrderId | None
 ) -> RestartUnit | RestartGuest | ResetGuest:
-    name, vmid, kind, node = want.name, guest.vmid, guest.kind, guest.node
+    target = on_guest(want.name, guest)
     match step.kind:
         case StepKind.RESTART_UNIT:
-            return RestartUnit(
-                subject=name,
-                vmid=vmid,
-                kind=kind,
-                node=node,
-                unit=step.unit,
-                over_ssh=not config_of(guest).has_agent,
-            )
+            return RestartUnit(**target, unit=step.unit, over_ssh=not config_of(guest).has_agent)
         case StepKind.RESTART:
             grace_s = int(want.shutdown_timeout.total_seconds())
-            return RestartGuest(
-                subject=name, vmid=vmid, kind=kind, node=node, grace_s=grace_s, order=order
-            )
+            return RestartGuest(**target, grace_s=grace_s, order=order)
         case StepKind.RESET:
-            return ResetGuest(subject=name, vmid=vmid, kind=kind, node=node, order=order)
+            return ResetGuest(**target, order=order)
         case _ as never:
             assert_never(never)

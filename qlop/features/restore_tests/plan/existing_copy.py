@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from qlop.features.restore_tests.plan import closed, recoveries, restore_copy, result, try_commit
 from qlop.features.restore_tests.plan.wanted import WantedCopy
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.config.config_diff import change_of
 from qlop.guests.creation import root_restore
 from qlop.guests.ownership.marks import config_of, mark_of
@@ -236,13 +236,7 @@ def _closing(copy: ExistingCopy, change: closed.Closing) -> ProposedAction:
     fields = [*change.set, *change.delete]
     return ProposedAction(
         action=ConfigureGuest(
-            subject=copy.name,
-            vmid=guest.vmid,
-            kind=guest.kind,
-            node=guest.node,
-            digest=have.digest,
-            set=change.set,
-            delete=change.delete,
+            **on_guest(copy.name, guest), digest=have.digest, set=change.set, delete=change.delete
         ),
         reason="a copy must not reach other guests or devices of the node",
         impact=Impact.NONE,
@@ -257,7 +251,7 @@ def _closing(copy: ExistingCopy, change: closed.Closing) -> ProposedAction:
 def _start(copy: ExistingCopy) -> ProposedAction:
     guest = copy.guest
     return ProposedAction(
-        action=StartGuest(subject=copy.name, vmid=guest.vmid, kind=guest.kind, node=guest.node),
+        action=StartGuest(**on_guest(copy.name, guest)),
         reason="the copy is restored and separated from other guests",
         impact=Impact.HOT,
         precondition=precondition_of(config_of(guest), Power.STOPPED),
@@ -269,7 +263,7 @@ def _removal(copy: ExistingCopy, why: str) -> ProposedAction:
     guest = copy.guest
     remove = DeleteCopy if guest.power is Power.STOPPED else StopCopy
     return ProposedAction(
-        action=remove(subject=copy.name, vmid=guest.vmid, kind=guest.kind, node=guest.node),
+        action=remove(**on_guest(copy.name, guest)),
         reason=why,
         impact=Impact.NONE,
         precondition=precondition_of(config_of(guest), guest.power),

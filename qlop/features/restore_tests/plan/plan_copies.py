@@ -10,7 +10,7 @@ from qlop.features.restore_tests.plan import existing_copy, restore_copy, result
 from qlop.features.restore_tests.plan.existing_copy import ExistingCopy
 from qlop.features.restore_tests.plan.wanted import WantedCopy, wanted_copies
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, removed_guest_name
+from qlop.guests.builder.proposal import Proposal, on_guest, removed_guest_name
 from qlop.guests.existence import interrupted_creation
 from qlop.guests.preconditions import in_flight
 from qlop.model.action.action import DeleteCopy
@@ -139,9 +139,7 @@ def _removal_of_remains(
         return Proposal(
             held=Held(reason=Hold.TASK_RUNNING, message="A task of PVE is working on the copy.")
         )
-    delete = DeleteCopy(
-        subject=name, vmid=guest.vmid, kind=guest.kind, node=guest.node, is_remains=True
-    )
+    delete = DeleteCopy(**on_guest(name, guest), is_remains=True)
     step = ProposedAction(
         action=delete,
         reason="its restore was interrupted",

@@ -10,7 +10,7 @@ from datetime import timedelta
 from qlop.features.restore_tests.plan import result
 from qlop.features.restore_tests.plan.wanted import WantedCopy
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import ConfigureGuest, RebootGuest
 from qlop.model.guest.device import nic_text
@@ -120,13 +120,7 @@ def _reboot(copy: _Copy, grace: timedelta) -> ProposedAction | _Result | None:
             result=TestResult.NOT_VERIFIED, message="the service has no agent, tcp or http check"
         )
     return ProposedAction(
-        action=RebootGuest(
-            subject=copy.name,
-            vmid=guest.vmid,
-            kind=guest.kind,
-            node=guest.node,
-            grace_s=int(grace.total_seconds()),
-        ),
+        action=RebootGuest(**on_guest(copy.name, guest), grace_s=int(grace.total_seconds())),
         reason="the restore test measures a reboot",
         impact=Impact.HOT,
         precondition=precondition_of(config_of(guest), Power.RUNNING),
@@ -173,14 +167,7 @@ def _write_links(copy: _Copy, step: str) -> ProposedAction:
         for slot, nic in have.nics.items()
     }
     return ProposedAction(
-        action=ConfigureGuest(
-            subject=copy.name,
-            vmid=guest.vmid,
-            kind=guest.kind,
-            node=guest.node,
-            digest=have.digest,
-            set=nics,
-        ),
+        action=ConfigureGuest(**on_guest(copy.name, guest), digest=have.digest, set=nics),
         reason="a check has failed after the bad change"
         if is_undo
         else "the restore test measures a bad change",

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from qlop.features.restore_tests.plan import closed, restore_copy
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import on_guest
 from qlop.guests.creation import restored_disks, root_restore
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.action.action import RestoreGuest
@@ -46,10 +47,7 @@ def _warnings(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) ->
     if why := root_restore.reasons(content, builder.capacity.token_rights):
         planned = restored_disks.layout(content, None)
         action = RestoreGuest(
-            subject=want.name,
-            vmid=guest.vmid,
-            kind=guest.kind,
-            node=guest.node,
+            **on_guest(want.name, guest),
             volume="BACKUP",
             params=planned.mounts,
             storage=planned.storage,

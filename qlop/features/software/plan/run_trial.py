@@ -8,7 +8,7 @@ from datetime import timedelta
 
 from qlop.features.software.plan.run_steps import RunGuest, run_guest, run_step
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import condition_of
 from qlop.guests.rollback import trial as trials
@@ -150,10 +150,7 @@ def _record(one: RunGuest, run: RunOnTrial) -> GuestRun | None:
 def _reboot(one: RunGuest, run: RunOnTrial) -> ProposedAction:
     return ProposedAction(
         action=RebootGuest(
-            subject=one.want.name,
-            vmid=one.guest.vmid,
-            kind=one.guest.kind,
-            node=one.guest.node,
+            **on_guest(one.want.name, one.guest),
             grace_s=int(one.want.shutdown_timeout.total_seconds()),
             applies=(f"update={run.id}",),
         ),
