@@ -1,5 +1,6 @@
 """Work with modules of qlop that run in a process of their own, connected by a socket."""
 
+import contextlib
 import os
 import pickle
 import socket
@@ -15,14 +16,28 @@ LENGTH: Final = struct.Struct("!I")
 """Each message begins with its length."""
 
 
-def spawn(module: str, channel: socket.socket) -> subprocess.Popen[bytes]:
-    """Start ``module``. It gets no secrets, and loads no code from the current directory."""
-    return subprocess.Popen(  # noqa: S603 - our own module
-        [sys.executable, "-P", "-m", module, str(channel.fileno())],
-        stdin=subprocess.DEVNULL,
-        pass_fds=(channel.fileno(),),
-        env=environment(),
-    )
+def command(module: str, *arguments: str) -> list[str]:
+    """Return the command that runs ``module``. It loads no code from the current directory."""
+    return [sys.executable, "-P", "-m", module, *arguments]
+
+
+def spawn(module: str) -> tuple[subprocess.Popen[bytes], socket.socket]:
+    """Start ``module`` without secrets. Return its process, and our end of its socket."""
+    ours, theirs = socket.socketpair()
+    with theirs:
+        return subprocess.Popen(  # noqa: S603 - our own module
+            command(module, str(theirs.fileno())),
+            stdin=subprocess.DEVNULL,
+            pass_fds=(theirs.fileno(),),
+            env=environment(),
+        ), ours
+
+
+def end(process: subprocess.Popen[bytes], wait_s: float) -> None:
+    """Kill a process. If it hangs in a network mount, it outlives ``wait_s``."""
+    process.kill()
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        process.wait(wait_s)
 
 
 def environment() -> dict[str, str]:

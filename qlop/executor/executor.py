@@ -37,15 +37,7 @@ from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, CycleId, SubjectId, Upid
 from qlop.model.pauses import grown
 from qlop.model.plan.plan import Plan
-from qlop.ports import (
-    Clock,
-    ErrorKind,
-    GuestLogins,
-    PathProber,
-    PortError,
-    PveApi,
-    RemoteShell,
-)
+from qlop.ports import Clock, ErrorKind, GuestLogins, PathProber, PortError, PveApi, RemoteShell
 from qlop.render.action import outcome_text
 from qlop.secrets.store import SecretStore
 

@@ -8,9 +8,13 @@ NAMES_SHOWN_MAX = 4
 
 def names_text(names: Sequence[str]) -> str:
     """Return the names in one line. If there are many, only the first ones and a count."""
-    if len(names) <= NAMES_SHOWN_MAX:
-        return ", ".join(names)
-    return f"{', '.join(names[: NAMES_SHOWN_MAX - 1])} and {len(names) - NAMES_SHOWN_MAX + 1} more"
+    return first_names(names, NAMES_SHOWN_MAX - (len(names) > NAMES_SHOWN_MAX))
+
+
+def first_names(names: Sequence[str], shown: int) -> str:
+    """Return the first ``shown`` names in one line, and the number of the others."""
+    more = f" and {len(names) - shown} more" if len(names) > shown else ""
+    return ", ".join(names[:shown]) + more
 
 
 def sentence(text: str) -> str:

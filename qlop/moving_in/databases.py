@@ -4,8 +4,9 @@ A whole server needs no dump: its stopped data folders are copied. No dump is wr
 """
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
+from qlop.model.text import first_names
 from qlop.model.units import counted
 from qlop.moving_in import machine, rsync
 from qlop.moving_in.failure import CopyError
@@ -34,7 +35,10 @@ def parse_losses(lines: list[str]) -> list[str]:
     for text in lines:
         kind, _, name = text.partition(".")
         found.setdefault(kind, []).append(name)
-    return [_LOSSES[kind].format(_some(sorted(names))) for kind, names in found.items()]
+    return [
+        _LOSSES[kind].format(first_names(sorted(names), _NAMES_MAX))
+        for kind, names in found.items()
+    ]
 
 
 def parse_row_counts(lines: list[str]) -> set[tuple[str, int]]:
@@ -80,7 +84,7 @@ async def copy(
         ]
         if different := sorted({table for table, _ in old ^ new}):
             raise CopyError(
-                f"Database {name} is incomplete in {guest.name}. These tables have other rows: {_some(different)}."
+                f"Database {name} is incomplete in {guest.name}. These tables have other rows: {first_names(different, _NAMES_MAX)}."
             )
         rows = sum(count for _, count in new)
         say(f"Database {name}: {counted(rows, 'row')}, as on the source.")
@@ -93,8 +97,3 @@ async def copy(
 def _error_lines(errors: str) -> str:
     """Return the errors without the failed statements, which contain data and passwords."""
     return " ".join(one for one in errors.splitlines() if "error" in one.lower()[:40]) or errors
-
-
-def _some(names: Sequence[str]) -> str:
-    more = f" and {len(names) - _NAMES_MAX} more" if len(names) > _NAMES_MAX else ""
-    return ", ".join(names[:_NAMES_MAX]) + more

@@ -7,7 +7,6 @@ import asyncio
 import contextlib
 import json
 import re
-import sys
 from dataclasses import asdict, dataclass, field
 from hashlib import sha256
 from typing import Final
@@ -60,7 +59,7 @@ async def check(destination: Destination) -> str:
 async def _run_worker(request: dict[str, object]) -> str:
     try:
         process = await asyncio.create_subprocess_exec(
-            *(sys.executable, "-P", "-m", "qlop.notify.worker"),
+            *workers.command("qlop.notify.worker"),
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.DEVNULL,  # A traceback may contain the URL.

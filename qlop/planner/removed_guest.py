@@ -140,12 +140,10 @@ def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
     if undelete is not None:
         return _undeleted(orphan, undelete)
     if orphan.have.options.get("protection") == "1":
-        return Proposal(
-            held=Held(
-                reason=Hold.PROTECTED,
-                message=f"The guest was {orphan.why}. Its protection flag is set.",
-                remedy="To delete the guest, clear the flag in PVE.",
-            )
+        return Proposal.hold(
+            Hold.PROTECTED,
+            message=f"The guest was {orphan.why}. Its protection flag is set.",
+            remedy="To delete the guest, clear the flag in PVE.",
         )
     mode = builder.source.desired.cluster.policy.prune.mode_of(orphan.replica[0])
     if mode is Prune.NEVER:
@@ -286,10 +284,8 @@ def _kept(orphan: _Orphan) -> Proposal:
     remedy = "Restore its manifest, destroy it by hand, or set policy.prune."
     if orphan.was_replaced:
         remedy = "Destroy it by hand when it is no longer needed, or set policy.prune."
-    return Proposal(
-        held=Held(
-            reason=Hold.ORPHANED,
-            message=f"The guest was {orphan.why}. The policy keeps it (policy.prune).",
-            remedy=remedy,
-        )
+    return Proposal.hold(
+        Hold.ORPHANED,
+        message=f"The guest was {orphan.why}. The policy keeps it (policy.prune).",
+        remedy=remedy,
     )

@@ -4,7 +4,6 @@ If a network mount is down, a process that reads from it can't even be killed. A
 the command reports this and no longer waits for the process.
 """
 
-import contextlib
 import pickle
 import signal
 import subprocess
@@ -26,7 +25,7 @@ HANGS: Final = "manifests-hang"
 def load(root: Path, deadline_s: float = DEADLINE_S) -> SourceTree:
     """Return the same as ``files.load``, or an error after the time limit."""
     process = subprocess.Popen(  # noqa: S603 - our own module
-        [sys.executable, "-P", "-m", __name__, str(root)],
+        workers.command(__name__, str(root)),
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         env=workers.environment(),
@@ -38,10 +37,8 @@ def load(root: Path, deadline_s: float = DEADLINE_S) -> SourceTree:
         error = hanging(str(root), deadline_s)
         return SourceTree(root=str(root), files=(), findings=(error,))
     finally:
-        process.kill()
         process.stdout.close()
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            process.wait(2)
+        workers.end(process, 2)
     tree: SourceTree = pickle.loads(output)  # noqa: S301 - our own process
     return tree
 

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import socket
 import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -150,17 +149,14 @@ class ManifestProcess:
         if self._worker is not None:
             self._end(self._worker)
         if self._killed is not None:  # Only a process that waits for a network mount takes longer.
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                self._killed.wait(2)
+            workers.end(self._killed, 2)
         self._wake()
 
     async def _start(self) -> _Worker | None:
         if self._closed or (self._killed is not None and self._killed.poll() is None):
             return None
         self._killed = None
-        ours, theirs = socket.socketpair()
-        with theirs:
-            process = workers.spawn(MODULE, theirs)
+        process, ours = workers.spawn(MODULE)
         reader, writer = await asyncio.open_connection(sock=ours)
         writer.write(workers.packed(self._source))
         worker = self._worker = _Worker(process, writer)
@@ -231,14 +227,12 @@ class ManifestProcess:
 
     def _end(self, worker: _Worker) -> None:
         self._worker = None
-        worker.process.kill()
         worker.writer.close()
         if worker.deadline is not None:
             worker.deadline.cancel()
         if worker.listening is not None:
             worker.listening.cancel()
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            worker.process.wait(0.2)
+        workers.end(worker.process, 0.2)
         if worker.process.returncode is None:
             self._killed = worker.process
         self._wake()

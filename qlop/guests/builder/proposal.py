@@ -12,7 +12,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.plan.plan import OtherGuest, PlannedAction, Precondition, ProposedAction
-from qlop.model.plan.verdict import Held
+from qlop.model.plan.verdict import Held, Hold
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -24,6 +24,11 @@ class Proposal:
     note: str = ""
     warnings: tuple[str, ...] = ()
     """Differences that the manifest only reports (``changes: warn``)."""
+
+    @staticmethod
+    def hold(reason: Hold, message: str, remedy: str = "") -> "Proposal":
+        """Return a proposal without actions, and why it has none."""
+        return Proposal(held=Held(reason=reason, message=message, remedy=remedy))
 
 
 class OnGuest(TypedDict):
@@ -38,6 +43,11 @@ class OnGuest(TypedDict):
 def on_guest(name: GuestName, guest: ObservedGuest) -> OnGuest:
     """Return the fields that direct an action at an existing guest."""
     return OnGuest(subject=name, vmid=guest.vmid, kind=guest.kind, node=guest.node)
+
+
+def on_vmid(want: DesiredGuest, vmid: VmId, node: NodeName) -> OnGuest:
+    """Return the fields that direct an action at a guest that may not exist yet."""
+    return OnGuest(subject=want.name, vmid=vmid, kind=want.kind, node=node)
 
 
 def precondition_of(

@@ -35,13 +35,10 @@ def plan_power(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> P
     if guest.power is want.power:
         return Proposal()
     if guest.power is Power.UNKNOWN:
-        return Proposal(
-            held=Held(
-                reason=Hold.POWER_UNKNOWN,
-                message=f"Node {guest.node} does not report whether the guest is running.",
-                remedy="Wait for the node's statistics, or check the pvestatd service on"
-                " the node.",
-            )
+        return Proposal.hold(
+            Hold.POWER_UNKNOWN,
+            message=f"Node {guest.node} does not report whether the guest is running.",
+            remedy="Wait for the node's statistics, or check the pvestatd service on the node.",
         )
     if is_ha_managed(guest):
         return Proposal(held=_ha_hold(want, guest))
@@ -104,13 +101,11 @@ def _stop(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> Propos
         return Proposal()
     if guest.power is Power.PAUSED and not want.may_stop:
         # "VM is paused - cannot shutdown": `vm_shutdown` in PVE/API2/Qemu.pm.
-        return Proposal(
-            held=Held(
-                reason=Hold.INTERRUPTION_NEEDED,
-                message="The guest is paused, should be stopped. PVE can't shut down a"
-                " paused VM, only stop it by force.",
-                remedy="Resume or stop it by hand, or set spec.shutdown.thenStop: true.",
-            )
+        return Proposal.hold(
+            Hold.INTERRUPTION_NEEDED,
+            message="The guest is paused, should be stopped. PVE can't shut down a"
+            " paused VM, only stop it by force.",
+            remedy="Resume or stop it by hand, or set spec.shutdown.thenStop: true.",
         )
     step = ProposedAction(
         action=shutdown(want.name, guest, want.shutdown_timeout, force_stop=want.may_stop),

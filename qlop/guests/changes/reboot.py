@@ -13,9 +13,7 @@ Other causes have their own rules: ``healing/`` for failed health checks and ``q
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.config import allowed_changes, config_diff, undeclared_pending, vm_hotplug
-from qlop.model.action.action import (
-    RebootGuest,
-)
+from qlop.model.action.action import RebootGuest
 from qlop.model.desired.change_policy import ChangeMode, strictest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import OptionValue, Power

@@ -32,13 +32,11 @@ def plan_snapshots(
     if not declared.keep and not declared.prune:
         return Proposal()
     if not isinstance(guest.snapshots, Known):
-        return Proposal(
-            held=Held(
-                reason=Hold.OBSERVATION_INCOMPLETE,
-                message="The snapshots of the guest could not be listed.",
-                remedy="Check that the node answers, and that the API token has VM.Audit"
-                " on this guest.",
-            )
+        return Proposal.hold(
+            Hold.OBSERVATION_INCOMPLETE,
+            message="The snapshots of the guest could not be listed.",
+            remedy="Check that the node answers, and that the API token has VM.Audit"
+            " on this guest.",
         )
     existing = {snapshot.name: snapshot for snapshot in guest.snapshots.value}
     for name in declared.keep:

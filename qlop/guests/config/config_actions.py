@@ -1,6 +1,6 @@
 """Turn differences between a guest and its manifest into actions."""
 
-from qlop.guests.builder.proposal import on_guest, precondition_of
+from qlop.guests.builder.proposal import on_guest, on_vmid, precondition_of
 from qlop.guests.config import clone_check, config_diff, disk_growth, root_only
 from qlop.model.action.action import AssignPool, ConfigureGuest
 from qlop.model.desired.state import DesiredGuest
@@ -119,13 +119,7 @@ def projected_after_clone(
         return tuple(steps)
     write = ProposedAction(
         action=ConfigureGuest(
-            subject=want.name,
-            vmid=vmid,
-            kind=want.kind,
-            node=node,
-            digest="",
-            set=diff.set,
-            delete=tuple(diff.delete),
+            **on_vmid(want, vmid, node), digest="", set=diff.set, delete=tuple(diff.delete)
         ),
         reason="the manifest differs from the template",
         impact=Impact.NONE,

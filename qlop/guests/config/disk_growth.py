@@ -14,7 +14,7 @@ this would need a reboot, so a person has to run ``pct rescan``.
 from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import on_guest, precondition_of
+from qlop.guests.builder.proposal import on_guest, on_vmid, precondition_of
 from qlop.guests.config.config_diff import ConfigDiff
 from qlop.model.action.action import ConfigureGuest, ResizeDisk
 from qlop.model.action.action_id import action_id
@@ -122,15 +122,7 @@ def resize(
     digest: str = "",
 ) -> ResizeDisk:
     """Return the action that grows a disk."""
-    return ResizeDisk(
-        subject=want.name,
-        vmid=vmid,
-        kind=want.kind,
-        node=node,
-        slot=slot,
-        size_bytes=size_bytes,
-        digest=digest,
-    )
+    return ResizeDisk(**on_vmid(want, vmid, node), slot=slot, size_bytes=size_bytes, digest=digest)
 
 
 def _size_reading(

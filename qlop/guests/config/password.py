@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from qlop.guests.builder.proposal import on_vmid
 from qlop.guests.config import config_diff
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.desired.state import DesiredGuest
@@ -46,9 +47,7 @@ def projected_after_create(
     if not isinstance(value, str) or not value:
         return ()
     written = {PASSWORD_OPTION: value}
-    action = ConfigureGuest(
-        subject=want.name, vmid=vmid, kind=want.kind, node=node, digest="", set=written
-    )
+    action = ConfigureGuest(**on_vmid(want, vmid, node), digest="", set=written)
     change = config_diff.change_of(PASSWORD_OPTION, "", value, Impact.NONE)
     reason = f"the manifest sets {PASSWORD_OPTION}"
     return (ProposedAction(action=action, reason=reason, impact=Impact.NONE, changes=(change,)),)

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from qlop.guests.builder.capacity import THIN_PLUGINS, Capacity, queue_of, storage_on
-from qlop.guests.builder.proposal import Proposal
+from qlop.guests.builder.proposal import Proposal, on_vmid
 from qlop.guests.config import (
     clone_check,
     config_actions,
@@ -223,10 +223,7 @@ def _clone(request: CreationRequest, node: NodeName, source: CloneSource) -> Pro
     if held is not None:
         return Proposal(held=held)
     action = CloneGuest(
-        subject=guest.name,
-        vmid=request.vmid,
-        kind=guest.kind,
-        node=template.node,
+        **on_vmid(guest, request.vmid, template.node),
         source=template.vmid,
         target=node,
         full=source.full,
@@ -250,10 +247,7 @@ def _restore(request: CreationRequest, node: NodeName, source: BackupSource) -> 
     layout = restored_disks.layout(restored.content, source.storage, request.guest.disks)
     description = {"description": _description(request)}
     action = RestoreGuest(
-        subject=request.guest.name,
-        vmid=request.vmid,
-        kind=request.guest.kind,
-        node=node,
+        **on_vmid(request.guest, request.vmid, node),
         volume=source.volume,
         params={**restored_options.options(restored), **layout.mounts, **description},
         storage=layout.storage,
@@ -275,12 +269,7 @@ def _create(request: CreationRequest, node: NodeName) -> Proposal:
             return Proposal(held=held)
     storages = frozenset(_bytes_needed(request, node))
     action = CreateGuest(
-        subject=guest.name,
-        vmid=request.vmid,
-        kind=guest.kind,
-        node=node,
-        params=_create_params(request),
-        storages=storages,
+        **on_vmid(guest, request.vmid, node), params=_create_params(request), storages=storages
     )
     following = (
         *_grow_image(request, node),
@@ -322,9 +311,7 @@ def _with_following(
     if guest.power is Power.RUNNING and held is None:
         start = (
             ProposedAction(
-                action=StartGuest(
-                    subject=guest.name, vmid=request.vmid, kind=guest.kind, node=node
-                ),
+                action=StartGuest(**on_vmid(guest, request.vmid, node)),
                 reason="the manifest says power: running",
                 impact=Impact.HOT,
             ),

@@ -21,6 +21,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.plan.verdict import Held, Hold
+from qlop.model.text import first_names
 
 _DOWN = frozenset({Power.STOPPED, Power.SUSPENDED})
 
@@ -178,11 +179,10 @@ def _conflict_hold(use: _Use, address: str, user: _User) -> Held:
 
 
 def _unread_hold(use: _Use, never_read: list[ObservedGuest]) -> Held:
-    guests = ", ".join(f"{guest.vmid} on {guest.node}" for guest in never_read[:5])
-    more = f" and {len(never_read) - 5} more" if len(never_read) > 5 else ""
+    guests = first_names([f"{guest.vmid} on {guest.node}" for guest in never_read], 5)
     return Held(
         reason=Hold.CONFIG_UNREAD,
-        message=f"{use.refusal}: {min(use.claims)[0]} may be in use. The addresses of {guests}{more}"
+        message=f"{use.refusal}: {min(use.claims)[0]} may be in use. The addresses of {guests}"
         " were never read.",
         remedy="Bring the node back, or check that the API token has VM.Audit on these guests.",
     )

@@ -23,6 +23,7 @@ from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
+from qlop.model.text import first_names
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -158,11 +159,10 @@ def unread_hold(found: Ownership, consequence: str) -> Held | None:
     """
     if not found.unread:
         return None
-    listed = ", ".join(str(guest.vmid) for guest in found.unread[:5])
-    more = f" and {len(found.unread) - 5} more" if len(found.unread) > 5 else ""
+    listed = first_names([str(guest.vmid) for guest in found.unread], 5)
     return Held(
         reason=Hold.CONFIG_UNREAD,
-        message=f"The configuration of {listed}{more} could not be read. {consequence}",
+        message=f"The configuration of {listed} could not be read. {consequence}",
         remedy="Bring the nodes back, or check that the API token has VM.Audit on these guests.",
     )
 

@@ -12,7 +12,7 @@ from qlop.guests.builder.proposal import on_guest, precondition_of, replica_of
 from qlop.guests.config.config_diff import OWNER_MARK, change_of
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import generations, needs_hardware_id
-from qlop.model.action.action import ConfigureGuest
+from qlop.model.action.action import ConfigureGuest, MarkForReplacement
 from qlop.model.desired.source_name import guest_name
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
@@ -132,6 +132,27 @@ def _retirement(name: GuestName, guest: ObservedGuest, line: Line, reason: str) 
         boots=old.boots or _boots(guest),
     )
     return _write(name, guest, mark, {"onboot": "0"} if _boots(guest) else {}, reason)
+
+
+def marking(
+    name: GuestName, guest: ObservedGuest, mark: OwnerMark, reason: str, impact: Impact
+) -> ProposedAction:
+    """Return the write of ``mark``, whose ``next_build`` begins the replacement of a guest."""
+    have = config_of(guest)
+    action = MarkForReplacement(
+        **on_guest(name, guest),
+        digest=have.digest,
+        build=mark.next_build,
+        moved_disks=mark.moved_disks,
+        writes=notes_with_mark(have, mark),
+    )
+    return ProposedAction(
+        action=action,
+        reason=reason,
+        impact=impact,
+        precondition=precondition_of(have),
+        expects={EXPECTS_DIGEST: have.digest},
+    )
 
 
 def _in_use(mark: OwnerMark) -> OwnerMark:

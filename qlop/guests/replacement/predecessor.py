@@ -51,13 +51,11 @@ def guarded_start(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction
         return Proposal(steps=(step,))
     running = [old for old in others if _may_run(old) and not _may_overlap(builder, want, old)]
     if running:
-        return Proposal(
-            held=Held(
-                reason=Hold.REPLACEMENT,
-                message=f"The guest is not started while guest {running[0].vmid} may be running."
-                " That guest is not in use, and may have the same addresses.",
-                remedy=f"No action needed, unless `qlop explain {running[0].vmid}` shows a problem.",
-            )
+        return Proposal.hold(
+            Hold.REPLACEMENT,
+            message=f"The guest is not started while guest {running[0].vmid} may be running."
+            " That guest is not in use, and may have the same addresses.",
+            remedy=f"No action needed, unless `qlop explain {running[0].vmid}` shows a problem.",
         )
     last = others[-1]
     other = unchanged_guest(last) if last.power is Power.STOPPED and not last.lock else None
@@ -192,4 +190,4 @@ def retire(
 def _waiting(want: DesiredGuest, state: str, why: str) -> Proposal:
     message = sentence(f"{state} until its successor is healthy: {why}")
     remedy = f"For details: `qlop explain {want.name}`."
-    return Proposal(held=Held(reason=Hold.REPLACEMENT, message=message, remedy=remedy))
+    return Proposal.hold(Hold.REPLACEMENT, message=message, remedy=remedy)

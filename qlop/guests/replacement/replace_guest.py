@@ -19,6 +19,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import (
     Proposal,
     on_guest,
+    on_vmid,
     precondition_of,
     relying_on,
     replica_of,
@@ -33,7 +34,7 @@ from qlop.guests.preconditions import availability
 from qlop.guests.replacement import blockers, handover, replacement_reason
 from qlop.guests.replacement.replacement_reason import ReplacementReason
 from qlop.guests.rollback import bad_revision
-from qlop.model.action.action import MarkForReplacement, ReassignDisk, StartGuest
+from qlop.model.action.action import ReassignDisk, StartGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import REPLACE, UNUSED_GUEST_POLICY, ChangeMode
 from qlop.model.desired.rollout import ReplacementOrder
@@ -42,7 +43,7 @@ from qlop.model.desired.state import BackupSource, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.line import Turn
-from qlop.model.history.records import EXPECTS_COMPLETION, EXPECTS_DIGEST
+from qlop.model.history.records import EXPECTS_COMPLETION
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import OtherGuest, Precondition, ProposedAction
@@ -158,21 +159,8 @@ def _mark_for_replacement(
         moved_disks=replacement_reason.moved_disks(want, guest, have),
         line=generations(builder.ownership, replica_of(want), guest).line,
     )
-    action = MarkForReplacement(
-        **on_guest(want.name, guest),
-        digest=have.digest,
-        build=mark.next_build,
-        moved_disks=mark.moved_disks,
-        writes=handover.notes_with_mark(have, mark),
-    )
-    return ProposedAction(
-        action=action,
-        reason=reason,
-        impact=max(change.impact for change in why.changes),
-        precondition=precondition_of(have),
-        expects={EXPECTS_DIGEST: have.digest},
-        changes=why.changes,
-    )
+    impact = max(change.impact for change in why.changes)
+    return replace(handover.marking(want.name, guest, mark, reason, impact), changes=why.changes)
 
 
 def _create_successor(
@@ -401,7 +389,7 @@ def _start(
         return ()
     return (
         ProposedAction(
-            action=StartGuest(subject=want.name, vmid=successor, kind=want.kind, node=node),
+            action=StartGuest(**on_vmid(want, successor, node)),
             reason="the manifest says power: running",
             impact=Impact.HOT,
             precondition=precondition,

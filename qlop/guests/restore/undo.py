@@ -8,13 +8,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import (
-    Proposal,
-    on_guest,
-    precondition_of,
-    replica_of,
-    unchanged_guest,
-)
+from qlop.guests.builder.proposal import Proposal, replica_of, unchanged_guest
 from qlop.guests.changes import power
 from qlop.guests.creation import create_guest
 from qlop.guests.existence import missing_guest
@@ -22,17 +16,14 @@ from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.preconditions import availability
 from qlop.guests.replacement import blockers, handover, replace_guest
-from qlop.model.action.action import MarkForReplacement
 from qlop.model.desired.source_name import guest_name
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.line import Turn
-from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import UndoRestore
-from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.plan.verdict import Hold
 
 
 def plan_returns(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
@@ -65,13 +56,11 @@ def plan_undo(
     older = builder.ownership.predecessors.get(replica_of(want), ())
     previous = next((one for one in older if one.vmid == order.previous), None)
     if previous is None or config_of(previous).hardware_id != order.hardware_id:
-        return Proposal(
-            held=Held(
-                reason=Hold.REPLACEMENT,
-                message=f"{order.by} ordered to return to guest {order.previous}, which no longer"
-                f" exists. Guest {guest.vmid} stays in use.",
-                remedy=f"`qlop revoke {order.id}`",
-            )
+        return Proposal.hold(
+            Hold.REPLACEMENT,
+            message=f"{order.by} ordered to return to guest {order.previous}, which no longer"
+            f" exists. Guest {guest.vmid} stays in use.",
+            remedy=f"`qlop revoke {order.id}`",
         )
     held = availability.hold(builder, want.name, previous) or blockers.ha_hold(guest)
     if held is not None:
@@ -81,7 +70,10 @@ def plan_undo(
     if mark_of(guest).next_build != build:
         if mark_of(guest).next_build:
             return replace_guest.cancel(builder, want, guest, reason)
-        return Proposal(steps=(_marking(want, guest, have, build, reason),))
+        mark = replace(mark_of(guest), next_build=build, moved_disks=())
+        return Proposal(
+            steps=(handover.marking(want.name, guest, mark, reason, Impact.DATA_LOSS),)
+        )
     shutdown = power.plan_power(replace(want, power=Power.STOPPED), guest, have)
     if shutdown.held is not None:
         return shutdown
@@ -89,23 +81,3 @@ def plan_undo(
     end = handover.end_turn(builder, want, guest, turn, unchanged_guest(previous, None))
     end = replace(end, prepares=False)
     return Proposal(steps=(*(replace(step, reason=reason) for step in shutdown.steps), end))
-
-
-def _marking(
-    want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, build: str, reason: str
-) -> ProposedAction:
-    mark = replace(mark_of(guest), next_build=build, moved_disks=())
-    action = MarkForReplacement(
-        **on_guest(want.name, guest),
-        digest=have.digest,
-        build=build,
-        moved_disks=(),
-        writes=handover.notes_with_mark(have, mark),
-    )
-    return ProposedAction(
-        action=action,
-        reason=reason,
-        impact=Impact.DATA_LOSS,
-        precondition=precondition_of(have),
-        expects={EXPECTS_DIGEST: have.digest},
-    )

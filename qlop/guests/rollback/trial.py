@@ -81,13 +81,11 @@ def watch(
         builder.replan_at(until)
         return verifying(f"The guest was changed, and is watched until {utc_text(until)}.")
     if condition is Condition.UNKNOWN:
-        return Proposal(
-            held=Held(
-                reason=Hold.VERIFYING,
-                message=sentence(f"The guest was changed, and its health is unknown: {why}"),
-                remedy="Check that qlop can reach the guest. To end the watch: rollback:"
-                " {mode: none}.",
-            )
+        return Proposal.hold(
+            Hold.VERIFYING,
+            message=sentence(f"The guest was changed, and its health is unknown: {why}"),
+            remedy="Check that qlop can reach the guest. To end the watch: rollback:"
+            " {mode: none}.",
         )
     judge(builder, want, trial, TrialResult.GOOD, "")
     return verifying("The guest stayed healthy after its change. The guest is no longer watched.")
@@ -235,12 +233,10 @@ def _with_previous_values(
 
 def verifying(message: str) -> Proposal:
     """Return the hold of a guest during its trial."""
-    return Proposal(
-        held=Held(
-            reason=Hold.VERIFYING,
-            message=message,
-            remedy="No action needed. qlop makes no other change to this guest until then.",
-        )
+    return Proposal.hold(
+        Hold.VERIFYING,
+        message=message,
+        remedy="No action needed. qlop makes no other change to this guest until then.",
     )
 
 

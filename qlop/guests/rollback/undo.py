@@ -22,7 +22,7 @@ from qlop.model.history.trial import Trial, TrialRole
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change, Precondition, ProposedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.plan.verdict import Hold
 
 
 def undo_actions(
@@ -39,20 +39,16 @@ def undo_actions(
     rebooted.
     """
     if guest.power not in {Power.RUNNING, Power.STOPPED, Power.PAUSED}:
-        return Proposal(
-            held=Held(
-                reason=Hold.POWER_UNKNOWN,
-                message=f"The change has to be undone, but the guest is {guest.power.value}.",
-                remedy="Wait for the node's statistics, or check the guest by hand.",
-            )
+        return Proposal.hold(
+            Hold.POWER_UNKNOWN,
+            message=f"The change has to be undone, but the guest is {guest.power.value}.",
+            remedy="Wait for the node's statistics, or check the guest by hand.",
         )
     if power.is_ha_managed(guest):
-        return Proposal(
-            held=Held(
-                reason=Hold.HA_MANAGED,
-                message="The change has to be undone, but PVE HA controls the power of the guest.",
-                remedy="Remove the guest from HA, or undo the change by hand.",
-            )
+        return Proposal.hold(
+            Hold.HA_MANAGED,
+            message="The change has to be undone, but PVE HA controls the power of the guest.",
+            remedy="Remove the guest from HA, or undo the change by hand.",
         )
     if service.rollback.disks and trial.applied_at is not None and not trial.rolled_back:
         rollback = _rollback(want, guest, have, trial)
@@ -67,14 +63,12 @@ def _rollback(
 ) -> Proposal | None:
     """Return the rollback of the disks, None if their snapshot does not exist."""
     if isinstance(guest.snapshots, Unknown):
-        return Proposal(
-            held=Held(
-                reason=Hold.OBSERVATION_INCOMPLETE,
-                message="The disks have to be rolled back, but the snapshots of the guest"
-                " could not be listed.",
-                remedy="Check that the node answers, and that the API token has VM.Audit"
-                " on this guest.",
-            )
+        return Proposal.hold(
+            Hold.OBSERVATION_INCOMPLETE,
+            message="The disks have to be rolled back, but the snapshots of the guest"
+            " could not be listed.",
+            remedy="Check that the node answers, and that the API token has VM.Audit"
+            " on this guest.",
         )
     listed = guest.snapshots.value if isinstance(guest.snapshots, Known) else ()
     if not any(

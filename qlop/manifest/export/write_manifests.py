@@ -19,7 +19,7 @@ from qlop.manifest.load import Loaded, load
 from qlop.manifest.schema.validate import Entry
 from qlop.manifest.yaml.paths import value_at, without
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
-from qlop.model.desired.manifest_files import SourceFile, SourceTree
+from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.finding import Finding, Severity
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import ClusterName, GuestName, VmId
@@ -220,7 +220,8 @@ def _remove_errors(
 ) -> Loaded:
     """Remove everything from the drafts that the checks refuse, until there are no errors."""
     for _ in range(ROUNDS_MAX):
-        loaded = load(_with_drafts(tree, drafts), loaded)
+        texts = {f"{_FOLDER}{name}.yaml": draft.text() for name, draft in drafts.items()}
+        loaded = load(tree.with_files(texts), loaded)
         errors = [found for found in loaded.findings if found.severity is Severity.ERROR]
         if not errors:
             break
@@ -228,15 +229,6 @@ def _remove_errors(
         for error in errors:
             _remove_error(error, drafts, skipped, changed)
     return loaded
-
-
-def _with_drafts(tree: SourceTree, drafts: Mapping[str, _Draft]) -> SourceTree:
-    contents = {name: draft.text().encode() for name, draft in drafts.items()}
-    files = [
-        SourceFile(path=f"{_FOLDER}{name}.yaml", content=content, size_bytes=len(content))
-        for name, content in contents.items()
-    ]
-    return SourceTree(root=tree.root, files=(*tree.files, *files), findings=tree.findings)
 
 
 def _remove_error(

@@ -1,6 +1,7 @@
 """Describe manifest files and their directory."""
 
 import codecs
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from qlop.model.desired.commit import Commit
@@ -41,6 +42,14 @@ class SourceTree:
     """The unfinished git operation that may still change the files. Empty if there is none."""
     commit: Commit | None = None
     """The commit that contains the files, None if they were read from a directory."""
+
+    def with_files(self, texts: Mapping[str, str]) -> "SourceTree":
+        """Return the tree with more files, whose paths are the keys of ``texts``."""
+        files = (
+            SourceFile(path=path, content=text.encode(), size_bytes=len(text.encode()))
+            for path, text in texts.items()
+        )
+        return SourceTree(root=self.root, files=(*self.files, *files), findings=self.findings)
 
 
 def has_yaml_ending(path: str) -> bool:

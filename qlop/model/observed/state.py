@@ -14,7 +14,7 @@ from qlop.model.observed.backup_verification import Verification
 from qlop.model.observed.backups import Archives, PruneRequest
 from qlop.model.observed.balancer import ObservedBalancer
 from qlop.model.observed.cluster_object import ObservedObjects
-from qlop.model.observed.firewall import FirewallReading
+from qlop.model.observed.firewall import FirewallReading, ServiceFirewall
 from qlop.model.observed.last_known import ArchivedGuest
 from qlop.model.observed.migration import MigrationCheck, NodeLimits
 from qlop.model.observed.node import ObservedNode, ObservedStorage
@@ -240,6 +240,11 @@ class Observed:
     """The replication jobs of all guests. None if not read."""
     token_rights: TokenRights | None = None
     """None if not read, or unreadable."""
+
+    def firewall_of(self, service: ServiceName) -> ServiceFirewall | None:
+        """Return the firewall of a service, None if it is unknown."""
+        reading = self.firewalls.get(service)
+        return reading.found.value if reading and isinstance(reading.found, Known) else None
 
     def is_online(self, name: NodeName) -> bool:
         """Return whether a node exists and is online."""

@@ -11,7 +11,7 @@ from qlop.manifest.export import write_manifests
 from qlop.manifest.export.write_manifests import Manifest, Skipped
 from qlop.manifest.load import load
 from qlop.model.active_orders import Orders
-from qlop.model.desired.manifest_files import SourceFile, SourceTree
+from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, GuestName
 from qlop.model.observed.state import Observed
@@ -61,13 +61,13 @@ def imported(
     cluster_text = ""
     if not write_manifests.cluster_name(load(tree)):
         cluster_text = write_manifests.cluster_text(cluster, observed)
-        tree = _with(tree, {CLUSTER_FILE: cluster_text})
+        tree = tree.with_files({CLUSTER_FILE: cluster_text})
     wanted, skipped = import_selection.select(
         load(tree), observed, history, choice, orders or Orders()
     )
     exported = write_manifests.export(wanted, tree, profiles=profiles)
     texts = {f"qlop-import/{new.service}.yaml": new.text for new in exported.manifests}
-    desired = load(_with(tree, texts), exported.loaded).desired
+    desired = load(tree.with_files(texts), exported.loaded).desired
     previews: Mapping[GuestName, AdoptionPreview] = {}
     if desired is not None:
         source = PlanInput(
@@ -102,12 +102,3 @@ def _path(manifest: Manifest, grouping: Grouping) -> Path:
         case Grouping.POOL:
             pool = (manifest.guest.pool or "none").replace("/", "-")
             return Path(f"pool-{pool}.yaml")
-
-
-def _with(tree: SourceTree, texts: Mapping[str, str]) -> SourceTree:
-    """Return ``tree`` with more files."""
-    files = [
-        SourceFile(path=path, content=text.encode(), size_bytes=len(text.encode()))
-        for path, text in texts.items()
-    ]
-    return SourceTree(root=tree.root, files=(*tree.files, *files), findings=tree.findings)

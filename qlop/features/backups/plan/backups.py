@@ -28,7 +28,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import Restore
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.plan.verdict import Hold
 from qlop.model.subject import SubjectKind
 
 ATTEMPTS_MAX = 3
@@ -113,12 +113,10 @@ def attempt(builder: PlanBuilder, backup: ProposedAction) -> Proposal:
         return Proposal()  # It was made. If somebody has deleted it, the next one follows on time.
     failure = history.failures.get(name)
     if failure is not None and failure.count >= ATTEMPTS_MAX:
-        return Proposal(
-            held=Held(
-                reason=Hold.BACKOFF,
-                message=f"The backup failed {failure.count} times. Last error: {failure.message}",
-                remedy="Look at the task in PVE. The next attempt is at the next scheduled time.",
-            )
+        return Proposal.hold(
+            Hold.BACKOFF,
+            message=f"The backup failed {failure.count} times. Last error: {failure.message}",
+            remedy="Look at the task in PVE. The next attempt is at the next scheduled time.",
         )
     return Proposal(steps=(backup,))
 

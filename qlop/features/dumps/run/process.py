@@ -1,9 +1,6 @@
 """Run each job for dumps in a separate process, so that the daemon never hangs with it."""
 
 import asyncio
-import contextlib
-import socket
-import subprocess
 from typing import Final
 
 from qlop import workers
@@ -18,9 +15,7 @@ async def run(job: Job, report: Report = lambda _: None) -> JobResult:
 
     If this is cancelled, the job ends too.
     """
-    ours, theirs = socket.socketpair()
-    with theirs:
-        process = workers.spawn(MODULE, theirs)
+    process, ours = workers.spawn(MODULE)
     reader, writer = await asyncio.open_connection(sock=ours)
     try:
         writer.write(workers.packed(job))
@@ -36,5 +31,4 @@ async def run(job: Job, report: Report = lambda _: None) -> JobResult:
         writer.close()
         process.kill()
         # A process that hangs in a mount ends when the mount answers. It holds its lock until then.
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            await asyncio.to_thread(process.wait, _END_S)
+        await asyncio.to_thread(workers.end, process, _END_S)

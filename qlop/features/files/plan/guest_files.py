@@ -11,7 +11,7 @@ from qlop.features.balancer.plan import balancer_certificates, balancer_routes
 from qlop.features.firewall.plan import balancer_lists
 from qlop.features.gateways.plan import vpn_peers
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, precondition_of, replica_of
+from qlop.guests.builder.proposal import Proposal, on_vmid, precondition_of, replica_of
 from qlop.guests.config import allowed_changes
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import WriteFile
@@ -142,10 +142,7 @@ def _compare(
             return Converged()
         case found:
             return WriteFile(
-                subject=want.name,
-                vmid=location.vmid,
-                kind=want.kind,
-                node=location.node,
+                **on_vmid(want, location.vmid, location.node),
                 file=file,
                 digest="" if isinstance(found, Absent) else found.value.digest,
             )

@@ -26,7 +26,6 @@ from qlop.model.guest.guest_file import (
     version_of,
 )
 from qlop.model.ids import ServiceName
-from qlop.model.observed.firewall import ServiceFirewall
 from qlop.model.observed.reading import Known
 from qlop.model.plan.firewall import group_rule
 from qlop.model.plan.plan import PlanInput
@@ -97,7 +96,7 @@ def is_applied(builder: PlanBuilder, balancer: ServiceName, route: Route) -> boo
 
 def _approved(source: PlanInput, route: Route) -> tuple[str, ...]:
     """Return who may use a route. Empty if the rules are not exactly those that qlop has written."""
-    found = _firewall(source, route)
+    found = source.observed.firewall_of(route.service)
     if found is None or found.version is None:
         return ()
     if not found.version.is_enforced:
@@ -120,7 +119,7 @@ def _approved(source: PlanInput, route: Route) -> tuple[str, ...]:
 
 def _has_former_group(source: PlanInput, route: Route) -> bool:
     """Return whether the group or the service was renamed. The old rules may still be enforced."""
-    found = _firewall(source, route)
+    found = source.observed.firewall_of(route.service)
     if found is None or found.version is None or found.version.number:
         return False
     rules = (rule for guest in found.guests.values() for rule in guest.rules)
@@ -133,11 +132,6 @@ def _former_groups(source: PlanInput, route: Route) -> list[ServiceName]:
     names = former_names(source.orders.renames, route.service)
     left = source.history.security_groups - source.desired.services.keys()
     return [name for name in names if name in left]
-
-
-def _firewall(source: PlanInput, route: Route) -> ServiceFirewall | None:
-    reading = source.observed.firewalls.get(route.service)
-    return reading.found.value if reading and isinstance(reading.found, Known) else None
 
 
 def _waiting(route: Route, why: str) -> Held:

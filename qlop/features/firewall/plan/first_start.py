@@ -41,10 +41,9 @@ def _starts_unfiltered(source: PlanInput, planned: PlannedAction) -> bool:
     # After a creation, a new plan decides about the start.
     if not (source.history.never_ran(vmid) or _has_only_former_rule(source, planned)):
         return False
-    reading = source.observed.firewalls.get(planned.service)
-    if reading is None or not isinstance(reading.found, Known):
+    if (found := source.observed.firewall_of(planned.service)) is None:
         return not _has_stopped_old_guest(source, planned)
-    version, guests = reading.found.value.version, reading.found.value.guests
+    version, guests = found.version, found.guests
     is_attached = security_group.is_attached(
         guests.get(vmid, GuestFirewall()), group_name(planned.service)
     )
@@ -52,10 +51,9 @@ def _starts_unfiltered(source: PlanInput, planned: PlannedAction) -> bool:
 
 
 def _has_only_former_rule(source: PlanInput, start: PlannedAction) -> bool:
-    reading = source.observed.firewalls.get(start.service)
-    if reading is None or not isinstance(reading.found, Known):
+    if (found := source.observed.firewall_of(start.service)) is None:
         return False
-    rules = reading.found.value.guests.get(start.action.vmid, GuestFirewall()).rules
+    rules = found.guests.get(start.action.vmid, GuestFirewall()).rules
     existing = {*map(group_name, source.history.security_groups)}
     removed = {*former_groups.names_of(source, start.service)} - existing
     return any(includes(rule, group) for rule in rules[:1] for group in removed)

@@ -8,7 +8,6 @@ from qlop.model.desired.features.firewall import AccessMode
 from qlop.model.desired.state import DesiredService
 from qlop.model.ids import ServiceName
 from qlop.model.observed.firewall import GuestFirewall, ServiceFirewall, Version, group_name
-from qlop.model.observed.reading import Known
 from qlop.model.plan.firewall import includes
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import Held, Hold
@@ -31,7 +30,7 @@ def existing(builder: PlanBuilder) -> set[ServiceName]:
 def of_service(builder: PlanBuilder, service: ServiceName) -> Iterator[ServiceName]:
     """Yield the former names of a service whose groups may exist, also after a lost journal."""
     source = builder.source
-    found = _firewall(source, service)
+    found = source.observed.firewall_of(service)
     rules = [rule for guest in found.guests.values() for rule in guest.rules] if found else []
     for name in former_names(source.orders.renames, service):
         is_named = any(includes(rule, group_name(name)) for rule in rules)
@@ -55,7 +54,7 @@ def hold(
 ) -> Held | None:
     """Return why the former group ``name`` stays, None if the new group filters all its guests."""
     assert service.access is not None, "without allowFrom, a person decides about the removal"
-    new, group = _firewall(builder.source, service.name), group_name(service.name)
+    new, group = builder.source.observed.firewall_of(service.name), group_name(service.name)
     if new is not None and new.version is not None and new.version.number:
         was_enforced = (old.version or Version()).is_enforced
         is_weaker = was_enforced and not new.version.is_enforced
@@ -70,8 +69,3 @@ def hold(
         message=f"Security group {group_name(name)} stays until {group} filters all its guests.",
         remedy=f"If this takes more than a few minutes: `qlop explain access/{service.name}`.",
     )
-
-
-def _firewall(source: PlanInput, service: ServiceName) -> ServiceFirewall | None:
-    reading = source.observed.firewalls.get(service)
-    return reading.found.value if reading and isinstance(reading.found, Known) else None

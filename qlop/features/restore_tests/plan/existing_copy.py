@@ -223,10 +223,8 @@ def _judged(
         )
     if found is TestResult.PASSED:
         return Proposal(note="a copy on the test network; its checks succeeded")
-    return Proposal(
-        held=Held(
-            reason=Hold.VERIFYING, message=f"The copy does not work: {message}.", remedy=remedy
-        )
+    return Proposal.hold(
+        Hold.VERIFYING, message=f"The copy does not work: {message}.", remedy=remedy
     )
 
 

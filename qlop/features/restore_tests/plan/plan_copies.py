@@ -103,7 +103,7 @@ def _missing(
         found, message = wanted.problem
         if found is TestResult.FAILED or result.is_overdue(builder, wanted):
             result.note_unable(builder, wanted, found, message)
-        return Proposal(held=Held(reason=Hold.NO_TEMPLATE, message=f"Not tested: {message}."))
+        return Proposal.hold(Hold.NO_TEMPLATE, message=f"Not tested: {message}.")
     network = builder.source.desired.cluster.test_network
     if network is None:
         return Proposal(held=existing_copy.NO_NETWORK)
@@ -121,9 +121,9 @@ def _ended(wanted: WantedCopy, text: str) -> Proposal | None:
         return None
     if wanted.purpose is Purpose.LOAD_TEST:
         remedy = f"Make a new backup, then run `qlop load-test {wanted.tested}` again."
-        return Proposal(held=Held(reason=Hold.LOAD_TEST_BLOCKED, message=text, remedy=remedy))
+        return Proposal.hold(Hold.LOAD_TEST_BLOCKED, message=text, remedy=remedy)
     again = f"To make another one: `qlop test-copy {wanted.original.name}`."
-    return Proposal(held=Held(reason=Hold.MISSING, message=text, remedy=again))
+    return Proposal.hold(Hold.MISSING, message=text, remedy=again)
 
 
 def _removal_of_remains(
@@ -136,9 +136,7 @@ def _removal_of_remains(
     if guest is None or not interrupted_creation.is_empty_vm(guest):
         return None  # If there is another guest, somebody has created it since then.
     if run.vmid in builder.tasks:
-        return Proposal(
-            held=Held(reason=Hold.TASK_RUNNING, message="A task of PVE is working on the copy.")
-        )
+        return Proposal.hold(Hold.TASK_RUNNING, message="A task of PVE is working on the copy.")
     delete = DeleteCopy(**on_guest(name, guest), is_remains=True)
     step = ProposedAction(
         action=delete,

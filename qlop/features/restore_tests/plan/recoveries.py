@@ -19,12 +19,7 @@ from qlop.model.guest.health import Condition, Health, NetworkCheck, RunningChec
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.restore_test_copy import Recovery
 from qlop.model.history.records import EXPECTS_DIGEST
-from qlop.model.history.restore_tests import (
-    EXPECTS_STEP,
-    CopyRun,
-    MeasuredStep,
-    TestResult,
-)
+from qlop.model.history.restore_tests import EXPECTS_STEP, CopyRun, MeasuredStep, TestResult
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction

@@ -4,7 +4,7 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, precondition_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import is_unprovisioned
 from qlop.guests.rollback import rollback_snapshot
@@ -87,10 +87,7 @@ def run_step(
     timeout = provision.timeout if provision is not None else UPDATE_TIMEOUT
     place, have = one.place, config_of(one.guest)
     action = _ACTIONS[kind](
-        subject=place.name,
-        vmid=place.vmid,
-        kind=place.kind,
-        node=place.node,
+        **on_guest(place.name, one.guest),
         run=kind,
         after=one.runs[kind].id if kind in one.runs else "",
         basis=basis,

@@ -15,6 +15,7 @@ from qlop.model.ids import VmId
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Change, PlannedObject
 from qlop.model.plan.verdict import Held, Hold
+from qlop.model.text import first_names
 from qlop.model.units import counted
 
 SHOWN_MAX = 3
@@ -55,7 +56,7 @@ def as_data_loss(
     reason, loss = _reason(kind.value, wanted, affected, first), Impact.DATA_LOSS
     if sooner := _displaced(wanted, affected, now):
         change = _change(affected[0].before, wanted, f"keeps other {kind.value}s than")
-        reason = f"{change}. It deletes {counted(len(sooner), kind.value)} sooner: {_some(sooner)}"
+        reason = f"{change}. It deletes {counted(len(sooner), kind.value)} sooner: {first_names(sooner, SHOWN_MAX)}"
         first = list(dict.fromkeys((*sooner, *first)))
     return replace(
         planned,
@@ -95,12 +96,7 @@ def _reason(
         text += f" ({foreign} not made by qlop)"
     if not first:
         return f"{text}. It deletes none of them with the next {noun}, but with later ones"
-    return f"{text}. It deletes {len(first)} of them by the next {noun}: {_some(first)}"
-
-
-def _some(names: Sequence[str]) -> str:
-    more = f" and {len(names) - SHOWN_MAX} more" if len(names) > SHOWN_MAX else ""
-    return ", ".join(names[:SHOWN_MAX]) + more
+    return f"{text}. It deletes {len(first)} of them by the next {noun}: {first_names(first, SHOWN_MAX)}"
 
 
 def _change(
