@@ -152,7 +152,7 @@ def workers() -> list[int]:
             command = (stat.parent / "cmdline").read_text()
         except OSError:
             continue
-        if int(parent) == os.getpid() and process.MODULE in command:
+        if int(parent) == os.getpid() and f"-m\0{process.MODULE}\0" in command:
             found.append(int(stat.parent.name))
     return found
 
