@@ -145,8 +145,9 @@ def hold_back(
         for nic in want.nics
     }
     seen, usable = capacity.node(guest.node), capacity.memory_usable(guest.node)
+    after = replace(want, options={**have.options, **want.options})  # Undeclared ones stay.
     for option, reason, text in (
-        *problems(want, seen, None, memory_bytes=usable),
+        *problems(after, seen, None, memory_bytes=usable),
         *_new_value_problems(want, nics, guest.node, capacity, keys),
     ):
         refused = keys & ({"cores", "sockets"} if option == "cores" else {option})

@@ -110,6 +110,15 @@ def test_change_that_the_node_cannot_fulfil_is_not_written(
         assert message in planning.held(plan).message
 
 
+def test_sockets_that_the_manifest_leaves_out_count_for_the_cores() -> None:
+    have = b.guest(config=b.config(b.mark(), options={"cores": "2", "sockets": "2"}))
+
+    plan = planned(b.desired_guest(options={"cores": "5"}), have)
+
+    assert plan.actions == ()
+    assert "has 8 processor cores, 10 are required" in planning.held(plan).message
+
+
 @pytest.mark.parametrize(
     ("options", "verbs"),
     [
