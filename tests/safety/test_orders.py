@@ -1,0 +1,316 @@
+"""The audit refuses what an order forbids, and what lacks its approval or its window."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from qlop.model.action.action import (
+    CheckSoftware,
+    ConfigureGuest,
+    CreateGuest,
+    DeleteSnapshot,
+    MarkForReplacement,
+    MigrateGuest,
+    MigrationMode,
+    ProvisionGuest,
+    RebootGuest,
+    ShutdownGuest,
+    UpdatePackages,
+    WriteFile,
+)
+from qlop.model.action.action_id import approval_key
+from qlop.model.desired.change_policy import ChangeMode
+from qlop.model.desired.features.software import DesiredProvision, OsUpdates
+from qlop.model.desired.maintenance_window import Blackout
+from qlop.model.guest.guest_file import DesiredFile, FileLocation
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.software_run import RunKind
+from qlop.model.history.records import EXPECTS_HARDWARE_ID, Repetition
+from qlop.model.history.trial import RunOnTrial, TrialRole
+from qlop.model.observed.reading import Absent, Known
+from qlop.model.observed.state import ObservedSnapshot
+from qlop.model.orders import (
+    EVERYTHING,
+    Approve,
+    BreakGlass,
+    Freeze,
+    Rename,
+    Scope,
+    ScopeKind,
+    Suspend,
+)
+from qlop.model.plan.plan import Change
+from tests import builders as b
+from tests.safety.cases import (
+    CLOSED,
+    EARLIER,
+    OPEN,
+    SECOND,
+    UNREAD,
+    A,
+    B,
+    Case,
+    cases,
+    marked,
+    on_trial,
+    order,
+    planned_action,
+    reserved,
+    step,
+    vm,
+    want,
+)
+
+DO, WINDOW, ASK, WARN = ChangeMode.DO, ChangeMode.WINDOW, ChangeMode.ASK, ChangeMode.WARN
+EMERGENCY = order(BreakGlass, scope=EVERYTHING)
+ELSEWHERE = order(BreakGlass, scope=Scope(kind=ScopeKind.NODE, name="pve3"))
+TODAY = {"blackouts": (Blackout(first=b.NOW.date(), last=b.NOW.date(), zone="UTC", reason=""),)}
+
+
+def policy(mode, *windows, **fields):
+    """The manifest with this mode for every change that is not named."""
+    return [want(modes={"hot": mode, "fields": fields}, windows=windows)]
+
+
+def changes(*fields, impact=Impact.HOT):
+    return tuple(Change(field=one, old="", new="", impact=impact) for one in fields)
+
+
+WRITE = Case(steps=[step(ConfigureGuest, changes=changes("cores"))])
+
+
+@cases(
+    frozen=WRITE.but("frozen", orders=[order(Freeze)]),
+    freeze_has_ended=WRITE.but(orders=[order(Freeze, until=b.NOW)]),
+    suspended=WRITE.but("suspended", orders=[order(Suspend, scope=EVERYTHING)]),
+    other_node_is_suspended=WRITE.but(orders=[order(Suspend, scope=ELSEWHERE.scope)]),
+    target_is_suspended=WRITE.but(
+        "suspended",
+        orders=[order(Suspend, scope=ELSEWHERE.scope)],
+        steps=[step(MigrateGuest, mode=MigrationMode.ONLINE, target=b.PVE3)],
+    ),
+)
+def test_order_stops_changes(case):
+    assert case.refusals() == case.expected
+
+
+ASKS = WRITE.but("consent", wants=policy(ASK, OPEN))
+SNAPSHOTS = tuple(
+    ObservedSnapshot(name=one, taken_at=b.NOW, ours=True, with_memory=False)
+    for one in ("mine", "qlop-auto-20261124-0100")
+)
+LOSS = Case(
+    guests=[replace(vm(), snapshots=Known(SNAPSHOTS))],
+    steps=[
+        step(DeleteSnapshot, snapshot="mine", impact=Impact.DATA_LOSS, changes=changes("snapshot"))
+    ],
+    wants=policy(ASK),
+)
+UNDO = ASKS.but(last={"role": TrialRole.UNDO}, history=on_trial(failed=True, vmid=A))
+
+
+@cases(
+    allowed=WRITE,
+    asks=ASKS,
+    window_is_open=WRITE.but(wants=policy(WINDOW, OPEN)),
+    window_is_closed=WRITE.but("consent", wants=policy(WINDOW, CLOSED)),
+    window_by_the_clock_of_the_cluster=WRITE.but(
+        wants=policy(WINDOW, CLOSED), source={"cluster_ahead": timedelta(hours=1)}
+    ),
+    blackout=WRITE.but("consent", wants=policy(WINDOW, OPEN), policy=TODAY),
+    emergency=ASKS.but(orders=[ELSEWHERE, EMERGENCY]),
+    emergency_elsewhere=ASKS.but("consent", orders=[ELSEWHERE]),
+    emergency_opens_the_window=WRITE.but(wants=policy(WINDOW), orders=[EMERGENCY]),
+    emergency_does_not_change_what_only_warns=WRITE.but(
+        "consent", wants=policy(WARN), orders=[EMERGENCY]
+    ),
+    emergency_loses_no_data=LOSS.but("consent", orders=[EMERGENCY]),
+    no_manifest=ASKS.but(wants=[]),
+    creation=ASKS.but(steps=[step(CreateGuest, B, changes=changes("cores"))], guests=[]),
+    new_guest=ASKS.but(history=reserved()),
+    new_guest_has_run=ASKS.but("consent", history=reserved(ran=True)),
+    clone_gets_its_hardware_id=ASKS.but(
+        guests=[vm(hardware_id="uuid:new")], last={"expects": {EXPECTS_HARDWARE_ID: "uuid:new"}}
+    ),
+    unread_guest=ASKS.but("consent not-ours", guests=[b.guest(config=UNREAD)]),
+    undo=UNDO,
+    undo_of_a_trial_without_vmid=UNDO.but(history=on_trial(failed=True)),
+    undo_on_another_guest=UNDO.but("consent", history=on_trial(failed=True, vmid=B)),
+    undo_of_a_good_change=UNDO.but("consent", history=on_trial(vmid=A)),
+    undo_without_a_trial=UNDO.but("consent", history={}),
+)
+def test_change_needs_what_its_manifest_says(case):
+    assert case.refusals() == case.expected
+
+
+def key_of(case, **more):
+    return approval_key(planned_action(case.steps[-1] | more).action)
+
+
+KEY, OLD_KEY = key_of(ASKS), key_of(ASKS, subject="shop")
+APPROVED = ASKS.but(orders=[order(Approve, action=KEY)])
+RENAMED = ASKS.but(
+    orders=[order(Approve, action=OLD_KEY), order(Rename, old="shop", new="web", guests={})]
+)
+BY_ID = ASKS.but(orders=[order(Approve, action="1")], last={"id": "1"})
+SCHEDULED = LOSS.but("consent", wants=policy(DO), last={"snapshot": "qlop-auto-20261124-0100"})
+
+
+@cases(
+    approved=APPROVED,
+    by_its_id=BY_ID,
+    id_is_approved_after_a_try_by_key=BY_ID.but(history={"tried": {KEY: b.NOW}}),
+    other_action=ASKS.but("consent", orders=[order(Approve, action=key_of(ASKS, vmid=B))]),
+    expired=ASKS.but("consent", orders=[order(Approve, action=KEY, until=b.NOW)]),
+    from_now=ASKS.but(orders=[order(Approve, action=KEY, since=b.NOW)]),
+    for_later=ASKS.but("consent", orders=[order(Approve, action=KEY, since=b.NOW + SECOND)]),
+    used=APPROVED.but("consent", history={"tried": {KEY: EARLIER}}),
+    given_after_the_last_try=APPROVED.but(history={"tried": {KEY: EARLIER - SECOND}}),
+    under_the_old_name=RENAMED,
+    used_under_the_old_name=RENAMED.but("consent", history={"tried": {OLD_KEY: b.NOW}}),
+    used_under_the_new_name=RENAMED.but("consent", history={"tried": {KEY: b.NOW}}),
+    scheduled_snapshot=SCHEDULED,
+    approved_scheduled_snapshot=SCHEDULED.but(orders=[order(Approve, action=key_of(SCHEDULED))]),
+    scheduled_snapshot_past_its_retention=SCHEDULED.but(last={"impact": Impact.NONE}),
+    other_snapshot=SCHEDULED.but(last={"snapshot": "mine"}),
+)
+def test_approval_counts_once_and_in_its_time(case):
+    assert case.refusals() == case.expected
+
+
+def ended(*actions):
+    """The history in which these actions ended, one after the other."""
+    return {
+        "repetitions": {
+            f"{one}/f00d": Repetition(count=1, at=EARLIER + n * SECOND)
+            for n, one in enumerate(actions)
+        }
+    }
+
+
+REBOOT = Case(steps=[step(RebootGuest, applies=("args=a=b",))])
+MIGRATE = Case(steps=[step(MigrateGuest, mode=MigrationMode.ONLINE)])
+SHUTDOWN = Case(steps=[step(ShutdownGuest)], wants=policy(ASK), expected="consent")
+MARK = step(
+    MarkForReplacement,
+    build="x",
+    moved_disks=(),
+    writes=marked(build="empty", next_build="x"),
+    impact=Impact.DATA_LOSS,
+)
+REPLACED = SHUTDOWN.but(guests=[vm(next_build="x")])
+MARKED_NOW = Case(
+    steps=[MARK, step(ShutdownGuest)], guests=[vm(build="empty")], wants=policy(ASK, replace=DO)
+)
+FILE = DesiredFile(path="/etc/motd", content="")
+FILE_WRITE = Case(
+    steps=[step(WriteFile, file=FILE, digest="")],
+    service={"files": (FILE,)},
+    observed={"guest_files": {FileLocation(vmid=A, node=b.PVE1, path=FILE.path): Absent()}},
+)
+
+
+@cases(
+    reboot=REBOOT.but(wants=policy(ASK, args=DO)),
+    reboot_for_a_field_that_asks=REBOOT.but("consent", wants=policy(DO, args=ASK)),
+    reboot_with_a_change_that_asks=REBOOT.but(
+        "consent", wants=policy(DO, cores=ASK), last={"changes": changes("cores")}
+    ),
+    reboot_with_both=REBOOT.but(
+        "consent", wants=policy(DO, args=ASK), last={"changes": changes("cores")}
+    ),
+    reboot_with_fields_that_are_not_enforced=REBOOT.but(
+        wants=policy(DO, args=WARN, cores=ChangeMode.IGNORE), last={"changes": changes("cores")}
+    ),
+    migration=MIGRATE.but(wants=policy(ASK, placement=DO)),
+    migration_asks=MIGRATE.but("consent", wants=policy(DO, placement=ASK)),
+    file=FILE_WRITE,
+    file_asks=FILE_WRITE.but("consent", wants=policy(ASK)),
+    shutdown=SHUTDOWN.but(wants=policy(ASK, power=DO)),
+    shutdown_asks=SHUTDOWN,
+    shutdown_again=SHUTDOWN.but(
+        history=ended("web/start", "web/shutdown", "web/snapshot", "db/start")
+    ),
+    shutdown_again_asks=SHUTDOWN.but(
+        "consent", history=ended("web/shutdown"), wants=policy(DO, power=ASK)
+    ),
+    shutdown_after_a_start=SHUTDOWN.but("consent", history=ended("web/shutdown", "web/start")),
+    write_after_a_shutdown=ASKS.but("consent", history=ended("web/shutdown")),
+    shutdown_of_a_replaced_guest=REPLACED,
+    shutdown_of_a_replaced_guest_waits=REPLACED.but("consent", wants=policy(DO, replace=WINDOW)),
+    shutdown_after_the_mark=MARKED_NOW,
+    replacement_asks=MARKED_NOW.but("consent", steps=[MARK], wants=policy(DO, replace=ASK)),
+    owner_mark_and_hardware_id=ASKS.but(last={"changes": changes("owner mark", "smbios1")}),
+    field_with_modes_for_its_parts=ASKS.but(
+        wants=policy(ASK, **{"net0.tag": DO}), last={"changes": changes("net0.rate")}
+    ),
+    field_that_asks=WRITE.but("consent", wants=policy(DO, cores=ASK)),
+)
+def test_each_kind_of_action_has_its_own_mode(case):
+    assert case.refusals() == case.expected
+
+
+PLAYBOOK = DesiredProvision(digest="new")
+RUNS = {"guest_runs": {A: Known({})}}
+PROVISION = Case(
+    steps=[
+        step(
+            ProvisionGuest,
+            run=RunKind.PROVISION,
+            basis="new",
+            provision=PLAYBOOK,
+            impact=Impact.DOWNTIME,
+        )
+    ],
+    service={"provision": PLAYBOOK, "os_updates": OsUpdates(windows=(OPEN,))},
+    observed=RUNS,
+    wants=policy(DO, OPEN, provision=ASK),
+)
+
+
+def updates(window, **more):
+    return {"os_updates": OsUpdates(windows=(window,), **more)}
+
+
+def after_run(kind=RunKind.UPDATE, **more):
+    return on_trial(run=RunOnTrial(kind=kind, id="r", ends_by=b.NOW, **more))
+
+
+UPDATE = Case(
+    steps=[step(UpdatePackages, run=RunKind.UPDATE, impact=Impact.DOWNTIME)],
+    service=updates(OPEN),
+    observed=RUNS,
+)
+COMPLETION = REBOOT.but(service=updates(OPEN), history=after_run(), wants=policy(ASK))
+
+
+@cases(
+    provisioning_asks=PROVISION.but("consent"),
+    approved_provisioning=PROVISION.but(orders=[order(Approve, action=key_of(PROVISION))]),
+    allowed_provisioning=PROVISION.but(wants=policy(DO)),
+    provisioning_in_the_window=PROVISION.but(wants=policy(WINDOW, OPEN)),
+    provisioning_outside_the_window=PROVISION.but("consent", wants=policy(WINDOW, CLOSED)),
+    emergency=PROVISION.but(orders=[EMERGENCY]),
+    emergency_opens_the_window=PROVISION.but(orders=[EMERGENCY], wants=policy(WINDOW)),
+    emergency_does_not_run_what_only_warns=PROVISION.but(
+        "consent", orders=[EMERGENCY], wants=policy(WARN)
+    ),
+    undo=PROVISION.but(last={"role": TrialRole.UNDO}, history=on_trial(failed=True)),
+    undo_without_a_trial=PROVISION.but("consent", last={"role": TrialRole.UNDO}, wants=policy(DO)),
+    no_manifest=UPDATE.but("consent unwanted", wants=[]),
+    check=UPDATE.but(
+        steps=[step(CheckSoftware, run=RunKind.UPDATE_CHECK, impact=Impact.NONE)],
+        service=updates(CLOSED),
+    ),
+    update=UPDATE,
+    update_without_reboot=UPDATE.but(service=updates(OPEN, may_reboot=False)),
+    update_outside_its_window=UPDATE.but("consent", service=updates(CLOSED)),
+    update_in_a_blackout=UPDATE.but("consent", policy=TODAY),
+    reboot_after_an_update=COMPLETION,
+    reboot_is_forbidden=COMPLETION.but("consent", service=updates(OPEN, may_reboot=False)),
+    updates_are_no_longer_declared=COMPLETION.but("consent", service={}),
+    second_reboot=COMPLETION.but("consent", history=after_run(is_rebooted=True)),
+    reboot_after_provisioning=COMPLETION.but("consent", history=after_run(RunKind.PROVISION)),
+    shutdown_after_an_update=COMPLETION.but("consent", steps=[step(ShutdownGuest)]),
+)
+def test_run_waits_for_its_window_or_approval(case):
+    assert case.refusals() == case.expected
