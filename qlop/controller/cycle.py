@@ -185,7 +185,8 @@ class CycleRunner:
                 self.load_tests.follow(plan.load_tests, result.status.stalled)
             if self.trail is not None:
                 self.trail.note_cycle(source, active.commit, plan, result.started)
-            if not result.status.stalled:
+            is_unread = plan.questions.past_of and source.observed.past_tasks is None
+            if not result.status.stalled and not is_unread:
                 self.checks_journal = False
         return self._publish(result)
 

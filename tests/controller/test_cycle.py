@@ -180,6 +180,7 @@ async def test_observation_after_the_end_of_an_action_counts(after_s: int) -> No
 
 async def test_plan_is_kept_if_nothing_has_changed() -> None:
     setup = Setup(WANT, [ON])
+    await setup.cycle_runner.cycle(read_manifests=True, act=True)  # It also checks the journal.
 
     first = await setup.cycle_runner.cycle(read_manifests=True, act=True)
     setup.clock.instant += timedelta(seconds=15)
@@ -381,3 +382,16 @@ async def test_claimed_guest_is_read_again_once() -> None:
         await setup.cycle_runner.cycle(read_manifests=True, act=False)
 
     assert setup.observer.touched == [vmid]
+
+
+async def test_journal_is_checked_until_the_old_tasks_were_read() -> None:
+    setup = Setup(WANT, [b.observed()])
+    runner = setup.cycle_runner
+    runner.caller = "qlop@pve!daemon"
+
+    await runner.cycle(read_manifests=True, act=True)
+    assert runner.checks_journal
+
+    setup.observer.observations = [replace(b.observed(), past_tasks=(), archived=())]
+    await runner.cycle(read_manifests=True, act=True)
+    assert not runner.checks_journal

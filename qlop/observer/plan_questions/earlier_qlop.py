@@ -40,7 +40,7 @@ class PastReader:
         if self.tasks is not None:
             return
         found = await tasks_in(self._api, [read_calls.user_tasks(node, user) for node in nodes])
-        self.tasks = found.value if isinstance(found, Known) else ()
+        self.tasks = found.value if isinstance(found, Known) else None
 
     async def read_archived(self, uses: VmidUses | None, guests: frozenset[VmId]) -> None:
         """Read the owner marks in the backups of deleted guests.

@@ -83,3 +83,13 @@ async def test_backup_of_a_copy_is_ignored() -> None:
     await reader.read_archived(VmidUses(volumes={VmId(500): backup(500)}), frozenset())
 
     assert reader.archived == ()
+
+
+async def test_tasks_are_unknown_until_a_node_answers() -> None:
+    reader = PastReader(Cluster())
+
+    await reader.read_tasks("qlop@pve!daemon", NODES[1:])
+    assert reader.tasks is None
+
+    await reader.read_tasks("qlop@pve!daemon", NODES)
+    assert [one.verb for one in reader.tasks] == ["qmclone"]

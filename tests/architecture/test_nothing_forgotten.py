@@ -1,4 +1,4 @@
-"""Each step of a new facet has a check that names it.
+"""Each step of a new key, rule or action has a check that names it.
 
 These tests search the source for names. They show that a step was taken, not that it is right.
 """
