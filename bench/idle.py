@@ -21,6 +21,7 @@ from qlop.pve.calls import read_calls
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.telemetry.metrics import CycleOutcome, Metrics
+from qlop.wiring import features
 from tests.local_manifests import Manifests
 
 ROUNDS = 15
@@ -87,7 +88,7 @@ async def _measure(real: ProxmoxerApi, guests: int) -> Idle:
         is_leading=lambda: True,
         on_event=lambda _: None,
     )
-    metrics = Metrics(version="bench")
+    metrics = Metrics(version="bench", gauges=features.GAUGES)
     began = time.perf_counter()
     await cycle_runner.cycle(read_manifests=True, act=False)
     while cycle_runner.last is None or cycle_runner.last.status.ready < guests:

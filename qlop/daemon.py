@@ -8,13 +8,14 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 from typing import TYPE_CHECKING
 
 import structlog
 
 from qlop import __version__
 from qlop.audit_trail.writer import Trail
-from qlop.controller.background import in_background
+from qlop.controller.background import Tasks
 from qlop.controller.cycle import CycleResult
 from qlop.controller.git.git_watch import GitWatch
 from qlop.controller.git.pull_requests import PullRequestComments, recent_reports
@@ -29,7 +30,6 @@ from qlop.controller.prediction.unread import UnreadError
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.dump_status import DumpRequest, DumpStatus, DumpTask
 from qlop.model.event import Event, EventKind
 from qlop.model.finding import Finding, Severity
 from qlop.model.masking import Masker
@@ -40,6 +40,7 @@ from qlop.model.orders import Order
 from qlop.model.plan.preview import Preview
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.status import BEFORE_FIRST_CYCLE
+from qlop.model.view import View
 from qlop.notify.notifier import Notifier
 from qlop.ports import ErrorKind, PortError
 from qlop.render.commit_report import CommitReport
@@ -57,8 +58,8 @@ from qlop.web import secret_requests, server, standby_requests
 from qlop.web.listening import Listener, LocalSocket, Port, listening
 from qlop.web.tokens import Tokens
 from qlop.web.uptime_kuma import UptimeKuma
-from qlop.web.view import View
-from qlop.wiring import assembly, cluster_access, components, manifest_sources
+from qlop.wiring import assembly, cluster_access, features, manifest_sources
+from qlop.wiring.components import Components
 
 if TYPE_CHECKING:
     from qlop.controller.fleet.member import FleetMember
@@ -67,8 +68,6 @@ STANDBY_POLL = timedelta(seconds=2)
 """How often a qlop without the lease tries to get it."""
 
 LEASE = "the lease, which another qlop holds"
-
-TIDY_EVERY = timedelta(days=1)
 
 EVENTS_KEPT = 200
 """The number of events on the page. The log has all of them."""
@@ -89,15 +88,6 @@ _WARNINGS = frozenset(
 log = structlog.get_logger(__name__)
 
 
-async def run(settings: Settings, *, act: bool) -> None:
-    """Run the daemon until SIGTERM or SIGINT.
-
-    Raises:
-        PortError: if the journal can't be opened.
-    """
-    await Daemon(settings, act=act).run()
-
-
 class Daemon:
     """Runs the components, the web server, and the handlers for signals and systemd."""
 
@@ -113,8 +103,11 @@ class Daemon:
         self._metrics = Metrics(
             version=__version__,
             endpoints=[endpoint.authority for endpoint in settings.api.endpoints],
+            gauges=features.GAUGES,
         )
-        self._parts: components.Components | None = None
+        self._tasks = Tasks()
+        """The tasks that continue when the components are created again."""
+        self._parts: Components | None = None
         self._book = SqliteOrderBook(settings.orders_file)
         self._clock = SystemClock()
         self._manifests = ManifestProcess(settings.desired_state, self._clock)
@@ -129,7 +122,6 @@ class Daemon:
         self._uptime_kuma = UptimeKuma(settings.uptime_kuma, self.view)
         self._stopping = asyncio.Event()
         self._planning = asyncio.Lock()
-        self._tidied_at = self._clock.now()
         self._last: CycleResult | None = None
         self._events: deque[Event] = deque(maxlen=EVENTS_KEPT)
         self._started_at = self._clock.now()
@@ -137,13 +129,13 @@ class Daemon:
         self._is_past_file_lease = False
 
     async def run(self) -> None:
-        """Run until a signal stops the daemon."""
+        """Run until SIGTERM or SIGINT. Raises ``PortError`` if the journal can't be opened."""
         self._set_up_log()
         self._handle_signals()
         async with (
             self._listening() as self._listeners,
-            in_background(self._secrets.run()),
-            in_background(self._uptime_kuma.run()),
+            self._tasks.running(self._secrets),
+            self._tasks.running(self._uptime_kuma),
         ):
             ports = [listener.port for listener in self._listeners if listener.port]
             log.info("daemon started", version=__version__, ports=ports, acting=self._act)
@@ -155,7 +147,7 @@ class Daemon:
                 return
             self._is_past_file_lease = True
             try:
-                async with in_background(self._notifier.run()):
+                async with self._tasks.running(self._notifier):
                     await self._run_with_cluster_lease()
             finally:
                 lease.release()
@@ -166,7 +158,7 @@ class Daemon:
         """Run cycles, except while a qlop on another machine holds the lease."""
         async with (
             cluster_access.cluster_lease(self._settings, self._metrics) as lease,
-            self._standby.running(lease) if self._act else contextlib.nullcontext(),
+            self._standby.running(lease, self._tasks) if self._act else contextlib.nullcontext(),
             lease.kept() if self._act else contextlib.nullcontext(),
         ):
             while await self._wait_for(lease.awaited if self._act else str):
@@ -178,33 +170,31 @@ class Daemon:
         In the second case all components are created again, because they have stored times.
         """
         self._clock.follow()
-        self._tidied_at = self._clock.now()
-        self._git = manifest_sources.git_watch(self._settings, self._clock)
+        if (git := self._settings.git) is not None:
+            mirror = GitMirror(git, self._settings.git_directory)
+            self._git = GitWatch(mirror=mirror, clock=self._clock)
         source = self._git.mirror.source if self._git is not None else self._settings.desired_state
         self._manifests = ManifestProcess(source, self._clock)
-        with assembly.read_write_components(
+        with assembly.components(
             self._settings,
             self._metrics,
-            lease,
+            lease if self._act else None,
             self._on_event,
-            act=self._act,
             manifests=self._manifests,
             clock=self._clock,
             trail=self._trail,
         ) as parts:
             self._parts = parts
+            features.add_tasks(parts)
             lease.on_loss = parts.stop
             parts.secrets.local = self._secrets.local
             self._manifests.on_end = parts.triggers.request_read
             self._manifests.on_result = parts.triggers.request_cycle
             if self._git is not None:
-                self._comments = self._comments_on_pull_requests()
-                manifest_sources.add_git(parts, self._git, self._comments)
-                self._fleet = parts.fleet = manifest_sources.fleet_member(
-                    self._settings, self._git
-                )
+                self._comments = self._comments_on_pull_requests(parts)
+                self._fleet = manifest_sources.add_git(parts, self._git, self._comments)
             try:
-                await parts.run(on_cycle=self._on_cycle, on_error=self._on_error)
+                await parts.run(on_cycle=partial(self._on_cycle, parts), on_error=self._on_error)
             finally:
                 if self._stopping.is_set():
                     systemd.notify(systemd.STOPPING)
@@ -216,15 +206,12 @@ class Daemon:
         settings, loop = self._settings, asyncio.get_running_loop()
         tokens = Tokens(directory=settings.web.tokens, common=settings.web.token, now=loop.time)
         local = server.local_application(
-            self, {"take-over": self._standby.take_over, "promote": self._promote}
+            self, features.ROUTES, {"take-over": self._standby.take_over, "promote": self._promote}
         )
         secret_requests.add_route(local, self._secrets)
         secret = settings.git.webhook_secret if settings.git is not None else None
         remote = server.network_application(
-            self,
-            listen=settings.web.listen,
-            tokens=tokens,
-            webhook_secret=secret,
+            self, features.ROUTES, listen=settings.web.listen, tokens=tokens, webhook_secret=secret
         )
         if settings.standby is not None:
             standby_requests.add_route(remote, self._standby.answer)
@@ -281,6 +268,7 @@ class Daemon:
         last, parts = self._last, self._parts
         source = last.source if last is not None else None
         interval = source.desired.cluster.interval if source is not None else DEFAULT_INTERVAL
+        work = parts.dumps if parts is not None else None
         return View(
             now=self._clock.now(),
             started_at=self._started_at,
@@ -289,7 +277,8 @@ class Daemon:
             status=last.status if last is not None else None,
             source=source,
             plan=last.plan if last is not None else None,
-            dumps=self._dumps(),
+            dumps=work.statuses() if work is not None else (),
+            dump_work=work,
             events=tuple(self._events),
             journal_error=self._journal_error(),
             records=parts.records if parts is not None else tuple,
@@ -346,7 +335,7 @@ class Daemon:
             return await asyncio.to_thread(git_tree.load, self._git.mirror.source)
         return await manifest_sources.manifests_at(self._asked, revision)
 
-    def _comments_on_pull_requests(self) -> PullRequestComments | None:
+    def _comments_on_pull_requests(self, parts: Components) -> PullRequestComments | None:
         """Return what comments on pull requests, None if this is not set up."""
         git = self._settings.git
         if git is None or git.comments_url is None or git.comments_token is None:
@@ -354,15 +343,22 @@ class Daemon:
 
         async def predict(pull_request: PullRequest) -> str:
             tree = await self.manifests_at(f"refs/pull/{pull_request.number}/head")
-            found = await self._preview_with_reads(tree)
+            runner = parts.cycle_runner
+            try:
+                found = await self.preview(tree)
+            except UnreadError as error:  # The next cycles read the data for the next attempt.
+                runner.for_previews = runner.for_previews.joined(error.questions)
+                parts.triggers.request_cycle()
+                raise
+            runner.for_previews = NO_QUESTIONS
             if found.problem and all(one.severity is not Severity.ERROR for one in found.findings):
                 raise PortError(ErrorKind.TRANSIENT, found.problem)
             return preview_markdown(found)
 
         async def reports() -> tuple[CommitReport, ...]:
-            if self._parts is None or self._last is None:
+            if self._last is None:
                 return ()
-            return recent_reports(self._parts.records(), self._last.status, self._clock.now())
+            return recent_reports(parts.records(), self._last.status, self._clock.now())
 
         return PullRequestComments(
             forge=Forge(git.comments_url, git.comments_token, git.ca_file),
@@ -372,20 +368,6 @@ class Daemon:
             revision=lambda: (self._last and self._last.status.revision) or "",
             reports=reports,
         )
-
-    async def _preview_with_reads(self, tree: SourceTree) -> Preview:
-        """Return ``preview``. If data is missing, the next cycles read it for the next attempt."""
-        try:
-            found = await self.preview(tree)
-        except UnreadError as error:
-            assert self._parts is not None, "a plan was made"
-            runner = self._parts.cycle_runner
-            runner.for_previews = runner.for_previews.joined(error.questions)
-            self._parts.triggers.request_cycle()
-            raise
-        assert self._parts is not None, "a plan was made"
-        self._parts.cycle_runner.for_previews = NO_QUESTIONS
-        return found
 
     async def preview(self, tree: SourceTree) -> Preview:
         """Return the plan for other manifests, with the last observation of the cluster."""
@@ -406,25 +388,6 @@ class Daemon:
         assert self._parts is not None, "a guest was observed"
         return await self._parts.observer.usage_series(guest, period)
 
-    def ask_dump(self, request: DumpRequest, by: str) -> str:
-        """Start a dump or restore for ``by``, and return its number."""
-        if self._parts is None or self._parts.dumps is None:
-            raise PortError(
-                ErrorKind.TRANSIENT, "This daemon only observes, so it takes no dumps."
-            )
-        number = self._parts.dumps.ask(request, by)
-        self._trail.write_dump_request(request, by)
-        return number
-
-    def dump_task(self, number: str) -> DumpTask | None:
-        """Return the state of a dump or restore, None if the number is unknown."""
-        runner = self._parts.dumps if self._parts is not None else None
-        return runner.task(number) if runner is not None else None
-
-    def _dumps(self) -> tuple[DumpStatus, ...]:
-        runner = self._parts.dumps if self._parts is not None else None
-        return runner.statuses() if runner is not None else ()
-
     def _on_event(self, event: Event) -> None:
         self._metrics.event_seen(event.kind)
         self._events.append(event)
@@ -434,20 +397,15 @@ class Daemon:
         elif event.kind not in _LOGGED_BY_EXECUTOR:
             log.info(event.kind.value, subject=event.subject, message=event.message)
 
-    def _on_cycle(self, result: CycleResult, seconds: float) -> None:
+    def _on_cycle(self, parts: Components, result: CycleResult, seconds: float) -> None:
         socket, port = self._listeners
         self._metrics.listening(socket=not socket.error, port=not port.error)
         not_listening = self._not_listening()
-        findings = (*result.status.findings, *not_listening, *self._secrets.findings())
-        findings += self._uptime_kuma.findings()
-        findings += self._notifier.findings()
-        findings += self._standby.findings()
-        findings += self._fleet.findings() if self._fleet is not None else ()
-        findings += self._parts.lease_findings() if self._parts is not None else ()
-        status = replace(result.status, findings=findings, dumps=self._dumps())
-        if self._parts is not None:
-            desired = result.source.desired if result.source is not None else None
-            status = self._parts.gateways.added_to(status, desired)
+        findings = (*result.status.findings, *not_listening, *self._tasks.findings())
+        findings += (*parts.tasks.findings(), *parts.lease_findings())
+        status = replace(result.status, findings=findings)
+        for add in parts.additions:
+            status = add(status, result.source.desired if result.source is not None else None)
         result = replace(result, status=status)
         self._last, self._cycle_error = result, ""
         if self._act:
@@ -463,17 +421,15 @@ class Daemon:
             self._git.note_active(result.status.commit)
             self._metrics.git_checked(is_failing=self._git.problem is not None)
         actions = len(result.plan.actions) if result.plan is not None else 0
-        if self._parts is not None:
-            self._metrics.endpoints_checked(self._parts.endpoints())
+        self._metrics.endpoints_checked(parts.api.endpoints.answering())
         self._metrics.publish(
             result.status,
             queued=actions - len(result.started),
             journal_error=self._journal_error(),
         )
-        self._tidy()
-        if self._parts is not None and (jump := self._clock.jump):
+        if jump := self._clock.jump:
             log.warning("clock was set; starting again", by_s=round(jump.total_seconds()))
-            self._parts.stop()
+            parts.stop()
         stalled = f"; stalled: {result.status.stalled}" if result.status.stalled else ""
         self._notify_systemd(
             f"{result.status.ready}/{len(result.status.subjects)} ready{stalled}"
@@ -492,17 +448,6 @@ class Daemon:
             for listener in self._listeners
             if listener.error
         )
-
-    def _tidy(self) -> None:
-        """Remove old records from the journal once a day. An error does not stop the daemon."""
-        now = self._clock.now()
-        if self._parts is None or now - self._tidied_at < TIDY_EVERY:
-            return
-        self._tidied_at = now
-        try:
-            self._parts.tidy()
-        except PortError as error:
-            log.warning("journal not tidied", error=str(error))
 
     def _on_error(self, error: Exception) -> None:
         log.error("cycle failed", exc_info=error)

@@ -5,7 +5,6 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta
 
-from qlop.controller import firewall_probes
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.controller.loop import Loop
@@ -13,6 +12,7 @@ from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
 from qlop.controller.triggers import Triggers
 from qlop.executor.executor import Executor
+from qlop.features.firewall.run import probes
 from qlop.features.load_tests.run.runner import LoadTestRunner, Measure
 from qlop.journal.ledger import Ledger
 from qlop.model.event import Event
@@ -131,8 +131,12 @@ class WholeDaemon:
                 group.create_task(self._observer.refresh_forever())
                 group.create_task(self._monitor.run())
                 group.create_task(
-                    firewall_probes.run(
-                        self.cycle_runner, self._paths, self.triggers.request_cycle
+                    probes.run(
+                        self._access,
+                        self.cycle_runner.history,
+                        self._paths,
+                        self.clock,
+                        self._note,
                     )
                 )
                 if self.cycle_runner.load_tests is not None:
@@ -144,6 +148,14 @@ class WholeDaemon:
                 raise _Stopped  # noqa: TRY301 - out of the group, not out of the function
         except* _Stopped:
             pass
+
+    def _access(self):
+        last = self.cycle_runner.last
+        return last.status.access if last and self.cycle_runner.is_leading() else ()
+
+    def _note(self, record) -> None:
+        self.executor.note([record])
+        self.triggers.request_cycle()
 
     def _note_end(self, intended: AnyIntended, _: Finished) -> None:
         self._observer.note_end(intended)

@@ -1,8 +1,47 @@
-"""Run a task of the daemon beside its cycles."""
+"""Run the tasks of the daemon beside its cycles, and collect their findings."""
 
 import asyncio
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from typing import Protocol
+
+from qlop.model.finding import Finding
+
+Work = Callable[[], Coroutine[None, None, None]]
+
+
+class Task(Protocol):
+    """Work beside the cycles."""
+
+    async def run(self) -> None:
+        """Work until this is cancelled."""
+
+    def findings(self) -> tuple[Finding, ...]:
+        """Return the warnings for the status."""
+
+
+@dataclass(frozen=True, slots=True)
+class Silent:
+    """A task without findings of its own."""
+
+    run: Work
+    findings: Callable[[], tuple[Finding, ...]] = tuple
+
+
+class Tasks(list[Task]):
+    """Tasks whose findings are part of the status, in this order."""
+
+    def findings(self) -> tuple[Finding, ...]:
+        """Return the findings of all tasks."""
+        return tuple(finding for task in self for finding in task.findings())
+
+    @asynccontextmanager
+    async def running(self, task: Task) -> AsyncIterator[None]:
+        """Add ``task``, and run it until the context ends."""
+        self.append(task)
+        async with in_background(task.run()):
+            yield
 
 
 @asynccontextmanager

@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from typing import Protocol
 
 from qlop.model.ids import GuestName
 from qlop.model.stored_dump import StoredDump
@@ -75,3 +76,16 @@ class RestoreRequest:
 
 
 DumpRequest = TakeRequest | VerifyRequest | RestoreRequest
+
+
+class DumpWork(Protocol):
+    """What takes, tests and restores dumps in the daemon."""
+
+    def statuses(self) -> tuple[DumpStatus, ...]:
+        """Return the status of the dumps of each server."""
+
+    def ask(self, request: DumpRequest, by: str) -> str:
+        """Start a dump or restore for ``by``, and return its number. May raise ``PortError``."""
+
+    def task(self, number: str) -> DumpTask | None:
+        """Return the state of a dump or restore, None if the number is unknown."""

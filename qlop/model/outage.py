@@ -165,3 +165,11 @@ def _of_guest(guest: SubjectStatus, status: Status, offline: list[NodeName]) -> 
         node=guest.node,
         since=since,
     )
+
+
+def subjects_down(status: Status) -> frozenset[str] | None:
+    """Return the subjects of all outages, None if the state of the cluster is unknown."""
+    found = [one for one in outages(status) if one.cause is not Cause.NO_GUEST_ANSWERS]
+    if any(one.cause in HIDES_OTHERS for one in found):
+        return None
+    return frozenset(one.subject for one in found)

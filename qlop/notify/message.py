@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from typing import Final, Literal
 
 from qlop.model.local_time import local_text, with_local_times
+from qlop.model.problem import Topic
 from qlop.model.units import counted
 from qlop.notify.outbox import Notice
-from qlop.settings.reporting import Topic
 from qlop.text.duration import age_text
 
 DETAILED_MAX: Final = 5

@@ -9,7 +9,7 @@ from typing import Final
 import structlog
 from pydantic import BaseModel, Field
 
-from qlop.notify.problems import Problem
+from qlop.model.problem import Problem
 
 NOTICES_MAX: Final = 10_000
 """More notices are not kept for a destination that is down. Its next message has their number."""

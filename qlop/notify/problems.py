@@ -3,36 +3,25 @@
 A problem that is no longer visible has not always ended: its guest may only be out of sight.
 """
 
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
-from enum import Enum
 from typing import Final, assert_never
 
 from qlop.features.backups.show.backups import HARMLESS
-from qlop.features.gateways.show.gateways import findings_of
 from qlop.model import outage
 from qlop.model.action.action_id import approval_key
-from qlop.model.backup_status import BackupState
 from qlop.model.finding import Severity
 from qlop.model.fleet.report import REPORTS_FAILED
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.history.load_tests import LOAD_TEST_FAILED
-from qlop.model.history.restore_tests import RESTORE_TEST_FAILED
 from qlop.model.orders import BreakGlass, approval_id
-from qlop.model.plan.drain import MAINTENANCE_INTERRUPTED, DrainState
+from qlop.model.plan.drain import DrainState
 from qlop.model.plan.verdict import Act, Hold, held_in
+from qlop.model.problem import SLOW, FindProblems, Problem, Problems, Proof, Topic
 from qlop.model.status import STANDBY_NOT_READY, Status, SubjectStatus
 from qlop.model.text import sentence
 from qlop.render.action import action_text
 from qlop.render.order import order_text
-from qlop.settings.reporting import Topic
-
-SLOW: Final = 10
-"""Problems that users don't notice yet are reported after this many times the delay."""
-FIRST_BACKUP: Final = timedelta(days=1)
-"""A new guest has no backup until its job runs."""
 
 _HIDING: Final = frozenset({
     Hold.OBSERVATION_INCOMPLETE, Hold.NO_QUORUM, Hold.NODE_OFFLINE, Hold.CONFIG_UNREAD,
@@ -58,55 +47,16 @@ _WARNINGS: Final = {
 }
 
 
-class Proof(Enum):
-    """What must be known before a problem that is no longer visible has ended."""
-
-    NONE = "none"
-    CLUSTER = "cluster"
-    """The cluster was read."""
-    WORKING = "working"
-    """The guest runs and is healthy, or should not run any more."""
-    ROUTE = "route"
-    """The route is converged, or was removed."""
-    VERDICT = "verdict"
-    BACKUP = "backup"
-    DUMP = "dump"
-    """A newer dump was verified."""
-    GATEWAY = "gateway"
-    """The VPN or WAF has reported that it works."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Problem:
-    """A problem. Its ``key`` stays the same while its texts may change."""
-
-    key: str
-    topic: Topic
-    title: str
-    details: tuple[str, ...] = ()
-    subject: str = ""
-    proof: Proof = Proof.CLUSTER
-
-
-def find(status: Status, delay: timedelta) -> Iterator[tuple[Problem, timedelta]]:
+def find(status: Status, delay: timedelta, of_features: Iterable[FindProblems]) -> Problems:
     """Yield each problem, with the time that it must last before it is reported."""
     for problem in _emergencies(status):
         yield problem, timedelta()
-    for problem in (*_outages(status), *_decisions(status), *_gateways(status), *_errors(status)):
+    for problem in (*_outages(status), *_decisions(status), *_errors(status)):
         yield problem, delay
-    for problem in (*_holds(status), *_dumps(status), *_warnings(status)):
+    for problem in (*_holds(status), *_warnings(status)):
         yield problem, SLOW * delay
-    for found in status.backups:
-        if found.state not in HARMLESS:
-            problem = Problem(
-                key=f"backup/{found.guest}/{found.state.value}",
-                topic=Topic.BACKUPS,
-                title=f"The backup of {found.guest} is {found.state.value}.",
-                details=(found.message,),
-                subject=found.guest,
-                proof=Proof.BACKUP,
-            )
-            yield problem, FIRST_BACKUP if found.state is BackupState.MISSING else SLOW * delay
+    for find_more in of_features:
+        yield from find_more(status, delay)
 
 
 class Evidence:
@@ -169,19 +119,6 @@ def _outages(status: Status) -> Iterator[Problem]:
             subject=found.subject,
             proof=Proof.ROUTE if found.cause is outage.Cause.ROUTE_DOWN else Proof.WORKING,
         )
-
-
-def _gateways(status: Status) -> Iterator[Problem]:
-    for gateway in status.gateways:
-        for found in findings_of(gateway, status.at):
-            yield Problem(
-                key=f"{found.code}/{gateway.guest}",
-                topic=Topic.OUTAGES,
-                title=f"{found.title}.",
-                details=(found.detail, found.hint),
-                subject=gateway.guest,
-                proof=Proof.GATEWAY,
-            )
 
 
 def _decisions(status: Status) -> Iterator[Problem]:
@@ -258,36 +195,8 @@ def _holds(status: Status) -> Iterator[Problem]:
             )
 
 
-def _dumps(status: Status) -> Iterator[Problem]:
-    for dump in status.dumps:
-        is_old = status.at - (dump.verified_at or status.at) > dump.max_data_loss
-        if dump.problem or (is_old and not dump.doing):
-            yield Problem(
-                key=f"dump/{dump.name}",
-                topic=Topic.BACKUPS,
-                title=f"The dump {dump.name} {'has failed' if dump.problem else 'is too old'}.",
-                details=(dump.problem, f"See `qlop dumps {dump.name}`."),
-                subject=dump.name,
-                proof=Proof.DUMP,
-            )
-
-
 def _warnings(status: Status) -> Iterator[Problem]:
     for found in status.findings:
-        if found.code == RESTORE_TEST_FAILED:
-            yield Problem(
-                key=found.title,
-                topic=Topic.BACKUPS,
-                title=f"{found.title}.",
-                details=(found.detail,),
-            )
-        elif found.code in {LOAD_TEST_FAILED, MAINTENANCE_INTERRUPTED}:
-            yield Problem(
-                key=found.title,
-                topic=Topic.HOLDS,
-                title=f"{found.title}.",
-                details=(found.detail, found.hint),
-            )
-        elif found.code in _WARNINGS:
+        if found.code in _WARNINGS:
             title, details = _WARNINGS[found.code], (found.message, found.hint)
             yield Problem(key=found.code, topic=Topic.DAEMON, title=title, details=details)

@@ -11,6 +11,7 @@ from pydantic import (
 )
 
 from qlop import paths
+from qlop.model.problem import Topic
 from qlop.settings.values import DEFAULT_LISTEN_PORT, Address, Listen, Section, Span, split_list
 
 
@@ -29,16 +30,6 @@ class LogLevel(Enum):
     INFO = "info"
     WARNING = "warning"
     ERROR = "error"
-
-
-class Topic(Enum):
-    """What a notification is about, the most urgent first."""
-
-    OUTAGES = "outages"
-    APPROVALS = "approvals"
-    BACKUPS = "backups"
-    HOLDS = "holds"
-    DAEMON = "daemon"
 
 
 class UptimeKumaSettings(Section):

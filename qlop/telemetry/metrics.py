@@ -1,7 +1,7 @@
 """Count what the daemon does, and return all metrics.
 
-The metrics of the status are in ``gauges/``. Known label values start with 0, so that Prometheus
-can also calculate a rate for the first event.
+The metrics of the status are in ``gauges/`` and in the features. Known label values start with 0,
+so that Prometheus can also calculate a rate for the first event.
 """
 
 import platform
@@ -21,28 +21,14 @@ from prometheus_client import (
     generate_latest,
 )
 
-from qlop.features.drain.show import gauges as maintenance
-from qlop.features.firewall.show import gauges
-from qlop.features.gateways.show import gauges as gateways
 from qlop.model.action.action import Verb
 from qlop.model.event import EventKind
 from qlop.model.history.records import Outcome
 from qlop.model.status import BEFORE_FIRST_CYCLE, Status
-from qlop.telemetry.gauges import cluster, guests, operation, recovery, usage
+from qlop.telemetry.gauges import cluster, guests, operation, usage
 from qlop.text import gauge
 
 M = TypeVar("M", Counter, Gauge, Histogram)
-
-GAUGES = (
-    *operation.GAUGES,
-    *guests.GAUGES,
-    *cluster.GAUGES,
-    *usage.GAUGES,
-    *gateways.GAUGES,
-    *recovery.GAUGES,
-    *gauges.GAUGES,
-    *maintenance.GAUGES,
-)
 
 CYCLE_BUCKETS_S = (0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60)
 ACTION_BUCKETS_S = (0.5, 1, 2.5, 5, 10, 30, 60, 120, 300, 900, 1800, 3600)
@@ -72,8 +58,18 @@ class Family:
 class Metrics:
     """The metrics of one daemon."""
 
-    def __init__(self, *, version: str, endpoints: Iterable[str] = ()) -> None:
+    def __init__(
+        self,
+        *,
+        version: str,
+        endpoints: Iterable[str] = (),
+        gauges: Iterable[gauge.StatusGauge] = (),
+    ) -> None:
         """Create all metrics. ``endpoints`` are the addresses of the API, as ``host:port``."""
+        self._gauges = [*operation.GAUGES, *guests.GAUGES, *cluster.GAUGES, *usage.GAUGES]
+        for more in gauges:
+            names = [one.name for one in self._gauges]
+            self._gauges.insert(names.index(more.after or names[-1]) + 1, more)
         # Otherwise each counter would have a second, useless series.
         disable_created_metrics()  # type: ignore[no-untyped-call]
         self._registry = CollectorRegistry()
@@ -198,13 +194,13 @@ class Metrics:
 
     def render(self) -> bytes:
         """Return all metrics in the text format of Prometheus."""
-        return gauge.render(GAUGES, self._status) + generate_latest(self._registry)
+        return gauge.render(self._gauges, self._status) + generate_latest(self._registry)
 
     def families(self) -> tuple[Family, ...]:
         """Return the descriptions of all metrics."""
         of_status = (
             Family(name=f"qlop_{one.name}", kind="gauge", labels=one.labels, help=one.help)
-            for one in GAUGES
+            for one in self._gauges
         )
         return (*of_status, *self._families)
 

@@ -8,28 +8,53 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
+from typing import TypeVar
 
 from qlop.model.status import Status
 
 Series = Iterable[tuple[tuple[str, ...], float | None]]
 """Label values with a value each. None means that the value is unknown: there is no series."""
 
+GUEST = ("guest", "service")
+"""The labels of a guest. Its node is not one of them, so a migration does not reset an alert."""
+
+_T = TypeVar("_T")
 _ESCAPES = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})
 
 
 @dataclass(frozen=True, slots=True)
 class StatusGauge:
-    """A gauge. ``name`` is without ``qlop_``."""
+    """A gauge. Names are without ``qlop_``. With ``after``, it is listed after that gauge."""
 
     name: str
     help: str
     labels: tuple[str, ...]
     series: Callable[[Status], Series]
+    after: str = ""
 
 
-def single(name: str, text: str, value: Callable[[Status], float]) -> StatusGauge:
+def single(name: str, text: str, value: Callable[[Status], float], after: str = "") -> StatusGauge:
     """Return a gauge without labels."""
-    return StatusGauge(name, text, (), lambda status: [((), value(status))])
+    return StatusGauge(name, text, (), lambda status: [((), value(status))], after)
+
+
+def of_each(
+    prefix: str,
+    labels: tuple[str, ...],
+    things: Callable[[Status], Iterable[tuple[tuple[str, ...], _T]]],
+) -> Callable[[str, str, Callable[[_T], float | None]], StatusGauge]:
+    """Return what defines a gauge with a value for each of ``things``, which have label values."""
+    return lambda name, text, value: StatusGauge(
+        f"{prefix}_{name}",
+        text,
+        labels,
+        lambda now: ((key, value(one)) for key, one in things(now)),
+    )
+
+
+of_guests = of_each(
+    "guest", GUEST, lambda status: (((one.name, one.service), one) for one in status.subjects)
+)
 
 
 def counting(

@@ -7,12 +7,11 @@ from aiohttp import web
 
 from qlop.journal import order_json
 from qlop.model.orders import Order
-from qlop.render import (
-    order,
-)
+from qlop.render import order
 from qlop.text import line
 from qlop.text.json_value import Plain
 from qlop.text.line import Line
+from qlop.text.route import Answer
 from qlop.text.time_zone import in_zone
 from qlop.web.view import Control
 
@@ -38,16 +37,14 @@ async def sent_json(request: web.Request) -> object:
     return sent
 
 
-def orders_answer(request: web.Request, orders: Sequence[Order], **more: Plain) -> web.Response:
+def orders_answer(orders: Sequence[Order], **more: Plain) -> Answer:
     """Return a list of orders, with ``more`` keys in its document."""
     document: Plain = {
         **more,
         "orders": list(map(order.order_document, orders)),
         "records": list(map(order_json.encode, orders)),
     }
-    return document_answer(
-        request, document, [line.line(order.order_text(given)) for given in orders]
-    )
+    return document, [line.line(order.order_text(given)) for given in orders]
 
 
 def document_answer(request: web.Request, document: Plain, lines: Sequence[Line]) -> web.Response:

@@ -4,9 +4,9 @@ from datetime import datetime, timedelta
 
 from qlop.model.outage import outages
 from qlop.model.units import format_span
+from qlop.model.view import View
 from qlop.ports import PortError
 from qlop.text.line import printable
-from qlop.web.view import View
 
 MISSED_INTERVALS_MAX = 3
 """After this number of intervals without a cycle, the daemon is not alive. After this number

@@ -1,7 +1,8 @@
-"""Accept orders, and requests for cycles, fetches, previews and dumps."""
+"""Accept orders, and requests for cycles, fetches and previews. Serve other ``Routes``."""
 
 import asyncio
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from aiohttp import web
 from pydantic import SecretStr
@@ -9,20 +10,12 @@ from pydantic import SecretStr
 from qlop.journal import order_json
 from qlop.journal.json_values import RecordError
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.dump_status import RestoreRequest
-from qlop.model.ids import GuestName
 from qlop.model.orders import with_proven_user
 from qlop.ports import PortError
-from qlop.render import (
-    preview,
-)
+from qlop.render import preview
 from qlop.sources import transfer
-from qlop.web import (
-    dump_requests,
-    health,
-    page,
-    webhook,
-)
+from qlop.text.route import Handler, NoAnswerError, Routes
+from qlop.web import health, page, webhook
 from qlop.web.authorization import Caller
 from qlop.web.bodies import document_answer, orders_answer, sent_json, text_answer
 from qlop.web.view import Control
@@ -41,14 +34,15 @@ class Operations:
     planning: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Held during a preview, so that only the manifests of one request are in memory."""
 
-    def routes(self) -> list[web.RouteDef]:
-        """Return the routes with their handlers."""
+    def routes(self, more: Routes) -> list[web.RouteDef]:
+        """Return the routes with their handlers, including ``more``."""
+        parts = ((key.split(), partial(self._answer, handler)) for key, handler in more.items())
         return [
             web.post("/trigger", self._trigger),
             web.post(webhook.PATH, self._webhook),
             web.post("/orders", self._orders),
             web.post("/plan", self._plan),
-            web.post("/dumps", self._dumps),
+            *(web.route(method, path, answer) for (method, path), answer in parts),
         ]
 
     async def _trigger(self, _: web.Request) -> web.Response:
@@ -91,7 +85,7 @@ class Operations:
             await self.control.give(orders)
         except PortError as error:
             return text_answer(f"The orders could not be written: {error}\n", 503)
-        return orders_answer(request, orders)
+        return document_answer(request, *orders_answer(orders))
 
     async def _plan(self, request: web.Request) -> web.Response:
         """Plan the manifests in the request, in the format of ``transfer``.
@@ -119,20 +113,20 @@ class Operations:
             request, preview.preview_document(found), preview.preview_lines(found)
         )
 
-    async def _dumps(self, request: web.Request) -> web.Response:
-        """Start a dump or restore. ``dump_requests`` has the format."""
-        name = await self._name_of_caller(request)
+    async def _answer(self, handler: Handler, request: web.Request) -> web.Response:
+        """Answer with ``handler``. A POST needs a sender with a name, and a body in JSON."""
+        values: dict[str, object] = {**request.match_info}
+        if request.method == "POST":
+            values["by"] = await self._name_of_caller(request)
+            try:
+                values["sent"] = await sent_json(request)
+            except ValueError as error:
+                return text_answer(f"This request is not valid: {error}\n", 400)
+        view = self.control.view()
         try:
-            asked = dump_requests.parse(await sent_json(request))
-        except ValueError as error:
-            return text_answer(f"This request is not valid: {error}\n", 400)
-        if isinstance(asked, RestoreRequest):
-            asked = replace(asked, into=GuestName(self.control.view().named(asked.into).name))
-        try:
-            number = self.control.ask_dump(asked, name)
-        except PortError as error:
-            return text_answer(f"{error}\n", 409)
-        return document_answer(request, {"task": number}, [])
+            return document_answer(request, *handler(view, **values))
+        except NoAnswerError as error:
+            return text_answer(error.text or health.why_not_ready(view), error.code)
 
     async def _manifests_in(self, sent: object) -> SourceTree:
         """Return the manifests that a request contains or names.

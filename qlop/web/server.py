@@ -13,11 +13,11 @@ from qlop.ports import PortError
 from qlop.settings.values import Address
 from qlop.text import line
 from qlop.text.line import printable
-from qlop.web import assistant, authorization, local_socket, monitoring, page
+from qlop.text.route import Routes
+from qlop.web import assistant, authorization, local_socket, monitoring, page, queries
 from qlop.web.authorization import Caller, Refusal, Right
 from qlop.web.bodies import CONTROL, document_answer, sent_json, text_answer
 from qlop.web.operations import Operations
-from qlop.web.queries import Queries
 from qlop.web.tokens import Tokens
 from qlop.web.view import Control
 
@@ -39,7 +39,12 @@ _Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
 def network_application(
-    control: Control, *, listen: Address, tokens: Tokens, webhook_secret: SecretStr | None = None
+    control: Control,
+    routes: Routes,
+    *,
+    listen: Address,
+    tokens: Tokens,
+    webhook_secret: SecretStr | None = None,
 ) -> web.Application:
     """Return the application for the TCP port. ``access`` decides which requests are allowed.
 
@@ -56,11 +61,11 @@ def network_application(
             tokens=tokens.valid(),
         )
 
-    return _application(control, caller, webhook_secret)
+    return _application(control, routes, caller, webhook_secret)
 
 
 def local_application(
-    control: Control, commands: Mapping[str, Command] | None = None
+    control: Control, routes: Routes, commands: Mapping[str, Command] | None = None
 ) -> web.Application:
     """Return the application for the Unix socket. Its file permissions limit the callers."""
 
@@ -86,24 +91,26 @@ def local_application(
             return text_answer(f"{error}\n", 409)
         return document_answer(request, answer, [*map(line.line, answer.splitlines())])
 
-    app = _application(control, caller)
+    app = _application(control, routes, caller)
     for name, command in (commands or {}).items():
         app.router.add_post(f"/{name}", partial(run, command))
     return app
 
 
 def _application(
-    control: Control, find_caller: page.FindCaller, webhook_secret: SecretStr | None = None
+    control: Control,
+    routes: Routes,
+    find_caller: page.FindCaller,
+    webhook_secret: SecretStr | None = None,
 ) -> web.Application:
     app = web.Application(middlewares=[_guard(find_caller)], client_max_size=BODY_BYTES_MAX)
     app[CONTROL] = control
     app.add_routes(
         [
             *page.Page(control, find_caller).routes(),
-            *Queries(control=control).routes(),
             *Operations(
                 control=control, find_caller=find_caller, webhook_secret=webhook_secret
-            ).routes(),
+            ).routes({**queries.ROUTES, **routes}),
             *monitoring.routes(control.view),
             assistant.route(control, find_caller),
         ]

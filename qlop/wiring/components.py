@@ -1,34 +1,33 @@
 """Run the components of qlop together, until they are stopped."""
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import TYPE_CHECKING
 
-from qlop.controller import firewall_probes
+from qlop.audit_trail.recorded_api import RecordedApi
+from qlop.controller.background import Tasks
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.git.git_watch import GitWatch
-from qlop.controller.git.pull_requests import PullRequestComments
 from qlop.controller.loop import Loop
 from qlop.controller.triggers import Triggers
 from qlop.executor.executor import Executor
-from qlop.features.dumps.run.runner import DumpRunner
-from qlop.features.firewall.run.path_prober import SiteProber
-from qlop.features.gateways.run.gateway_watch import GatewayWatch
 from qlop.journal.orderbook import SqliteOrderBook
+from qlop.model.desired.state import Desired
+from qlop.model.dump_status import DumpWork
 from qlop.model.finding import Finding
 from qlop.model.history.records import JournalRecord
+from qlop.model.plan.plan import PlanInput
+from qlop.model.status import Status
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.health.network import NetworkProber
 from qlop.observer.observer import Observer
+from qlop.ports import PathProber
+from qlop.pve.http.client import ProxmoxerApi
 from qlop.remote.ssh import SshShell
 from qlop.secrets.store import SecretStore
+from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock, SystemIds
-
-if TYPE_CHECKING:
-    from qlop.controller.fleet.member import FleetMember
-
 
 SEND_TIMEOUT = timedelta(seconds=6)
 """How long a stopping daemon waits for answers to its last calls. The whole stop takes less than
@@ -48,28 +47,27 @@ class Components:
     triggers: Triggers
     clock: SystemClock
     ids: SystemIds
-    interval: timedelta | None
+    settings: Settings
+    api: ProxmoxerApi
     records: Callable[[], Sequence[JournalRecord]]
     """Reads the journal, oldest record first."""
-    endpoints: Callable[[], Mapping[str, bool]]
-    """Returns for each endpoint of the API (``host:port``) whether it answers."""
     shell: SshShell | None
     prober: NetworkProber
     health_monitor: HealthMonitor
-    gateways: GatewayWatch
     book: SqliteOrderBook
     secrets: SecretStore
     executor: Executor | None = None
-    path_prober: SiteProber | None = None
-    dumps: DumpRunner | None = None
-    """None if qlop must not change anything."""
+    recorded: RecordedApi | None = None
+    """The API for changes. It and the next two are None if ``executor`` is."""
+    path_prober: PathProber | None = None
+    dumps: DumpWork | None = None
     git: GitWatch | None = None
     """None if the manifests are in a directory, or if this is a command."""
-    comments: PullRequestComments | None = None
-    """None if qlop does not comment on pull requests."""
-    fleet: "FleetMember | None" = None
-    tidy: Callable[[], object] = field(default=tuple)
-    """Removes old records from the journal."""
+    tasks: Tasks = field(default_factory=Tasks)
+    sources: Tasks = field(default_factory=Tasks)
+    """The tasks for the git repository. Their findings are part of each cycle's own status."""
+    additions: list[Callable[[Status, Desired | None], Status]] = field(default_factory=list)
+    """Each returns the status of a cycle with what only a task knows."""
     lease_findings: Callable[[], tuple[Finding, ...]] = field(default=tuple)
     loop: Loop | None = field(default=None)
 
@@ -88,36 +86,16 @@ class Components:
             on_cycle=on_cycle,
             on_error=on_error,
             act=self.executor is not None,
-            interval=self.interval,
+            interval=self.settings.interval,
         )
         try:
             async with asyncio.TaskGroup() as group:
                 if self.executor is not None:
                     self.executor.resume(group)
-                group.create_task(self.observer.refresh_forever(), name="refresh")
-                group.create_task(self.observer.usage.run(), name="usage")
-                group.create_task(self.gateways.run(), name="gateways")
-                group.create_task(self.health_monitor.run(), name="rounds")
-                watching = self.cycle_runner.order_watch.watch(
-                    self.triggers.request_cycle, self.clock
-                )
-                group.create_task(watching, name="orders")
-                if self.path_prober is not None:
-                    proofs = firewall_probes.run(
-                        self.cycle_runner, self.path_prober, self.triggers.request_cycle
-                    )
-                    group.create_task(proofs, name="probes")
-                if self.dumps is not None:
-                    group.create_task(self.dumps.run(), name="dumps")
-                if self.cycle_runner.load_tests is not None:
-                    group.create_task(self.cycle_runner.load_tests.run(), name="load tests")
-                if self.fleet is not None:
-                    group.create_task(self.fleet.run(), name="fleet")
-                if self.git is not None:
-                    group.create_task(self.git.run(), name="git")
-                    await self.git.await_first()
-                if self.comments is not None:
-                    group.create_task(self.comments.run(), name="comments")
+                for task in (*self.tasks, *self.sources):
+                    group.create_task(task.run())
+                    if self.git is not None and task is self.git:
+                        await self.git.await_first()
                 await self.loop.run()
                 if self.executor is not None:
                     self.executor.stop()
@@ -127,6 +105,10 @@ class Components:
             pass
         finally:
             await self.close()
+
+    def source(self) -> PlanInput | None:
+        """Return the input of the last plan."""
+        return self.cycle_runner.last.source if self.cycle_runner.last is not None else None
 
     async def close(self) -> None:
         """Close all files and connections."""

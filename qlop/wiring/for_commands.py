@@ -10,9 +10,8 @@ from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.event import Event
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.settings import Settings
-from qlop.telemetry.clock import SystemClock
 from qlop.telemetry.metrics import Metrics
-from qlop.wiring.assembly import read_only_components, read_write_components
+from qlop.wiring.assembly import components
 from qlop.wiring.cluster_access import acquire, cluster_lease
 from qlop.wiring.components import Components
 from qlop.wiring.manifest_sources import manifests_for_command
@@ -31,9 +30,7 @@ async def read_only(
     """
     metrics = Metrics(version=__version__)
     async with manifests_for_command(settings, tree) as manifests:
-        with read_only_components(
-            settings, metrics, lambda _: None, manifests=manifests, clock=SystemClock()
-        ) as parts:
+        with components(settings, metrics, None, lambda _: None, manifests=manifests) as parts:
             try:
                 yield parts
             finally:
@@ -50,6 +47,8 @@ async def read_write(
         PortError: ``CONFLICT`` if another qlop holds the lease. Other kinds if the journal can't
             be opened.
     """
+    from qlop.wiring import features  # noqa: PLC0415 - commands that only read don't need them
+
     lease = FileLease(settings.lease_file)
     if not acquire(lease, settings):
         raise PortError(
@@ -69,9 +68,8 @@ async def read_write(
             cluster_lease(settings, metrics) as shared,
             lease_setup.for_command(shared),
         ):
-            with read_write_components(
-                settings, metrics, shared, on_event, manifests=manifests
-            ) as parts:
+            with components(settings, metrics, shared, on_event, manifests=manifests) as parts:
+                features.add_tasks(parts)
                 parts.cycle_runner.load_tests = None  # They take too long for a command.
                 yield parts
     finally:

@@ -12,7 +12,6 @@ from qlop.controller.git.git_watch import GitWatch
 from qlop.controller.git.pull_requests import PullRequestComments
 from qlop.controller.manifests.reader_process import COMMAND_DEADLINE_S, ManifestProcess
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.finding import Finding
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.git import GitSettings
 from qlop.settings.settings import Settings
@@ -20,7 +19,6 @@ from qlop.sources import git_tree
 from qlop.sources.git_command import GitError
 from qlop.sources.git_mirror import GitMirror
 from qlop.sources.git_tree import GitSource
-from qlop.telemetry.clock import SystemClock
 from qlop.wiring.components import Components
 
 if TYPE_CHECKING:
@@ -68,29 +66,18 @@ async def manifests_at(mirror: GitMirror, revision: str) -> SourceTree:
     return await asyncio.to_thread(git_tree.load, source)
 
 
-def git_watch(settings: Settings, clock: SystemClock) -> GitWatch | None:
-    """Return what fetches the manifests for the daemon, None if they are in a directory."""
-    if settings.git is None:
-        return None
-    return GitWatch(mirror=GitMirror(settings.git, settings.git_directory), clock=clock)
-
-
-def fleet_member(settings: Settings, watch: GitWatch) -> "FleetMember | None":
-    """Return what exchanges reports with other clusters, None without a fleet."""
-    if settings.fleet is None:
+def add_git(
+    parts: Components, watch: GitWatch, comments: PullRequestComments | None
+) -> "FleetMember | None":
+    """Let ``watch`` request cycles. Return what exchanges reports with a fleet, if there is one."""
+    parts.git = watch
+    parts.sources += (watch, comments) if comments is not None else (watch,)
+    parts.cycle_runner.source_findings = parts.sources.findings
+    watch.on_commit = parts.triggers.request_read
+    watch.on_problem = parts.triggers.request_cycle
+    if parts.settings.fleet is None:
         return None
     from qlop.controller.fleet.member import FleetMember  # noqa: PLC0415 - few sites use it
 
-    return FleetMember(settings, watch)
-
-
-def add_git(parts: Components, watch: GitWatch, comments: PullRequestComments | None) -> None:
-    """Let ``watch`` request cycles, and show the problems with the repository."""
-
-    def findings() -> tuple[Finding, ...]:
-        return (*watch.findings(), *(comments.findings() if comments is not None else ()))
-
-    parts.git, parts.comments = watch, comments
-    parts.cycle_runner.source_findings = findings
-    watch.on_commit = parts.triggers.request_read
-    watch.on_problem = parts.triggers.request_cycle
+    parts.tasks.append(member := FleetMember(parts.settings, watch))
+    return member

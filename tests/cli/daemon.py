@@ -7,13 +7,14 @@ from pathlib import Path
 from qlop.web import server
 from qlop.web.listening import Listener, LocalSocket, listening
 from qlop.web.view import Control
+from qlop.wiring import features
 
 
 @asynccontextmanager
 async def served(path: Path, control: Control) -> AsyncIterator[Listener]:
     """Answer requests at the socket ``path`` while the context lasts."""
     socket = LocalSocket(path=path, group="no-such-group")
-    app = server.local_application(control)
+    app = server.local_application(control, features.ROUTES)
     async with listening(socket, app) as listener:
         assert listener.error == ""
         yield listener

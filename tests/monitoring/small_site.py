@@ -12,6 +12,7 @@ from qlop.journal.memory import MemoryJournal
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.status import Status
 from qlop.telemetry.metrics import Metrics
+from qlop.wiring import features
 from tests.e2e.served import spec
 from tests.local_manifests import Manifests
 from tests.simulated.api import InProcessApi
@@ -90,7 +91,7 @@ class SmallSite:
         self.clock = VirtualClock()
         self.cluster = Cluster(spec(UNMANAGED, timing=timing), seed=1, now=BEGAN.timestamp() - 30)
         self.api = InProcessApi(self.cluster, self.clock)
-        self.metrics = Metrics(version="0")
+        self.metrics = Metrics(version="0", gauges=features.GAUGES)
         self.scrapes: list[Scrape] = []
         self.results: list[CycleResult] = []
         self.errors: list[Exception] = []

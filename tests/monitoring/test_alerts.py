@@ -15,6 +15,7 @@ from qlop.model.plan.verdict import Held, Hold
 from qlop.model.status import ObjectStatus, Status
 from qlop.ports import Method, PveCall
 from qlop.telemetry.metrics import Metrics
+from qlop.wiring import features
 from tests.features.firewall.clinic import UNPROBED
 from tests.features.gateways.examples import FAILING, WITH_REMOVED_PEER
 from tests.monitoring.promtool import EVER, EXPORTER, RULES, USED, case, check, expect
@@ -130,7 +131,7 @@ async def test_usage_alerts_fire_before_anything_is_down(tmp_path: Path) -> None
 
 
 def exported(status: Status) -> Scrape:
-    metrics = Metrics(version="0", endpoints=["pve1:8006"])
+    metrics = Metrics(version="0", gauges=features.GAUGES, endpoints=["pve1:8006"])
     metrics.listening(socket=True, port=True)
     metrics.publish(status, queued=0)
     return {**scrape(metrics), EXPORTER: 1}
@@ -295,7 +296,9 @@ async def test_steady_growth_fires_alerts_but_not_during_a_backup(tmp_path: Path
 
 
 def test_daemon_exports_every_metric_in_the_rules() -> None:
-    assert USED - {family.name for family in Metrics(version="0").families()} == {"up"}
+    assert USED - {
+        family.name for family in Metrics(version="0", gauges=features.GAUGES).families()
+    } == {"up"}
 
 
 @pytest.mark.parametrize("name", RULES)

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 from pydantic import SecretStr
 
+from qlop.model.view import View
 from qlop.settings.reporting import UptimeKumaSettings
 from qlop.web.uptime_kuma import UptimeKuma
-from qlop.web.view import View
 from tests.e2e.served import serve_site, spec
 from tests.monitoring.servers import receiving
 from tests.web.views import VIEW

@@ -18,13 +18,13 @@ from qlop.model.ids import GuestName, OrderId
 from qlop.model.orders import EVERYTHING, BreakGlass
 from qlop.model.plan.plan import TrippedFuse
 from qlop.model.plan.verdict import Held, Hold
+from qlop.model.problem import Problem, Topic
 from qlop.model.status import BEFORE_FIRST_CYCLE, Status, SubjectStatus
 from qlop.notify import outbox
 from qlop.notify.destination import Destination
 from qlop.notify.message import Message, Sender, compose
 from qlop.notify.notifier import Notifier
-from qlop.notify.problems import Problem
-from qlop.settings.reporting import NotifySettings, Topic
+from qlop.settings.reporting import NotifySettings
 from tests.model.test_outage import RUNNING, STOPPED
 from tests.render.worlds import DB, NOW
 

@@ -12,11 +12,13 @@ from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.observed.usage import Load, Usage
 from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.units import GIB
+from qlop.model.view import View
 from qlop.settings.values import Address
 from qlop.web import server
 from qlop.web.listening import Port, listening
 from qlop.web.tokens import Tokens
-from qlop.web.view import Control, View
+from qlop.web.view import Control
+from qlop.wiring import features
 from tests.e2e.served import TIMEOUT_S
 from tests.render import worlds
 from tests.web.views import VIEW
@@ -43,7 +45,7 @@ def serving(control: Control, tokens: Path = Path("/nowhere")) -> Iterator[str]:
 
     async def serve() -> None:
         valid = Tokens(directory=tokens, common=None, now=float)
-        app = server.network_application(control, listen=listen, tokens=valid)
+        app = server.network_application(control, features.ROUTES, listen=listen, tokens=valid)
         async with listening(Port(address=listen), app) as listener:
             port.set_result(listener.port)
             await asyncio.wrap_future(end)

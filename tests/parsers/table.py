@@ -12,6 +12,7 @@ from qlop.cli.setup import pasted
 from qlop.executor import tasks
 from qlop.features.balancer.run import haproxy_clients
 from qlop.features.dumps.run import failure
+from qlop.features.dumps.run import requests as dump_requests
 from qlop.features.firewall.run import read_firewall
 from qlop.features.gateways.run import parse_gateway
 from qlop.features.software.run import run_records
@@ -53,7 +54,7 @@ from qlop.settings.settings import Settings
 from qlop.sources import git_tree, lookalikes, transfer
 from qlop.telemetry.repeats import Repeats
 from qlop.text import markdown
-from qlop.web import authorization, dump_requests, webhook
+from qlop.web import authorization, webhook
 from tests.manifest import trees
 from tests.parsers.parser import Parser, as_bytes, of_json
 from tests.parsers.programs import PROGRAMS

@@ -24,8 +24,8 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict
 from qlop.model.subject import Subject, SubjectKind
-from qlop.render import event, explain, finding, history, plan, status, subject_names
-from qlop.text import line
+from qlop.render import event, explain, finding, history, plan, status
+from qlop.text import line, subject_names
 from qlop.text.json_value import json_value
 from tests import builders as b
 from tests.features.healing.plan.site import UNIT, Site, rule

@@ -3,6 +3,7 @@
 import re
 
 from qlop.telemetry.metrics import Family, Metrics
+from qlop.wiring import features
 from tests.monitoring.promtool import RULES
 
 _HEAD = """\
@@ -33,7 +34,7 @@ what happened and which command to run. [Monitoring](monitoring.md) shows how to
 
 def metrics_page() -> str:
     """Return the page ``docs/metrics.md``."""
-    rows = [_row(family) for family in Metrics(version="").families()]
+    rows = [_row(family) for family in Metrics(version="", gauges=features.GAUGES).families()]
     return _HEAD + "".join(rows) + _TAIL + "".join(map(_alert_row, RULES))
 
 

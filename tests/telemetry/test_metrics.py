@@ -17,6 +17,7 @@ from qlop.model.ids import ActionId, CycleId, GuestName, NodeName, Revision, Ser
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.model.status import NodeStatus, Status, SubjectStatus
 from qlop.telemetry.metrics import CycleOutcome, Metrics
+from qlop.wiring import features
 from tests import builders as b
 from tests.journal.records import intended
 
@@ -82,7 +83,7 @@ def changes(before: dict[str, float], metrics: Metrics) -> dict[str, float]:
 
 
 def test_status_is_published() -> None:
-    metrics = Metrics(version="0.1.0")
+    metrics = Metrics(version="0.1.0", gauges=features.GAUGES)
     before = values(metrics)
 
     metrics.publish(STATUS, queued=7, journal_error="full")
@@ -121,7 +122,7 @@ def test_status_is_published() -> None:
     [(Condition.HEALTHY, 1), (Condition.UNHEALTHY, 0), (Condition.UNKNOWN, None)],
 )
 def test_each_guest_has_its_health(condition: Condition, value: int | None) -> None:
-    metrics = Metrics(version="0.1.0")
+    metrics = Metrics(version="0.1.0", gauges=features.GAUGES)
     metrics.publish(with_health(Condition.HEALTHY), queued=0)
 
     metrics.publish(with_health(condition), queued=0)
@@ -130,7 +131,7 @@ def test_each_guest_has_its_health(condition: Condition, value: int | None) -> N
 
 
 def test_removed_nodes_and_guests_are_not_shown() -> None:
-    metrics = Metrics(version="0.1.0")
+    metrics = Metrics(version="0.1.0", gauges=features.GAUGES)
     metrics.publish(STATUS, queued=7)
 
     metrics.publish(
@@ -147,7 +148,7 @@ def test_removed_nodes_and_guests_are_not_shown() -> None:
 
 
 def test_cycles_actions_events_and_calls_are_counted() -> None:
-    metrics = Metrics(version="0.1.0")
+    metrics = Metrics(version="0.1.0", gauges=features.GAUGES)
     before = values(metrics)
 
     metrics.cycle_finished(CycleOutcome.SUCCEEDED, 0.5)
@@ -178,7 +179,9 @@ def test_cycles_actions_events_and_calls_are_counted() -> None:
 
 
 def test_endpoints_are_up_until_they_fail() -> None:
-    metrics = Metrics(version="0.1.0", endpoints=["pve1:8006", "pve2:8006"])
+    metrics = Metrics(
+        version="0.1.0", gauges=features.GAUGES, endpoints=["pve1:8006", "pve2:8006"]
+    )
 
     metrics.endpoints_checked({"pve1:8006": False})
     failed = values(metrics)
@@ -191,11 +194,19 @@ def test_endpoints_are_up_until_they_fail() -> None:
 
 @pytest.mark.parametrize("reason", Hold)
 def test_every_reason_starts_with_0(reason: Hold) -> None:
-    assert values(Metrics(version="0.1.0"))[f'qlop_guests_held{{reason="{reason.value}"}}'] == 0
+    assert (
+        values(Metrics(version="0.1.0", gauges=features.GAUGES))[
+            f'qlop_guests_held{{reason="{reason.value}"}}'
+        ]
+        == 0
+    )
 
 
 def test_metrics_of_two_daemons_are_separate() -> None:
-    first, second = Metrics(version="1"), Metrics(version="2")
+    first, second = (
+        Metrics(version="1", gauges=features.GAUGES),
+        Metrics(version="2", gauges=features.GAUGES),
+    )
 
     first.cycle_finished(CycleOutcome.SUCCEEDED, 1)
 
@@ -208,7 +219,7 @@ def test_metrics_of_two_daemons_are_separate() -> None:
 def test_promtool_accepts_the_metrics() -> None:
     promtool = shutil.which("promtool")
     assert promtool is not None, "this needs promtool: apt-get install prometheus"
-    metrics = Metrics(version="0.1.0", endpoints=["pve1:8006"])
+    metrics = Metrics(version="0.1.0", gauges=features.GAUGES, endpoints=["pve1:8006"])
     hostile = subject('C:\\"\n\ud800', Converged())
     metrics.publish(replace(STATUS, subjects=(*STATUS.subjects, hostile)), queued=7)
     metrics.call_finished("GET", "/cluster/resources", 200, 0.02)
@@ -225,7 +236,7 @@ def test_promtool_accepts_the_metrics() -> None:
 
 
 def test_unseen_node_is_neither_online_nor_offline() -> None:
-    metrics = Metrics(version="0.1.0")
+    metrics = Metrics(version="0.1.0", gauges=features.GAUGES)
 
     for seen in (True, False):
         metrics.publish(replace(STATUS, nodes=(replace(NODE, seen=seen),)), queued=0)
@@ -233,7 +244,7 @@ def test_unseen_node_is_neither_online_nor_offline() -> None:
 
 
 def test_closed_port_is_shown() -> None:
-    metrics = Metrics(version="1")
+    metrics = Metrics(version="1", gauges=features.GAUGES)
     metrics.listening(socket=True, port=False)
 
     text = metrics.render().decode()

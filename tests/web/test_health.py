@@ -5,8 +5,8 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.model.view import View
 from qlop.web import health
-from qlop.web.view import View
 from tests.render import worlds
 from tests.web.views import VIEW
 

@@ -12,6 +12,7 @@ import pytest
 from qlop.settings.values import Address
 from qlop.web import connections, server
 from qlop.web.listening import Listener, LocalSocket, Place, Port, listening, reason_of
+from qlop.wiring import features
 from tests.web.views import Obedient
 
 pytestmark = [
@@ -24,7 +25,7 @@ IDLE = 3 * connections.CONNECTIONS_MAX
 
 def serve(place: Place, use: Callable[[Listener], Awaitable[None]]) -> None:
     async def run() -> None:
-        app = server.local_application(Obedient())
+        app = server.local_application(Obedient(), features.ROUTES)
         async with asyncio.timeout(60), listening(place, app) as listener:
             await use(listener)
 

@@ -11,14 +11,15 @@ import pytest
 from pydantic import SecretStr
 
 from qlop.model.orders import Order
+from qlop.model.view import View
 from qlop.ports import ErrorKind, PortError
 from qlop.render import status
 from qlop.settings.values import Address
 from qlop.text import line
-from qlop.web import health, queries, server
+from qlop.web import health, monitoring, server
 from qlop.web.listening import Port, listening
 from qlop.web.tokens import Tokens
-from qlop.web.view import View
+from qlop.wiring import features
 from tests.render import worlds
 from tests.web.views import VIEW, Obedient
 
@@ -45,7 +46,9 @@ def ask(
 ) -> Answer:
     listen = Address(host="127.0.0.1", port=0)
     tokens = Tokens(directory=Path("/nowhere"), common=SecretStr("hush"), now=float)
-    app = server.network_application(control or Obedient(seen=view), listen=listen, tokens=tokens)
+    app = server.network_application(
+        control or Obedient(seen=view), features.ROUTES, listen=listen, tokens=tokens
+    )
 
     async def run() -> Answer:
         async with (
@@ -96,7 +99,7 @@ def test_page_has_its_content_and_headers(path: str, expected: str) -> None:
 
 
 def test_metrics_have_the_content_type_of_prometheus() -> None:
-    assert ask("/metrics").headers["Content-Type"] == queries.METRICS_TYPE
+    assert ask("/metrics").headers["Content-Type"] == monitoring.METRICS_TYPE
 
 
 def test_lines_have_their_colors() -> None:

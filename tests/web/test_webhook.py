@@ -14,6 +14,7 @@ from qlop.settings.values import Address
 from qlop.web import server, webhook
 from qlop.web.listening import Port, listening
 from qlop.web.tokens import Tokens
+from qlop.wiring import features
 from tests.web.views import Obedient
 
 pytestmark = pytest.mark.real
@@ -27,7 +28,11 @@ def send(control: Obedient, headers: Mapping[str, str], secret: str | None = SEC
     listen = Address(host="127.0.0.1", port=0)
     tokens = Tokens(directory=Path("/nowhere"), common=SecretStr("hush"), now=float)
     app = server.network_application(
-        control, listen=listen, tokens=tokens, webhook_secret=SecretStr(secret) if secret else None
+        control,
+        features.ROUTES,
+        listen=listen,
+        tokens=tokens,
+        webhook_secret=SecretStr(secret) if secret else None,
     )
 
     async def run() -> int:

@@ -1,7 +1,7 @@
 """The state of a daemon, and a daemon that records requests."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
 from qlop.model.desired.manifest_files import SourceTree
@@ -11,8 +11,8 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
 from qlop.model.orders import Order
 from qlop.model.plan.preview import Preview
+from qlop.model.view import View
 from qlop.ports import PortError
-from qlop.web.view import View
 from tests.render import worlds
 
 VIEW = View(
@@ -51,7 +51,7 @@ class Obedient:
     error: PortError | None = None
 
     def view(self) -> View:
-        return self.seen
+        return replace(self.seen, dump_work=self)
 
     def fetch(self) -> None:
         self.fetches += 1
@@ -74,13 +74,13 @@ class Obedient:
     ) -> Known[UsageSeries] | Unknown:
         return Unknown(f"{guest.vmid} has no statistics for this {period}")
 
-    def ask_dump(self, request: DumpRequest, by: str) -> str:
+    def ask(self, request: DumpRequest, by: str) -> str:
         if self.error is not None:
             raise self.error
         self.dump_requests.append((request, by))
         return "7"
 
-    def dump_task(self, number: str) -> DumpTask | None:
+    def task(self, number: str) -> DumpTask | None:
         return self.dump_task_7 if number == "7" else None
 
     async def preview(self, tree: SourceTree) -> Preview:

@@ -6,10 +6,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from qlop.audit_trail.writer import Trail
-from qlop.controller.background import in_background
+from qlop.controller.background import Tasks
 from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.model.desired.commit import Commit
-from qlop.model.finding import Finding
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock
@@ -33,7 +32,7 @@ class StandbySetup:
         self._answer: Callable[[bytes], bytes | None] = lambda _: b""
 
     @asynccontextmanager
-    async def running(self, lease: ClusterLease) -> AsyncIterator[None]:
+    async def running(self, lease: ClusterLease, tasks: Tasks) -> AsyncIterator[None]:
         """Send or receive records until the context ends. Enter it before the lease is used."""
         if self._settings.standby is None:
             yield
@@ -43,7 +42,7 @@ class StandbySetup:
         link = peer_link.PeerLink(self._settings.standby)
         self._standby = standby.Standby(self._settings, lease, link.send)
         self._answer = partial(link.answer, receive=self._standby.receive)
-        async with in_background(self._standby.run()):
+        async with tasks.running(self._standby):
             yield
 
     def answer(self, body: bytes) -> bytes | None:
@@ -54,10 +53,6 @@ class StandbySetup:
         """Note which commit is in force."""
         if self._standby is not None and commit is not None:
             self._standby.commit = commit.id
-
-    def findings(self) -> tuple[Finding, ...]:
-        """Return a warning if the other daemon could not take over."""
-        return self._standby.findings() if self._standby is not None else ()
 
     async def confirm_orders(self) -> None:
         """Raise ``PortError`` if a takeover could lose the orders that were just stored."""

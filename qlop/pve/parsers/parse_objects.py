@@ -7,7 +7,7 @@ from qlop.model.ids import ObjectId
 from qlop.model.observed.cluster_object import COMMENT, ObservedObject
 from qlop.model.subject import OBJECT_KINDS, Subject, SubjectKind
 from qlop.ports import Json
-from qlop.pve.parsers.parse_job import parse_job
+from qlop.pve.parsers.parse_backup_job import parse_job
 from qlop.pve.parsers.payload import Row, name_in, reading_of, rows_of, text
 
 

@@ -1,13 +1,12 @@
 """The gauges of the cluster, its nodes and its objects."""
 
 from collections import Counter
-from collections.abc import Callable
 
-from qlop.model.plan.verdict import Act, Converged, Held, held_in
-from qlop.model.status import NodeStatus, Status
+from qlop.model.outage import subjects_down
+from qlop.model.plan.verdict import Act, Converged, Held
+from qlop.model.status import Status
 from qlop.model.subject import IN_GUEST_KINDS, OBJECT_KINDS, Subject, SubjectKind
-from qlop.telemetry.gauges.guests import subjects_down
-from qlop.text.gauge import Series, StatusGauge, single
+from qlop.text.gauge import Series, StatusGauge, of_each, single
 
 _STATES = {Converged: "converged", Act: "acting", Held: "held"}
 
@@ -21,35 +20,13 @@ def _objects(status: Status) -> Series:
             yield (kind.value, state), counts[kind.value, state]
 
 
-def _software_held(status: Status) -> Series:
-    for found in status.objects:
-        kind, _, guest = found.name.partition("/")
-        held = held_in(found.verdict)
-        if held and kind in {SubjectKind.PROVISION.value, SubjectKind.OS_UPDATES.value}:
-            yield (guest, kind, held.reason.value), 1
-
-
 def _nodes_down(status: Status) -> Series:
     if (down := subjects_down(status)) is not None:
         for node in status.nodes:
             yield (node.name,), str(Subject(SubjectKind.NODE, node.name)) in down
 
 
-def _routes_down(status: Status) -> Series:
-    if (down := subjects_down(status)) is not None:
-        for found in status.objects:
-            if found.name.startswith(f"{SubjectKind.ROUTE.value}/"):
-                yield tuple(found.name.split("/")[1:]), found.name in down
-
-
-def _of_nodes(name: str, text: str, value: Callable[[NodeStatus], float | None]) -> StatusGauge:
-    return StatusGauge(
-        f"node_{name}",
-        text,
-        ("node",),
-        lambda status: (((node.name,), value(node)) for node in status.nodes),
-    )
-
+_of_nodes = of_each("node", ("node",), lambda status: (((one.name,), one) for one in status.nodes))
 
 GAUGES = (
     single("cluster_quorate", "1 while the cluster has a quorum.", lambda status: status.quorate),
@@ -75,12 +52,6 @@ GAUGES = (
         ("kind", "state"),
         _objects,
     ),
-    StatusGauge(
-        "software_held",
-        "1 while the playbooks or the updates of a guest are held, with the reason.",
-        ("guest", "kind", "reason"),
-        _software_held,
-    ),
     _of_nodes(
         "online",
         "1 while the node is online; no series while this is unknown.",
@@ -91,12 +62,6 @@ GAUGES = (
         "1 while the node is offline without a plan; no series while this is unknown.",
         ("node",),
         _nodes_down,
-    ),
-    StatusGauge(
-        "route_down",
-        "1 while no request works through a load balancer, and no down guest explains this.",
-        ("guest", "service"),
-        _routes_down,
     ),
     _of_nodes("guests", "Guests on the node.", lambda node: node.guests),
     _of_nodes("memory_bytes", "Memory of the node.", lambda node: node.memory_bytes),

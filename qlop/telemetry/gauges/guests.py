@@ -1,33 +1,13 @@
 """The gauges of the state of guests."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.outage import HIDES_OTHERS, Cause, outages
+from qlop.model.outage import subjects_down
 from qlop.model.plan.verdict import Act, Held, Hold, held_in
 from qlop.model.status import Status, SubjectStatus
-from qlop.text.gauge import Series, StatusGauge, counting, single, timestamp
-
-GUEST = ("guest", "service")
-"""The labels of a guest. Its node is not one of them, so a migration does not reset an alert."""
-
-
-def of_guests(name: str, text: str, value: Callable[[SubjectStatus], float | None]) -> StatusGauge:
-    """Return a gauge with a value for each guest."""
-
-    def series(status: Status) -> Series:
-        return (((guest.name, guest.service), value(guest)) for guest in status.subjects)
-
-    return StatusGauge(f"guest_{name}", text, GUEST, series)
-
-
-def subjects_down(status: Status) -> frozenset[str] | None:
-    """Return the subjects of all outages, None if the state of the cluster is unknown."""
-    found = [one for one in outages(status) if one.cause is not Cause.NO_GUEST_ANSWERS]
-    if any(one.cause in HIDES_OTHERS for one in found):
-        return None
-    return frozenset(one.subject for one in found)
+from qlop.text.gauge import GUEST, Series, StatusGauge, counting, of_guests, single, timestamp
 
 
 def _down(status: Status) -> Series:
@@ -61,10 +41,9 @@ def _holds(status: Status) -> Iterator[tuple[SubjectStatus, Held]]:
     return ((guest, held) for guest in status.subjects if (held := held_in(guest.verdict)))
 
 
-def _healthy(status: Status) -> Series:
-    for guest in status.subjects:
-        if guest.health is not None and guest.health.condition is not Condition.UNKNOWN:
-            yield (guest.name, guest.service), guest.health.condition is Condition.HEALTHY
+def _healthy(guest: SubjectStatus) -> bool | None:
+    condition = guest.health.condition if guest.health is not None else Condition.UNKNOWN
+    return None if condition is Condition.UNKNOWN else condition is Condition.HEALTHY
 
 
 def _next_grace_end(status: Status) -> float:
@@ -108,11 +87,10 @@ GAUGES = (
         "When the next grace period of a removed guest ends; 0 if no guest is waiting for deletion.",
         _next_grace_end,
     ),
-    StatusGauge(
-        "guest_healthy",
+    of_guests(
+        "healthy",
         "1 while all health checks of the guest pass, 0 while one fails; no series while this"
         " is unknown.",
-        GUEST,
         _healthy,
     ),
     StatusGauge(

@@ -1,11 +1,10 @@
 """The gauges of used CPU, memory and space. Unknown figures have no series."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
-from qlop.model.observed.usage import DAY_S, FileSystem, Load, StorageUsage, VmDetails
+from qlop.model.observed.usage import DAY_S, FileSystem, Load, VmDetails
 from qlop.model.status import Status
-from qlop.telemetry.gauges.guests import GUEST
-from qlop.text.gauge import Series, StatusGauge
+from qlop.text.gauge import GUEST, StatusGauge, of_each
 
 
 def _loads(status: Status) -> Iterator[tuple[tuple[str, str], Load]]:
@@ -14,47 +13,32 @@ def _loads(status: Status) -> Iterator[tuple[tuple[str, str], Load]]:
             yield (guest.name, guest.service), load
 
 
-def _of_guests(name: str, text: str, value: Callable[[Load], float]) -> StatusGauge:
-    def series(status: Status) -> Series:
-        return ((labels, value(load)) for labels, load in _loads(status))
-
-    return StatusGauge(f"guest_{name}", text, GUEST, series)
-
-
-def _of_vms(name: str, text: str, value: Callable[[VmDetails], float | None]) -> StatusGauge:
-    def series(status: Status) -> Series:
-        for guest in status.subjects:
-            details = status.usage.details.get(guest.vmid) if guest.vmid is not None else None
-            if details is not None and guest.vmid in status.usage.guests:
-                yield (guest.name, guest.service), value(details)
-
-    return StatusGauge(f"guest_{name}", text, GUEST, series)
+def _vms(status: Status) -> Iterator[tuple[tuple[str, str], VmDetails]]:
+    for guest in status.subjects:
+        details = status.usage.details.get(guest.vmid) if guest.vmid is not None else None
+        if details is not None and guest.vmid in status.usage.guests:
+            yield (guest.name, guest.service), details
 
 
-def _of_file_systems(name: str, text: str, value: Callable[[FileSystem], float]) -> StatusGauge:
-    def series(status: Status) -> Series:
-        for labels, load in _loads(status):
-            for found in load.file_systems:
-                yield (*labels, found.mountpoint), value(found)
-
-    return StatusGauge(f"guest_filesystem_{name}", text, (*GUEST, "mountpoint"), series)
+def _file_systems(status: Status) -> Iterator[tuple[tuple[str, ...], FileSystem]]:
+    for labels, load in _loads(status):
+        for found in load.file_systems:
+            yield (*labels, found.mountpoint), found
 
 
-def _of_nodes(name: str, text: str, value: Callable[[Load], float | None]) -> StatusGauge:
-    def series(status: Status) -> Series:
-        return (((node,), value(load)) for node, load in status.usage.nodes.items())
-
-    return StatusGauge(f"node_{name}", text, ("node",), series)
-
-
-def _of_storages(
-    name: str, text: str, value: Callable[[StorageUsage], float | None]
-) -> StatusGauge:
-    def series(status: Status) -> Series:
-        return (((one.storage, one.node or ""), value(one)) for one in status.usage.storages)
-
-    return StatusGauge(f"storage_{name}", text, ("storage", "node"), series)
-
+_of_guests = of_each("guest", GUEST, _loads)
+_of_vms = of_each("guest", GUEST, _vms)
+_of_file_systems = of_each("guest_filesystem", (*GUEST, "mountpoint"), _file_systems)
+_of_nodes = of_each(
+    "node",
+    ("node",),
+    lambda status: (((node,), load) for node, load in status.usage.nodes.items()),
+)
+_of_storages = of_each(
+    "storage",
+    ("storage", "node"),
+    lambda status: (((one.storage, one.node or ""), one) for one in status.usage.storages),
+)
 
 GAUGES = (
     _of_guests("cpu_ratio", "CPU usage of the running guest, 0 to 1.", lambda load: load.cpu),

@@ -10,11 +10,11 @@ from pvesim.core.software import Unit
 from pvesim.guests import units
 from qlop.controller.fleet.soak import Soak
 from qlop.controller.prediction.lookahead import look_ahead
+from qlop.features.balancer.show.in_daemon import GAUGES
 from qlop.model.action.action import WriteFile
 from qlop.model.desired.commit import Commit
 from qlop.model.desired.features.balancer import CONFIG_FILE
 from qlop.model.outage import outages
-from qlop.telemetry.gauges.cluster import GAUGES
 from tests.features.balancer.manifests import BASE, SINGLE
 from tests.features.firewall.clinic import manifests, running
 

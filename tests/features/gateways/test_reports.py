@@ -23,6 +23,7 @@ from qlop.model.plan.verdict import Converged
 from qlop.model.status import BEFORE_FIRST_CYCLE, SubjectStatus
 from qlop.notify import problems
 from qlop.text.line import plain
+from qlop.wiring import features
 from tests.e2e import served
 from tests.features.gateways.examples import UNREAD, WITH_REMOVED_PEER, audit_trail, vpn_with
 from tests.manifest import trees
@@ -81,7 +82,9 @@ async def test_state_follows_the_report(
 
 
 def test_removed_peer_is_a_problem_until_a_report_proves_its_end() -> None:
-    ((problem, _),) = problems.find(replace(STATUS, gateways=(WITH_REMOVED_PEER,)), timedelta())
+    ((problem, _),) = problems.find(
+        replace(STATUS, gateways=(WITH_REMOVED_PEER,)), timedelta(), features.PROBLEMS
+    )
 
     assert problem.details[0] == "ani"
     assert not problems.Evidence(replace(STATUS, gateways=(UNREAD,))).has_ended(problem, BEGAN)

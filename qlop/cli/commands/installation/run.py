@@ -8,8 +8,8 @@ from typing import Annotated, NoReturn
 
 import typer
 
-from qlop import daemon
 from qlop.cli.support import options
+from qlop.daemon import Daemon
 
 DryRun = Annotated[
     bool, typer.Option("--dry-run", help="Observe and plan continuously, but change nothing.")
@@ -24,7 +24,7 @@ def run(
 ) -> NoReturn:
     """Run the daemon: apply the manifests continuously."""
     settings = options.settings_of(config, overrides)
-    asyncio.run(run_and_exit(daemon.run(settings, act=not dry_run)))
+    asyncio.run(run_and_exit(Daemon(settings, act=not dry_run).run()))
 
 
 async def run_and_exit(program: Awaitable[None]) -> NoReturn:

@@ -35,7 +35,7 @@ def _explain_now(
     from qlop.cli.support import read_cluster
     from qlop.cli.support.terminal import CommandError
     from qlop.render import explain as rendering
-    from qlop.render import subject_names
+    from qlop.text import subject_names
 
     result, records = read_cluster.read_with_journal(options.settings_of(config, overrides))
     if result.plan is None or result.source is None:

@@ -9,10 +9,10 @@ from zoneinfo import ZoneInfo
 from qlop.cli.support import daemon_client, terminal
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.cli.support.terminal import CommandError
+from qlop.features.dumps.run import requests
 from qlop.model.dump_status import DumpRequest
 from qlop.text.json_value import Plain
 from qlop.text.line import Span, Tone, line
-from qlop.web import dump_requests
 
 POLL_S: Final = 0.5
 NO_DAEMON: Final = "No daemon is running. Dumps need the daemon."
@@ -25,7 +25,7 @@ def do(request: DumpRequest, socket: Path) -> None:
     Raises:
         CommandError: if it failed.
     """
-    answer = reply(daemon_client.send(socket, dump_requests.document(request), "dumps"))
+    answer = reply(daemon_client.send(socket, requests.document(request), "dumps"))
     number = str(answer.get("task"))
     shown = ""
     while True:

@@ -106,6 +106,7 @@ class DumpRunner:
     ids: Ids
     on_event: Callable[[Event], None]
     request_cycle: Callable[[], None]
+    on_request: Callable[[DumpRequest, str], None] = lambda _request, _by: None
     do: Callable[[Job, Report], Awaitable[JobResult]] = process.run
     _states: dict[str, DumpState] = field(default_factory=dict)
     _busy: dict[GuestName, ObservedTask] = field(default_factory=dict)
@@ -189,6 +190,7 @@ class DumpRunner:
         for old in [*self._tasks][:-TASKS_KEPT]:
             del self._tasks[old]
         state.requests.append((number, request))
+        self.on_request(request, by)
         self._news.set()
         return number
 

@@ -7,10 +7,10 @@ import pytest
 
 from qlop.controller.status.status import blind
 from qlop.features.drain.run.maintenance_file import MaintenanceFile, Progress, Stage
+from qlop.features.drain.show import in_daemon
 from qlop.journal import order_json
 from qlop.model.command_error import CommandError
 from qlop.model.plan.drain import MaintenanceStep
-from qlop.notify import problems
 from tests import builders as b
 from tests.features.drain.plan.clusters import DRAIN, cluster
 
@@ -98,7 +98,7 @@ def test_node_is_reported_without_the_file_and_people_are_notified(file):
     (found,) = file.findings(DRAINED)
     status = blind(at=b.NOW, cycle="1", leading=True, stalled="", findings=(found,), before=None)
 
-    titles = {one.title: one.details for one, _ in problems.find(status, timedelta())}
+    titles = {one.title: one.details for one, _ in in_daemon.problems(status, timedelta())}
 
     assert "`qlop undrain pve1`" in titles["The maintenance of node pve1 was interrupted."][-1]
 

@@ -1,10 +1,11 @@
-"""The gauges of nodes in maintenance, and of the room for a failure."""
+"""What the daemon shows of nodes in maintenance, and of the room for a failure."""
 
-from collections.abc import Callable
+from functools import partial
 
-from qlop.model.plan.drain import DrainState, MoveState, NodeDrain
+from qlop.model.plan.drain import MAINTENANCE_INTERRUPTED, DrainState, MoveState
+from qlop.model.problem import Topic, of_findings
 from qlop.model.status import Status
-from qlop.text.gauge import Series, StatusGauge
+from qlop.text.gauge import Series, StatusGauge, of_each
 
 
 def _states(status: Status) -> Series:
@@ -19,11 +20,9 @@ def _guests(status: Status) -> Series:
             yield (drain.node, state.value), sum(guest.state is state for guest in drain.guests)
 
 
-def _of_drains(name: str, text: str, value: Callable[[NodeDrain], float]) -> StatusGauge:
-    return StatusGauge(
-        name, text, ("node",), lambda status: (((one.node,), value(one)) for one in status.drains)
-    )
+problems = partial(of_findings, MAINTENANCE_INTERRUPTED, Topic.HOLDS)
 
+_of_drains = of_each("drain", ("node",), lambda now: (((one.node,), one) for one in now.drains))
 
 GAUGES = (
     StatusGauge(
@@ -50,12 +49,8 @@ GAUGES = (
         ("node", "state"),
         _guests,
     ),
+    _of_drains("remaining_bytes", "Data of these guests to copy.", lambda one: one.copy_bytes),
     _of_drains(
-        "drain_remaining_bytes", "Data of these guests to copy.", lambda one: one.copy_bytes
-    ),
-    _of_drains(
-        "drain_remaining_seconds",
-        "Expected time until they have moved.",
-        lambda one: one.expected_s,
+        "remaining_seconds", "Expected time until they have moved.", lambda one: one.expected_s
     ),
 )

@@ -1,4 +1,4 @@
-"""The gauges of firewall rules and their probes."""
+"""What the daemon shows of firewall rules and their probes."""
 
 from qlop.model.status import Status
 from qlop.text.gauge import Series, StatusGauge, timestamp

@@ -1,8 +1,39 @@
-"""Gauges of VPN gateways and web application firewalls. They contain no names of peers."""
+"""What the daemon shows of VPNs and web application firewalls. No gauge has a peer's name."""
 
+from datetime import timedelta
+
+from qlop.features.gateways.show import vpn, waf
+from qlop.features.gateways.show.gateways import findings_of
 from qlop.model.observed.gateway import GatewayKind, GatewayStatus
+from qlop.model.problem import Problem, Problems, Proof, Topic
 from qlop.model.status import Status
+from qlop.model.view import View
 from qlop.text.gauge import Series, StatusGauge, timestamp
+from qlop.text.route import Answer, NoAnswerError, Routes
+
+
+def problems(status: Status, delay: timedelta) -> Problems:
+    """Yield the warnings of each gateway."""
+    for gateway in status.gateways:
+        for found in findings_of(gateway, status.at):
+            problem = Problem(
+                key=f"{found.code}/{gateway.guest}",
+                topic=Topic.OUTAGES,
+                title=f"{found.title}.",
+                details=(found.detail, found.hint),
+                subject=gateway.guest,
+                proof=Proof.GATEWAY,
+            )
+            yield problem, delay
+
+
+def _report(view: View, kind: str) -> Answer:
+    if view.status is None:
+        raise NoAnswerError(503)
+    found = [one for one in view.status.gateways if one.kind.value == kind]
+    if kind == "waf":
+        return waf.document(found), [*waf.lines(found, view.status.zone)]
+    return vpn.document(found, view.now), [*vpn.lines(found, view.now, view.status.zone)]
 
 
 def _vpns(status: Status) -> list[GatewayStatus]:
@@ -48,3 +79,5 @@ GAUGES = (
         _last_findings,
     ),
 )
+
+ROUTES: Routes = {"GET /{kind:vpn|waf}": _report}

@@ -1,10 +1,14 @@
-"""Convert requests for dumps and restores to JSON, and back."""
+"""Convert requests for dumps and restores to JSON, and start those that the daemon receives."""
 
+from dataclasses import replace
 from datetime import datetime
 
 from qlop.model.dump_status import DumpRequest, RestoreRequest, TakeRequest, VerifyRequest
 from qlop.model.ids import GuestName
+from qlop.model.view import View
+from qlop.ports import PortError
 from qlop.text.json_value import Document, json_value
+from qlop.text.route import Answer, NoAnswerError
 
 
 def document(request: DumpRequest) -> Document:
@@ -49,3 +53,19 @@ def parse(sent: object) -> DumpRequest:
             )
         case _:
             raise ValueError("expected `take`, `verify` or `restore`")
+
+
+def start(view: View, sent: object, by: str) -> Answer:
+    """Start a dump or restore, and return its number."""
+    try:
+        asked = parse(sent)
+    except ValueError as error:
+        raise NoAnswerError(400, f"This request is not valid: {error}\n") from error
+    if isinstance(asked, RestoreRequest):
+        asked = replace(asked, into=GuestName(view.named(asked.into).name))
+    if view.dump_work is None:
+        raise NoAnswerError(409, "This daemon only observes, so it takes no dumps.\n")
+    try:
+        return {"task": view.dump_work.ask(asked, by)}, []
+    except PortError as error:
+        raise NoAnswerError(409, f"{error}\n") from error

@@ -1,0 +1,79 @@
+"""What the daemon shows of backups."""
+
+from collections.abc import Iterator
+from datetime import timedelta
+from typing import Final
+
+from qlop.features.backups.show import backups
+from qlop.model.backup_status import BackupState, BackupStatus
+from qlop.model.problem import SLOW, Problem, Problems, Proof, Topic
+from qlop.model.status import Status
+from qlop.model.view import View
+from qlop.text.gauge import GUEST, StatusGauge, counting, single, timestamp
+from qlop.text.route import Answer, NoAnswerError, Routes
+
+FIRST_BACKUP: Final = timedelta(days=1)
+"""A new guest has no backup until its job runs."""
+
+
+def problems(status: Status, delay: timedelta) -> Problems:
+    """Yield the backups that are missing, late or damaged."""
+    for found in status.backups:
+        if found.state not in backups.HARMLESS:
+            problem = Problem(
+                key=f"backup/{found.guest}/{found.state.value}",
+                topic=Topic.BACKUPS,
+                title=f"The backup of {found.guest} is {found.state.value}.",
+                details=(found.message,),
+                subject=found.guest,
+                proof=Proof.BACKUP,
+            )
+            yield problem, FIRST_BACKUP if found.state is BackupState.MISSING else SLOW * delay
+
+
+def _list(view: View) -> Answer:
+    status = view.status
+    if status is None:
+        raise NoAnswerError(503, "no cycle has finished yet")
+    return backups.backup_document(status), backups.backup_lines(status, now=view.now)
+
+
+def _backups(status: Status) -> Iterator[tuple[tuple[str, str], BackupStatus]]:
+    services = {guest.name: guest.service for guest in status.subjects}
+    for found in status.backups:
+        if found.state is not BackupState.UNDECLARED:
+            yield (found.guest, services.get(found.guest, "")), found
+
+
+def _oldest_backup(status: Status) -> float:
+    times = (found.newest_at for _, found in _backups(status))
+    return timestamp(min(filter(None, times), default=None))
+
+
+GAUGES = (
+    counting(
+        "guests_backup",
+        "Guests, by the state of their newest backup. All are 0 if no manifest declares backups.",
+        lambda status: (found.state for found in status.backups),
+        state=BackupState,
+    ),
+    single(
+        "backup_oldest_timestamp_seconds",
+        "Time of the newest usable backup of the guest where it is the oldest; 0 if none.",
+        _oldest_backup,
+    ),
+    StatusGauge(
+        "guest_backup_state",
+        "Always 1, for each guest with declared backups; the label is the state of the newest one.",
+        (*GUEST, "state"),
+        lambda status: (((*labels, one.state.value), 1) for labels, one in _backups(status)),
+    ),
+    StatusGauge(
+        "guest_backup_timestamp_seconds",
+        "Time of the newest usable backup of a guest with declared backups; 0 if none.",
+        GUEST,
+        lambda status: ((labels, timestamp(one.newest_at)) for labels, one in _backups(status)),
+    ),
+)
+
+ROUTES: Routes = {"GET /backups": _list}

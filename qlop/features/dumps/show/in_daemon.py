@@ -1,0 +1,86 @@
+"""What the daemon shows of database dumps."""
+
+from datetime import timedelta
+
+from qlop.features.dumps.show import dumps
+from qlop.model.problem import SLOW, Problem, Problems, Proof, Topic
+from qlop.model.status import Status
+from qlop.model.view import View
+from qlop.text import subject_names
+from qlop.text.gauge import of_each, timestamp
+from qlop.text.line import line, printable
+from qlop.text.route import Answer, NoAnswerError, Routes
+
+
+def problems(status: Status, delay: timedelta) -> Problems:
+    """Yield the dumps that have failed or are too old."""
+    for dump in status.dumps:
+        is_old = status.at - (dump.verified_at or status.at) > dump.max_data_loss
+        if dump.problem or (is_old and not dump.doing):
+            problem = Problem(
+                key=f"dump/{dump.name}",
+                topic=Topic.BACKUPS,
+                title=f"The dump {dump.name} {'has failed' if dump.problem else 'is too old'}.",
+                details=(dump.problem, f"See `qlop dumps {dump.name}`."),
+                subject=dump.name,
+                proof=Proof.DUMP,
+            )
+            yield problem, SLOW * delay
+
+
+def _list(view: View, name: str | None = None) -> Answer:
+    found = [one for one in view.dumps if name in {None, one.name}]
+    if name is not None and not found:
+        hint = subject_names.hint(name, tuple(one.name for one in view.dumps))
+        raise NoAnswerError(404, f"No DatabaseDump is called {printable(name)}; {hint}\n")
+    return dumps.dumps_document(found), dumps.dumps_lines(found, view.now)
+
+
+def _task(view: View, number: str) -> Answer:
+    found = view.dump_work.task(number) if view.dump_work is not None else None
+    if found is None:
+        raise NoAnswerError(
+            404, "The daemon was restarted. `qlop dumps` shows which dumps exist.\n"
+        )
+    return dumps.task_document(found), [line(found.doing)]
+
+
+ROUTES: Routes = {
+    "GET /dumps": _list,
+    "GET /dumps/{name}": _list,
+    "GET /dump-tasks/{number}": _task,
+}
+
+_of_dumps = of_each("dump", ("dump",), lambda status: (((one.name,), one) for one in status.dumps))
+GAUGES = (
+    _of_dumps(
+        "verified_timestamp_seconds",
+        "Time to which the newest verified dump restores the databases; 0 if none is known.",
+        lambda dump: timestamp(dump.verified_at),
+    ),
+    _of_dumps(
+        "max_data_loss_seconds",
+        "`maxDataLoss` in the manifest of the dump.",
+        lambda dump: dump.max_data_loss.total_seconds(),
+    ),
+    _of_dumps(
+        "failed",
+        "1 if the last dump or its test failed; `qlop dumps` says why.",
+        lambda dump: bool(dump.problem),
+    ),
+    _of_dumps(
+        "size_bytes",
+        "Size of the newest dump.",
+        lambda dump: dump.dumps[-1].size if dump.dumps else 0,
+    ),
+    _of_dumps(
+        "duration_seconds",
+        "How long the newest dump took, without its test.",
+        lambda dump: dump.dumps[-1].duration.total_seconds() if dump.dumps else 0,
+    ),
+    _of_dumps(
+        "missing_bytes",
+        "Space that is missing for the next dump.",
+        lambda dump: dump.missing_bytes,
+    ),
+)

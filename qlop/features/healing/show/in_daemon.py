@@ -1,0 +1,13 @@
+"""What the daemon shows of healing."""
+
+from qlop.features.healing.show import healing
+from qlop.model.view import View
+from qlop.text.route import Answer, Routes
+
+
+def _report(view: View) -> Answer:
+    found = healing.reports(view.records())
+    return [*healing.report_document(found)], healing.report_lines(found)
+
+
+ROUTES: Routes = {"GET /healing": _report}

@@ -1,0 +1,37 @@
+"""What the daemon shows of load tests."""
+
+from functools import partial
+
+from qlop.features.load_tests.show import report
+from qlop.model.history.load_tests import LOAD_TEST_FAILED
+from qlop.model.ids import ServiceName
+from qlop.model.problem import Topic, of_findings
+from qlop.model.view import View
+from qlop.text.gauge import single
+from qlop.text.route import Answer, NoAnswerError, Routes
+
+
+def _report(view: View, typed: str) -> Answer:
+    name = ServiceName(view.named(typed).name)
+    if view.source is None or view.plan is None:
+        raise NoAnswerError(503, "The daemon has made no plan yet. See `qlop status`.\n")
+    service = view.source.desired.services.get(name)
+    if service is None or service.load_test is None or not service.guests:
+        raise NoAnswerError(404, f"No service {name} with a loadTest was found.\n")
+    found = view.source.history.load_tests.get(name, ()), view.plan.load_tests.due.get(name)
+    ordered = view.source.orders.load_tests.get(name)
+    document = report.report_document(*found) | {"order": ordered.id if ordered else None}
+    return document, report.report_lines(name, *found)
+
+
+problems = partial(of_findings, LOAD_TEST_FAILED, Topic.HOLDS)
+ROUTES: Routes = {"GET /load-tests/{typed}": _report}
+
+GAUGES = (
+    single(
+        "load_tests_failed",
+        "Services whose present revision has failed its load test, or whose test is broken.",
+        lambda status: sum(finding.code == LOAD_TEST_FAILED for finding in status.findings),
+        after="backup_oldest_timestamp_seconds",
+    ),
+)

@@ -1,0 +1,33 @@
+"""What the daemon shows of restore tests."""
+
+from functools import partial
+
+from qlop.features.restore_tests.show import restore_report
+from qlop.model.history.restore_tests import RESTORE_TEST_FAILED
+from qlop.model.problem import Topic, of_findings
+from qlop.model.view import View
+from qlop.text.gauge import of_guests, single
+from qlop.text.route import Answer, Routes
+
+
+def _report(view: View) -> Answer:
+    found = restore_report.report(view.records(), view.dumps)
+    return restore_report.report_document(found), restore_report.report_lines(found)
+
+
+problems = partial(of_findings, RESTORE_TEST_FAILED, Topic.BACKUPS)
+ROUTES: Routes = {"GET /restore-tests": _report}
+
+GAUGES = (
+    single(
+        "restore_tests_failed",
+        "Guests whose last restore test has failed.",
+        lambda status: sum(finding.code == RESTORE_TEST_FAILED for finding in status.findings),
+        after="load_tests_failed",
+    ),
+    of_guests(
+        "restore_test_failed",
+        "1 for each guest whose last restore test has failed.",
+        lambda guest: guest.has_failed_restore_test or None,
+    ),
+)

@@ -1,0 +1,25 @@
+"""What the daemon shows of playbooks and updates."""
+
+from qlop.model.plan.verdict import held_in
+from qlop.model.status import Status
+from qlop.model.subject import SubjectKind
+from qlop.text.gauge import Series, StatusGauge
+
+
+def _software_held(status: Status) -> Series:
+    for found in status.objects:
+        kind, _, guest = found.name.partition("/")
+        held = held_in(found.verdict)
+        if held and kind in {SubjectKind.PROVISION.value, SubjectKind.OS_UPDATES.value}:
+            yield (guest, kind, held.reason.value), 1
+
+
+GAUGES = (
+    StatusGauge(
+        "software_held",
+        "1 while the playbooks or the updates of a guest are held, with the reason.",
+        ("guest", "kind", "reason"),
+        _software_held,
+        after="objects",
+    ),
+)

@@ -1,0 +1,20 @@
+"""Define a route of the daemon as a function from a ``View`` to a document and its text."""
+
+from collections.abc import Callable, Mapping, Sequence
+
+from qlop.text.json_value import Plain
+from qlop.text.line import Line
+
+
+class NoAnswerError(Exception):
+    """Has the HTTP status and its text. Without a text, the daemon says why it is not ready."""
+
+    def __init__(self, code: int, text: str = "") -> None:
+        self.code, self.text = code, text
+
+
+Answer = tuple[Plain, Sequence[Line]]
+Handler = Callable[..., Answer]
+"""Receives the view, and the values in the path by name. For a POST also ``sent`` and ``by``."""
+Routes = Mapping[str, Handler]
+"""The keys are a method and a path: ``GET /dumps/{name}``."""

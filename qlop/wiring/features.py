@@ -1,0 +1,142 @@
+"""List all features, with what each adds to the daemon.
+
+Their rules have an order that matters, so they are in ``planner/planner.py``.
+"""
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from functools import partial
+from typing import NamedTuple
+
+from qlop.controller.background import Silent, Task
+from qlop.features.backups.show import in_daemon as backups
+from qlop.features.balancer.show import in_daemon as balancer
+from qlop.features.drain.show import in_daemon as drain
+from qlop.features.dumps.run import requests
+from qlop.features.dumps.run.runner import DumpAccess, DumpRunner
+from qlop.features.dumps.show import in_daemon as dumps
+from qlop.features.firewall.run import probes
+from qlop.features.firewall.show import in_daemon as firewall
+from qlop.features.gateways.run.gateway_trail import GatewayTrail
+from qlop.features.gateways.run.gateway_watch import GatewayWatch
+from qlop.features.gateways.show import in_daemon as gateways
+from qlop.features.healing.show import in_daemon as healing
+from qlop.features.load_tests.run.k6 import K6
+from qlop.features.load_tests.run.runner import LoadTestRunner
+from qlop.features.load_tests.show import in_daemon as load_tests
+from qlop.features.restore_tests.show import in_daemon as restore_tests
+from qlop.features.software.show import in_daemon as software
+from qlop.model.history.firewall import AccessProbed
+from qlop.model.history.load_tests import LoadTested
+from qlop.model.plan.firewall import AccessStatus
+from qlop.model.problem import FindProblems
+from qlop.text.gauge import StatusGauge
+from qlop.text.json_value import json_value
+from qlop.text.route import Routes
+from qlop.wiring.components import Components
+
+
+class Feature(NamedTuple):
+    """What a folder of ``features/`` adds. No part has a default, so none can be forgotten."""
+
+    name: str
+    gauges: tuple[StatusGauge, ...]
+    problems: FindProblems | None
+    routes: Routes
+    tasks: Callable[[Components], Iterator[Task]] | None
+    """Creates the tasks, and connects them to the cycles."""
+
+
+def _gateways(parts: Components) -> Iterator[Task]:
+    watch = GatewayWatch(parts.api, parts.clock, parts.settings.interval)
+    if parts.recorded is not None:
+        file = parts.settings.journal.with_name("gateways.json")
+        watch.trail = GatewayTrail(parts.recorded.trail.write, file)
+    parts.additions.append(watch.added_to)
+    yield Silent(watch.run)
+
+
+def _load_tests(parts: Components) -> Iterator[Task]:
+    executor, recorded = parts.executor, parts.recorded
+    if executor is None or recorded is None:
+        return
+
+    def note(record: LoadTested) -> None:
+        executor.note([record])
+        recorded.trail.write("load-test", {"measurement": json_value(record)})
+
+    runner = parts.cycle_runner.load_tests = LoadTestRunner(
+        measure=K6(api=parts.api, recorded=recorded, clock=parts.clock).measure,
+        note=note,
+        history=parts.cycle_runner.history,
+        clock=parts.clock,
+        request_cycle=parts.triggers.request_cycle,
+    )
+    yield Silent(runner.run)
+
+
+def _dumps(parts: Components) -> Iterator[Task]:
+    if parts.recorded is None:
+        return
+    settings, access = parts.settings, None
+    if settings.guest_ssh is not None and settings.dumps is not None:
+        locks = settings.journal.parent
+        access = DumpAccess(guests=settings.guest_ssh, dumps=settings.dumps, locks=locks)
+    runner = parts.dumps = DumpRunner(
+        source=parts.source,
+        api=parts.api,
+        access=access,
+        clock=parts.clock,
+        ids=parts.ids,
+        on_event=parts.cycle_runner.on_event,
+        on_request=parts.recorded.trail.write_dump_request,
+        request_cycle=parts.triggers.request_cycle,
+    )
+    parts.cycle_runner.guest_tasks, parts.cycle_runner.dumps = runner.guest_tasks, runner.stored
+    parts.additions.append(lambda status, _: replace(status, dumps=runner.statuses()))
+    yield Silent(runner.run)
+
+
+def _firewall(parts: Components) -> Iterator[Task]:
+    cycles, executor, prober = parts.cycle_runner, parts.executor, parts.path_prober
+    if executor is None or prober is None:
+        return
+
+    def access() -> tuple[AccessStatus, ...]:  # Only the active qlop probes.
+        return cycles.last.status.access if cycles.last and cycles.is_leading() else ()
+
+    def note(record: AccessProbed) -> None:
+        executor.note([record])
+        parts.triggers.request_cycle()
+
+    yield Silent(partial(probes.run, access, cycles.history, prober, parts.clock, note))
+
+
+_DUMP_ROUTES = {**dumps.ROUTES, "POST /dumps": requests.start}
+
+FEATURES = (
+    Feature("gateways", gateways.GAUGES, gateways.problems, gateways.ROUTES, _gateways),
+    Feature("backups", backups.GAUGES, backups.problems, backups.ROUTES, None),
+    Feature("load_tests", load_tests.GAUGES, load_tests.problems, load_tests.ROUTES, _load_tests),
+    Feature(
+        "restore_tests", restore_tests.GAUGES, restore_tests.problems, restore_tests.ROUTES, None
+    ),
+    Feature("dumps", dumps.GAUGES, dumps.problems, _DUMP_ROUTES, _dumps),
+    Feature("firewall", firewall.GAUGES, None, {}, _firewall),
+    Feature("drain", drain.GAUGES, drain.problems, {}, None),
+    Feature("balancer", balancer.GAUGES, None, {}, None),
+    Feature("software", software.GAUGES, None, {}, None),
+    Feature("healing", (), None, healing.ROUTES, None),
+    Feature("files", (), None, {}, None),
+    Feature("objects", (), None, {}, None),
+)
+"""Metrics are listed in this order, and problems of one topic in the reverse order."""
+
+GAUGES = tuple(gauge for one in FEATURES for gauge in one.gauges)
+PROBLEMS = tuple(one.problems for one in reversed(FEATURES) if one.problems)
+ROUTES = {key: handler for one in FEATURES for key, handler in one.routes.items()}
+
+
+def add_tasks(parts: Components) -> None:
+    """Add the tasks of all features."""
+    parts.tasks += [task for one in FEATURES if one.tasks for task in one.tasks(parts)]
