@@ -8,8 +8,6 @@ from dataclasses import dataclass, field, fields, replace
 from datetime import time, timedelta
 from typing import Any
 
-import pytest
-
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.maintenance_window import CalendarWindow
 from qlop.model.desired.site_policy import Policy
@@ -181,6 +179,11 @@ class Case:
         return " ".join(sorted(one.code.removeprefix("audit-") for one in audit(*self.built())))
 
 
-def cases(**named):
-    """Run a test with each of these cases."""
-    return pytest.mark.parametrize("case", named.values(), ids=named.keys())
+def assert_refusals(**cases):
+    """Check a whole table in one test, because pytest takes longer for a test than the audit."""
+    wrong = [
+        f"{name}: found {found!r}, expected {case.expected!r}"
+        for name, case in cases.items()
+        if (found := case.refusals()) != case.expected
+    ]
+    assert not wrong, "\n".join(wrong)

@@ -4,7 +4,7 @@ from qlop.model.action.action import ConfigureGuest, CreateGuest, StartGuest
 from qlop.model.history.records import EXPECTS_HARDWARE_ID, Inflight
 from qlop.model.orders import Adopt
 from tests import builders as b
-from tests.safety.cases import A, B, C, Case, cases, mark, marked, order, step, vm
+from tests.safety.cases import A, B, C, Case, assert_refusals, mark, marked, order, step, vm
 
 OPTIONS = {"description": "Call Ani", "tags": "ward"}
 
@@ -20,30 +20,31 @@ ADOPT = Case(
 )
 
 
-@cases(
-    ordered=ADOPT,
-    without_notes_and_tags=ADOPT.but(
-        guests=[vm(owner=None)], last={"set": marked() | {"tags": "qlop"}}
-    ),
-    tags_are_not_written=ADOPT.but(last={"set": {"description": writes()["description"]}}),
-    no_tags_at_all=ADOPT.but(guests=[vm(owner=None)], last={"set": marked()}),
-    copy_of_a_managed_guest=ADOPT.but(
-        guests=[vm(owner=mark(B), options=OPTIONS | {"tags": "qlop;ward"})]
-    ),
-    guest_of_another_cluster=ADOPT.but("not-ours", guests=[vm(cluster="lab", options=OPTIONS)]),
-    no_order=ADOPT.but("not-ours", orders=[]),
-    order_has_expired=ADOPT.but("not-ours", orders=[order(Adopt, vmid=A, until=b.NOW)]),
-    other_action=ADOPT.but("not-ours", steps=[step(StartGuest)]),
-    other_replica=ADOPT.but("not-ours", last={"index": 2}),
-    other_mark=ADOPT.but("not-ours", last={"set": writes(index=2)}),
-    changes_the_notes=ADOPT.but("not-ours", last={"set": writes("Call Budi")}),
-    removes_a_tag=ADOPT.but("not-ours", last={"set": writes(tags="qlop")}),
-    sets_an_option=ADOPT.but("not-ours", last={"set": writes() | {"cores": "1"}}),
-    deletes_an_option=ADOPT.but("not-ours", last={"delete": ("net0",)}),
-    expects_other_hardware=ADOPT.but("not-ours", last={"requires": {"hardware_id": "uuid:x"}}),
-)
-def test_adoption_only_adds_the_mark(case):
-    assert case.refusals() == case.expected
+def test_adoption_only_adds_the_mark():
+    assert_refusals(
+        ordered=ADOPT,
+        without_notes_and_tags=ADOPT.but(
+            guests=[vm(owner=None)], last={"set": marked() | {"tags": "qlop"}}
+        ),
+        tags_are_not_written=ADOPT.but(last={"set": {"description": writes()["description"]}}),
+        no_tags_at_all=ADOPT.but(guests=[vm(owner=None)], last={"set": marked()}),
+        copy_of_a_managed_guest=ADOPT.but(
+            guests=[vm(owner=mark(B), options=OPTIONS | {"tags": "qlop;ward"})]
+        ),
+        guest_of_another_cluster=ADOPT.but(
+            "not-ours", guests=[vm(cluster="lab", options=OPTIONS)]
+        ),
+        no_order=ADOPT.but("not-ours", orders=[]),
+        order_has_expired=ADOPT.but("not-ours", orders=[order(Adopt, vmid=A, until=b.NOW)]),
+        other_action=ADOPT.but("not-ours", steps=[step(StartGuest)]),
+        other_replica=ADOPT.but("not-ours", last={"index": 2}),
+        other_mark=ADOPT.but("not-ours", last={"set": writes(index=2)}),
+        changes_the_notes=ADOPT.but("not-ours", last={"set": writes("Call Budi")}),
+        removes_a_tag=ADOPT.but("not-ours", last={"set": writes(tags="qlop")}),
+        sets_an_option=ADOPT.but("not-ours", last={"set": writes() | {"cores": "1"}}),
+        deletes_an_option=ADOPT.but("not-ours", last={"delete": ("net0",)}),
+        expects_other_hardware=ADOPT.but("not-ours", last={"requires": {"hardware_id": "uuid:x"}}),
+    )
 
 
 STRANGER = vm(C, name="shop", owner=None)
@@ -51,31 +52,30 @@ START = step(StartGuest, C, service="shop")
 SEAL = step(ConfigureGuest, expects={EXPECTS_HARDWARE_ID: "uuid:new"})
 
 
-@cases(
-    after_a_creation=ADOPT.but(
-        "not-ours", steps=[step(CreateGuest, B, service="db"), START], guests=[STRANGER]
-    ),
-    after_an_adoption=ADOPT.but(
-        "not-ours", steps=[*ADOPT.steps, START], guests=[*ADOPT.guests, STRANGER]
-    ),
-    creation_after_a_start=Case(
-        steps=[step(StartGuest), step(CreateGuest, C, service="db")],
-        guests=[vm(), STRANGER],
-        expected="vmid-taken",
-    ),
-    other_clone_gets_its_hardware_id=Case(
-        steps=[SEAL, START],
-        guests=[vm(hardware_id="uuid:new"), vm(C, service="shop", hardware_id="uuid:x")],
-        expected="unsealed",
-    ),
-    other_guest_of_the_replica_is_busy=Case(
-        steps=[step(StartGuest)],
-        history={"inflight": {"web": Inflight(intended=b.intended(vmid=B))}},
-        expected="in-flight",
-    ),
-    expects_another_mark=Case(
-        steps=[step(StartGuest, requires={"mark": mark(index=2)})], expected="premise"
-    ),
-)
-def test_each_action_is_checked_for_its_own_guest(case):
-    assert case.refusals() == case.expected
+def test_each_action_is_checked_for_its_own_guest():
+    assert_refusals(
+        after_a_creation=ADOPT.but(
+            "not-ours", steps=[step(CreateGuest, B, service="db"), START], guests=[STRANGER]
+        ),
+        after_an_adoption=ADOPT.but(
+            "not-ours", steps=[*ADOPT.steps, START], guests=[*ADOPT.guests, STRANGER]
+        ),
+        creation_after_a_start=Case(
+            steps=[step(StartGuest), step(CreateGuest, C, service="db")],
+            guests=[vm(), STRANGER],
+            expected="vmid-taken",
+        ),
+        other_clone_gets_its_hardware_id=Case(
+            steps=[SEAL, START],
+            guests=[vm(hardware_id="uuid:new"), vm(C, service="shop", hardware_id="uuid:x")],
+            expected="unsealed",
+        ),
+        other_guest_of_the_replica_is_busy=Case(
+            steps=[step(StartGuest)],
+            history={"inflight": {"web": Inflight(intended=b.intended(vmid=B))}},
+            expected="in-flight",
+        ),
+        expects_another_mark=Case(
+            steps=[step(StartGuest, requires={"mark": mark(index=2)})], expected="premise"
+        ),
+    )

@@ -14,7 +14,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import BackupContent
 from qlop.model.orders import Undelete
 from tests import builders as b
-from tests.safety.cases import OFF, UNREAD, A, B, Case, cases, order, step, vm, want
+from tests.safety.cases import OFF, UNREAD, A, B, Case, assert_refusals, order, step, vm, want
 
 WEEK_AGO = b.NOW - timedelta(days=7)
 TOMBSTONE = b.tombstone(at=WEEK_AGO, hardware_id=f"uuid:{A}")
@@ -46,41 +46,40 @@ CLOCK_JUMPED = Run(
 )
 
 
-@cases(
-    removed_guest=DESTROY,
-    clocks_disagree=DESTROY.but("clock", source={"cluster_ahead": timedelta(hours=1)}),
-    qlop_did_not_run_for_the_grace_period=DESTROY.but(
-        "grace", history={**DESTROY.history, "runs": (CLOCK_JUMPED,)}
-    ),
-    undelete_has_ended=DESTROY.but(orders=[order(Undelete, until=b.NOW)]),
-    unread_guest=DESTROY.but("no-tombstone not-ours running", guests=[b.guest(config=UNREAD)]),
-    no_precondition=DESTROY.but("no-backup not-ours running", last={"precondition": None}),
-    verified_backup=DESTROY.but(**saved(b.backup(verification=Verification.GOOD))),
-    backup_from_before_the_tombstone=DESTROY.but(
-        "no-backup", **saved(b.backup(taken_at=WEEK_AGO))
-    ),
-    backup_of_another_guest=DESTROY.but("no-backup", **saved(b.backup(), vm(B))),
-    backup_is_unread=DESTROY.but(
-        "no-backup", observed={**DESTROY.observed, "backup_contents": {}}
-    ),
-    backup_is_gone=DESTROY.but("no-backup", observed={**DESTROY.observed, "backups": {}}),
-    after_another_action=DESTROY.but(
-        "prune", steps=[step(ConfigureGuest), *DESTROY.steps], policy={}
-    ),
-    removal_is_not_confirmed=DESTROY.but("removal", source=JUST_REMOVED),
-    shutdown_before_it_is_confirmed=DESTROY.but(
-        "removal", source=JUST_REMOVED, steps=[step(ShutdownGuest)]
-    ),
-    shutdown_of_a_wanted_guest=Case(steps=[step(ShutdownGuest)], source=JUST_REMOVED),
-    other_action_before_it_is_confirmed=DESTROY.but(
-        source=JUST_REMOVED, steps=[step(ConfigureGuest)]
-    ),
-    harmless_action_while_the_clocks_disagree=Case(
-        steps=[step(StartGuest)], source={"cluster_ahead": timedelta(hours=1)}
-    ),
-)
-def test_guest_is_removed_only_when_nothing_is_in_doubt(case):
-    assert case.refusals() == case.expected
+def test_guest_is_removed_only_when_nothing_is_in_doubt():
+    assert_refusals(
+        removed_guest=DESTROY,
+        clocks_disagree=DESTROY.but("clock", source={"cluster_ahead": timedelta(hours=1)}),
+        qlop_did_not_run_for_the_grace_period=DESTROY.but(
+            "grace", history={**DESTROY.history, "runs": (CLOCK_JUMPED,)}
+        ),
+        undelete_has_ended=DESTROY.but(orders=[order(Undelete, until=b.NOW)]),
+        unread_guest=DESTROY.but("no-tombstone not-ours running", guests=[b.guest(config=UNREAD)]),
+        no_precondition=DESTROY.but("no-backup not-ours running", last={"precondition": None}),
+        verified_backup=DESTROY.but(**saved(b.backup(verification=Verification.GOOD))),
+        backup_from_before_the_tombstone=DESTROY.but(
+            "no-backup", **saved(b.backup(taken_at=WEEK_AGO))
+        ),
+        backup_of_another_guest=DESTROY.but("no-backup", **saved(b.backup(), vm(B))),
+        backup_is_unread=DESTROY.but(
+            "no-backup", observed={**DESTROY.observed, "backup_contents": {}}
+        ),
+        backup_is_gone=DESTROY.but("no-backup", observed={**DESTROY.observed, "backups": {}}),
+        after_another_action=DESTROY.but(
+            "prune", steps=[step(ConfigureGuest), *DESTROY.steps], policy={}
+        ),
+        removal_is_not_confirmed=DESTROY.but("removal", source=JUST_REMOVED),
+        shutdown_before_it_is_confirmed=DESTROY.but(
+            "removal", source=JUST_REMOVED, steps=[step(ShutdownGuest)]
+        ),
+        shutdown_of_a_wanted_guest=Case(steps=[step(ShutdownGuest)], source=JUST_REMOVED),
+        other_action_before_it_is_confirmed=DESTROY.but(
+            source=JUST_REMOVED, steps=[step(ConfigureGuest)]
+        ),
+        harmless_action_while_the_clocks_disagree=Case(
+            steps=[step(StartGuest)], source={"cluster_ahead": timedelta(hours=1)}
+        ),
+    )
 
 
 THEN = f"0:{A},1:{B}"
@@ -99,19 +98,18 @@ def replaced(expected, guests, wants=WITH_DATA):
     return DESTROY.but(expected, guests=guests, wants=wants, **saved(b.backup(), guests[0]))
 
 
-@cases(
-    replaced=replaced("", pair()),
-    replaced_by_the_line=replaced("", pair({"generation": 2}, {"line": THEN})),
-    not_marked=replaced("wanted", pair({"next_build": ""})),
-    no_successor=replaced("wanted", pair({"moved_disks": ()})[:1]),
-    successor_is_gone=replaced("wanted", pair({"moved_disks": (), "line": THEN})[:1]),
-    still_in_use=replaced("wanted", pair({"moved_disks": (), "line": f"0:{A}"})),
-    disk_has_not_left=replaced("wanted", pair({"disks": ["scsi1"]})),
-    disk_has_not_arrived=replaced("wanted", pair(new={"disks": []})),
-    disk_is_no_longer_wanted=replaced(
-        "", pair(new={"disks": []}), [want(), want("db", disks=(DATA,))]
-    ),
-    not_ours=replaced("not-ours wanted", pair({"cluster": "lab"})),
-)
-def test_guest_of_a_wanted_replica_is_destroyed_only_after_its_replacement(case):
-    assert case.refusals() == case.expected
+def test_guest_of_a_wanted_replica_is_destroyed_only_after_its_replacement():
+    assert_refusals(
+        replaced=replaced("", pair()),
+        replaced_by_the_line=replaced("", pair({"generation": 2}, {"line": THEN})),
+        not_marked=replaced("wanted", pair({"next_build": ""})),
+        no_successor=replaced("wanted", pair({"moved_disks": ()})[:1]),
+        successor_is_gone=replaced("wanted", pair({"moved_disks": (), "line": THEN})[:1]),
+        still_in_use=replaced("wanted", pair({"moved_disks": (), "line": f"0:{A}"})),
+        disk_has_not_left=replaced("wanted", pair({"disks": ["scsi1"]})),
+        disk_has_not_arrived=replaced("wanted", pair(new={"disks": []})),
+        disk_is_no_longer_wanted=replaced(
+            "", pair(new={"disks": []}), [want(), want("db", disks=(DATA,))]
+        ),
+        not_ours=replaced("not-ours wanted", pair({"cluster": "lab"})),
+    )

@@ -13,7 +13,20 @@ from qlop.model.history.trial import RunOnTrial
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedSnapshot
 from tests import builders as b
-from tests.safety.cases import OFF, UNREAD, B, C, Case, D, cases, mark, on_trial, step, vm, want
+from tests.safety.cases import (
+    OFF,
+    UNREAD,
+    B,
+    C,
+    Case,
+    D,
+    assert_refusals,
+    mark,
+    on_trial,
+    step,
+    vm,
+    want,
+)
 
 DB = vm(B, service="db")
 WEB_2 = vm(C, index=2)
@@ -31,21 +44,22 @@ def health(condition):
     return {"health": {C: Health(condition=condition, since=b.NOW, message="")}}
 
 
-@cases(
-    one_of_each_service=BOTH,
-    two_in_the_cluster=BOTH.but("budget budget", policy=IN_CLUSTER),
-    two_on_a_node=BOTH.but("budget budget", policy=ON_NODE),
-    one_on_each_node=BOTH.but(policy=ON_NODE, guests=[vm(), replace(DB, node=b.PVE2)]),
-    other_is_healthy=ONE_OF_TWO.but(observed=health(Condition.HEALTHY)),
-    other_is_unhealthy=ONE_OF_TWO.but("budget", observed=health(Condition.UNHEALTHY)),
-    other_is_stopped=ONE_OF_TWO.but("budget", guests=DOWN),
-    other_should_be_stopped=ONE_OF_TWO.but(guests=DOWN, wants=[want(), want(index=2, power=OFF)]),
-    other_is_a_copy=ONE_OF_TWO.but("budget", guests=[vm(), vm(C, owner=mark(D, index=2))]),
-    other_is_unread=ONE_OF_TWO.but("budget", guests=[vm(), b.guest(C, config=UNREAD)]),
-    successor_stays_up=ONE_OF_TWO.but(guests=[*DOWN, vm(B, generation=1)]),
-)
-def test_downtime_stays_within_the_budgets(case):
-    assert case.refusals() == case.expected
+def test_downtime_stays_within_the_budgets():
+    assert_refusals(
+        one_of_each_service=BOTH,
+        two_in_the_cluster=BOTH.but("budget budget", policy=IN_CLUSTER),
+        two_on_a_node=BOTH.but("budget budget", policy=ON_NODE),
+        one_on_each_node=BOTH.but(policy=ON_NODE, guests=[vm(), replace(DB, node=b.PVE2)]),
+        other_is_healthy=ONE_OF_TWO.but(observed=health(Condition.HEALTHY)),
+        other_is_unhealthy=ONE_OF_TWO.but("budget", observed=health(Condition.UNHEALTHY)),
+        other_is_stopped=ONE_OF_TWO.but("budget", guests=DOWN),
+        other_should_be_stopped=ONE_OF_TWO.but(
+            guests=DOWN, wants=[want(), want(index=2, power=OFF)]
+        ),
+        other_is_a_copy=ONE_OF_TWO.but("budget", guests=[vm(), vm(C, owner=mark(D, index=2))]),
+        other_is_unread=ONE_OF_TWO.but("budget", guests=[vm(), b.guest(C, config=UNREAD)]),
+        successor_stays_up=ONE_OF_TWO.but(guests=[*DOWN, vm(B, generation=1)]),
+    )
 
 
 def with_snapshots(**ours):
@@ -71,28 +85,31 @@ ROLLBACK = Case(
 UPDATE = ROLLBACK.but(history=after_run(RunKind.UPDATE))
 
 
-@cases(
-    failed_change=ROLLBACK,
-    manifest_does_not_ask=ROLLBACK.but("data-loss", service={}),
-    no_manifest=ROLLBACK.but("data-loss", wants=[]),
-    no_trial=ROLLBACK.but("data-loss", history={}),
-    change_did_not_fail=ROLLBACK.but("data-loss", history=on_trial(snapshot="before")),
-    snapshot_of_another_change=ROLLBACK.but(
-        "data-loss", history=on_trial(failed=True, snapshot="older")
-    ),
-    snapshot_of_a_person=ROLLBACK.but("not-ours", guests=with_snapshots(before=False, older=True)),
-    snapshot_is_gone=ROLLBACK.but("not-ours", guests=with_snapshots()),
-    snapshots_are_unread=ROLLBACK.but("not-ours", guests=[replace(vm(), snapshots=UNREAD)]),
-    guest_is_gone=ROLLBACK.but("not-ours not-ours", guests=[]),
-    failed_provisioning=ROLLBACK.but(history=after_run(RunKind.PROVISION)),
-    update_rolls_back=UPDATE.but(service={"os_updates": OsUpdates(windows=(), rolls_back=True)}),
-    update_does_not_roll_back=UPDATE.but(
-        "data-loss", service={**ROLLBACK.service, "os_updates": OsUpdates(windows=())}
-    ),
-    updates_are_not_declared=UPDATE.but("data-loss"),
-    after_another_action=ROLLBACK.but(
-        "data-loss", steps=[step(ConfigureGuest), *ROLLBACK.steps], history={}
-    ),
-)
-def test_only_a_failed_change_is_rolled_back(case):
-    assert case.refusals() == case.expected
+def test_only_a_failed_change_is_rolled_back():
+    assert_refusals(
+        failed_change=ROLLBACK,
+        manifest_does_not_ask=ROLLBACK.but("data-loss", service={}),
+        no_manifest=ROLLBACK.but("data-loss", wants=[]),
+        no_trial=ROLLBACK.but("data-loss", history={}),
+        change_did_not_fail=ROLLBACK.but("data-loss", history=on_trial(snapshot="before")),
+        snapshot_of_another_change=ROLLBACK.but(
+            "data-loss", history=on_trial(failed=True, snapshot="older")
+        ),
+        snapshot_of_a_person=ROLLBACK.but(
+            "not-ours", guests=with_snapshots(before=False, older=True)
+        ),
+        snapshot_is_gone=ROLLBACK.but("not-ours", guests=with_snapshots()),
+        snapshots_are_unread=ROLLBACK.but("not-ours", guests=[replace(vm(), snapshots=UNREAD)]),
+        guest_is_gone=ROLLBACK.but("not-ours not-ours", guests=[]),
+        failed_provisioning=ROLLBACK.but(history=after_run(RunKind.PROVISION)),
+        update_rolls_back=UPDATE.but(
+            service={"os_updates": OsUpdates(windows=(), rolls_back=True)}
+        ),
+        update_does_not_roll_back=UPDATE.but(
+            "data-loss", service={**ROLLBACK.service, "os_updates": OsUpdates(windows=())}
+        ),
+        updates_are_not_declared=UPDATE.but("data-loss"),
+        after_another_action=ROLLBACK.but(
+            "data-loss", steps=[step(ConfigureGuest), *ROLLBACK.steps], history={}
+        ),
+    )

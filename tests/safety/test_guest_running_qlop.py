@@ -10,7 +10,7 @@ from qlop.model.action.action import (
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.plan.plan import Change
-from tests.safety.cases import A, B, Case, cases, marked, step, vm
+from tests.safety.cases import A, B, Case, assert_refusals, marked, step, vm
 
 OWN = Case(steps=[step(RebootGuest)], source={"machine": OwnMachine(vmid=A)})
 
@@ -26,29 +26,28 @@ def write(field):
     ]
 
 
-@cases(
-    reboot=OWN.but("own-guest"),
-    reboot_of_another_guest=OWN.but(source={"machine": OwnMachine(vmid=B)}),
-    live_migration=OWN.but(steps=[step(MigrateGuest, mode=MigrationMode.ONLINE)]),
-    migration_with_restart=OWN.but(
-        "own-guest", steps=[step(MigrateGuest, mode=MigrationMode.RESTART)]
-    ),
-    network=OWN.but("own-guest", steps=write("net0.tag")),
-    memory=OWN.but(steps=write("memory")),
-    replacement=OWN.but(
-        "own-guest",
-        guests=[vm(build="empty")],
-        steps=[
-            step(
-                MarkForReplacement,
-                build="x",
-                moved_disks=(),
-                writes=marked(build="empty", next_build="x"),
-                impact=Impact.DATA_LOSS,
-            )
-        ],
-    ),
-    guest_is_gone=OWN.but("not-ours", guests=[]),
-)
-def test_own_guest_is_not_interrupted(case):
-    assert case.refusals() == case.expected
+def test_own_guest_is_not_interrupted():
+    assert_refusals(
+        reboot=OWN.but("own-guest"),
+        reboot_of_another_guest=OWN.but(source={"machine": OwnMachine(vmid=B)}),
+        live_migration=OWN.but(steps=[step(MigrateGuest, mode=MigrationMode.ONLINE)]),
+        migration_with_restart=OWN.but(
+            "own-guest", steps=[step(MigrateGuest, mode=MigrationMode.RESTART)]
+        ),
+        network=OWN.but("own-guest", steps=write("net0.tag")),
+        memory=OWN.but(steps=write("memory")),
+        replacement=OWN.but(
+            "own-guest",
+            guests=[vm(build="empty")],
+            steps=[
+                step(
+                    MarkForReplacement,
+                    build="x",
+                    moved_disks=(),
+                    writes=marked(build="empty", next_build="x"),
+                    impact=Impact.DATA_LOSS,
+                )
+            ],
+        ),
+        guest_is_gone=OWN.but("not-ours", guests=[]),
+    )

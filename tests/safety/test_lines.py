@@ -15,7 +15,7 @@ from tests.safety.cases import (
     C,
     Case,
     D,
-    cases,
+    assert_refusals,
     known,
     marked,
     order,
@@ -33,40 +33,41 @@ START_NEW = START.but(steps=[step(StartGuest, B)])
 WAITING = vm(B, OFF, generation=1, line=FIRST)
 
 
-@cases(
-    guest_in_use=START_NEW,
-    replaced_guest=START.but("replaced"),
-    replaced_guest_is_resumed=START.but("replaced", steps=[step(ResumeGuest)]),
-    replaced_guest_is_changed=START.but(steps=[step(ConfigureGuest)]),
-    replaced_guest_with_an_older_mark=START.but(
-        "replaced", guests=[vm(A, OFF, line=FIRST), IN_USE]
-    ),
-    marked_guest_without_a_line=START.but("replaced", guests=[vm(A, OFF, next_build="empty")]),
-    line_of_another_replica=START.but(guests=[OLD, vm(B, index=2, line=THEN)]),
-    guest_in_use_does_not_know_it=START_NEW.but("replaced", guests=[REPLACED, WAITING]),
-    awaited_successor=START_NEW.but(guests=[OLD, WAITING]),
-    successor_that_nobody_awaits=START_NEW.but(
-        "replaced", guests=[vm(A, OFF, line=FIRST), WAITING, vm(C, OFF, next_build="empty")]
-    ),
-    restored_guest_before_its_turn=START_NEW.but(
-        "replaced", guests=[vm(A, OFF, line=FIRST, next_build=RESTORED), WAITING]
-    ),
-    successor_of_the_same_generation=START_NEW.but(
-        "replaced", guests=[OLD, vm(B, OFF, line=FIRST)]
-    ),
-    successor_that_is_replaced=START_NEW.but(
-        "replaced", guests=[OLD, vm(B, OFF, generation=1, line=FIRST, next_build="empty")]
-    ),
-    later_action=START.but(steps=[step(ConfigureGuest, id="1"), step(StartGuest, after=("1",))]),
-    after_other_guests=START.but(
-        "replaced",
-        guests=[REPLACED, IN_USE, vm(C, index=2)],
-        steps=[step(CreateGuest, D, index=3), step(StartGuest, C, index=2), step(StartGuest)],
-    ),
-    successor_of_a_guest_that_is_gone=START_NEW.but("replaced", guests=[WAITING]),
-)
-def test_only_the_guest_in_use_starts(case):
-    assert case.refusals() == case.expected
+def test_only_the_guest_in_use_starts():
+    assert_refusals(
+        guest_in_use=START_NEW,
+        replaced_guest=START.but("replaced"),
+        replaced_guest_is_resumed=START.but("replaced", steps=[step(ResumeGuest)]),
+        replaced_guest_is_changed=START.but(steps=[step(ConfigureGuest)]),
+        replaced_guest_with_an_older_mark=START.but(
+            "replaced", guests=[vm(A, OFF, line=FIRST), IN_USE]
+        ),
+        marked_guest_without_a_line=START.but("replaced", guests=[vm(A, OFF, next_build="empty")]),
+        line_of_another_replica=START.but(guests=[OLD, vm(B, index=2, line=THEN)]),
+        guest_in_use_does_not_know_it=START_NEW.but("replaced", guests=[REPLACED, WAITING]),
+        awaited_successor=START_NEW.but(guests=[OLD, WAITING]),
+        successor_that_nobody_awaits=START_NEW.but(
+            "replaced", guests=[vm(A, OFF, line=FIRST), WAITING, vm(C, OFF, next_build="empty")]
+        ),
+        restored_guest_before_its_turn=START_NEW.but(
+            "replaced", guests=[vm(A, OFF, line=FIRST, next_build=RESTORED), WAITING]
+        ),
+        successor_of_the_same_generation=START_NEW.but(
+            "replaced", guests=[OLD, vm(B, OFF, line=FIRST)]
+        ),
+        successor_that_is_replaced=START_NEW.but(
+            "replaced", guests=[OLD, vm(B, OFF, generation=1, line=FIRST, next_build="empty")]
+        ),
+        later_action=START.but(
+            steps=[step(ConfigureGuest, id="1"), step(StartGuest, after=("1",))]
+        ),
+        after_other_guests=START.but(
+            "replaced",
+            guests=[REPLACED, IN_USE, vm(C, index=2)],
+            steps=[step(CreateGuest, D, index=3), step(StartGuest, C, index=2), step(StartGuest)],
+        ),
+        successor_of_a_guest_that_is_gone=START_NEW.but("replaced", guests=[WAITING]),
+    )
 
 
 def writes(vmid, line, **more):
@@ -80,50 +81,55 @@ LINE = parse_line(THEN)
 THIRD = f"0:{C},1:{A},2:{B}"
 
 
-@cases(
-    first_line=END.but(steps=writes(A, FIRST), guests=[vm()]),
-    same_line=END.but(steps=writes(A, FIRST)),
-    line_is_removed=END.but("replaced", steps=writes(A, "")),
-    mark_without_a_line_stays_so=END.but(
-        steps=writes(C, ""), guests=[OLD, vm(C, OFF, next_build="empty")]
-    ),
-    old_guest_ends_its_turn=END,
-    old_guest_may_be_running=END.but("replaced", steps=writes(A, THEN)),
-    no_precondition=END.but("not-ours replaced", last={"precondition": None}),
-    no_replacement_is_decided=END.but("replaced", guests=[vm(A, OFF, line=FIRST), NEW]),
-    next_guest_does_not_exist=END.but("replaced", guests=[OLD]),
-    third_guest_ends_the_turn=END.but(
-        "replaced",
-        guests=[OLD, NEW, vm(C, OFF, next_build="empty")],
-        steps=writes(C, THEN, requires={"power": OFF}),
-    ),
-    swap_without_an_order=SWAP,
-    ordered_swap=SWAP.but(
-        orders=[order(Restore, volume=VOLUME, replaces=A, hardware_id=f"uuid:{A}")]
-    ),
-    successor_runs_already=END.but(steps=writes(A, THEN), guests=[OLD, replace(NEW, power=ON)]),
-    guest_takes_the_turn=TAKE,
-    running_guest_takes_the_turn=TAKE.but(
-        "replaced", guests=[vm(A, OFF, line=FIRST), replace(NEW, power=ON)]
-    ),
-    claimed_guest=TAKE.but(orders=[order(Claim, vmid=B, hardware_id=f"uuid:{B}")]),
-    recreated_guest=TAKE.but(orders=[order(Recreate, missing_since=EARLIER)]),
-    journal_has_the_turn=TAKE.but(history={"last_known": {A: known(), B: known(B, line=LINE)}}),
-    missing_guest_had_the_turn=TAKE.but(history=vanished(C, line=LINE)),
-    journal_has_an_earlier_turn=TAKE.but(
-        "replaced", history={"last_known": {A: known(line=LINE[:1])}}
-    ),
-    journal_has_the_third_turn=TAKE.but(
-        steps=writes(B, THIRD), history={"last_known": {B: known(B, line=parse_line(THIRD))}}
-    ),
-    third_guest_does_not_exist=END.but("replaced", guests=[OLD], last={"set": marked(line=THIRD)}),
-    guest_takes_the_third_turn=TAKE.but(
-        "replaced", steps=writes(B, THIRD), guests=[vm(A, OFF, line=f"0:{C},1:{A}"), NEW]
-    ),
-    second_guest_ends_its_turn=END.but(
-        guests=[vm(A, OFF, line=f"0:{C},1:{A}", next_build="empty"), NEW],
-        last={"set": marked(line=THIRD)},
-    ),
-)
-def test_turn_ends_only_when_this_was_decided(case):
-    assert case.refusals() == case.expected
+def test_turn_ends_only_when_this_was_decided():
+    assert_refusals(
+        first_line=END.but(steps=writes(A, FIRST), guests=[vm()]),
+        same_line=END.but(steps=writes(A, FIRST)),
+        line_is_removed=END.but("replaced", steps=writes(A, "")),
+        mark_without_a_line_stays_so=END.but(
+            steps=writes(C, ""), guests=[OLD, vm(C, OFF, next_build="empty")]
+        ),
+        old_guest_ends_its_turn=END,
+        old_guest_may_be_running=END.but("replaced", steps=writes(A, THEN)),
+        no_precondition=END.but("not-ours replaced", last={"precondition": None}),
+        no_replacement_is_decided=END.but("replaced", guests=[vm(A, OFF, line=FIRST), NEW]),
+        next_guest_does_not_exist=END.but("replaced", guests=[OLD]),
+        third_guest_ends_the_turn=END.but(
+            "replaced",
+            guests=[OLD, NEW, vm(C, OFF, next_build="empty")],
+            steps=writes(C, THEN, requires={"power": OFF}),
+        ),
+        swap_without_an_order=SWAP,
+        ordered_swap=SWAP.but(
+            orders=[order(Restore, volume=VOLUME, replaces=A, hardware_id=f"uuid:{A}")]
+        ),
+        successor_runs_already=END.but(
+            steps=writes(A, THEN), guests=[OLD, replace(NEW, power=ON)]
+        ),
+        guest_takes_the_turn=TAKE,
+        running_guest_takes_the_turn=TAKE.but(
+            "replaced", guests=[vm(A, OFF, line=FIRST), replace(NEW, power=ON)]
+        ),
+        claimed_guest=TAKE.but(orders=[order(Claim, vmid=B, hardware_id=f"uuid:{B}")]),
+        recreated_guest=TAKE.but(orders=[order(Recreate, missing_since=EARLIER)]),
+        journal_has_the_turn=TAKE.but(
+            history={"last_known": {A: known(), B: known(B, line=LINE)}}
+        ),
+        missing_guest_had_the_turn=TAKE.but(history=vanished(C, line=LINE)),
+        journal_has_an_earlier_turn=TAKE.but(
+            "replaced", history={"last_known": {A: known(line=LINE[:1])}}
+        ),
+        journal_has_the_third_turn=TAKE.but(
+            steps=writes(B, THIRD), history={"last_known": {B: known(B, line=parse_line(THIRD))}}
+        ),
+        third_guest_does_not_exist=END.but(
+            "replaced", guests=[OLD], last={"set": marked(line=THIRD)}
+        ),
+        guest_takes_the_third_turn=TAKE.but(
+            "replaced", steps=writes(B, THIRD), guests=[vm(A, OFF, line=f"0:{C},1:{A}"), NEW]
+        ),
+        second_guest_ends_its_turn=END.but(
+            guests=[vm(A, OFF, line=f"0:{C},1:{A}", next_build="empty"), NEW],
+            last={"set": marked(line=THIRD)},
+        ),
+    )

@@ -13,7 +13,7 @@ from qlop.model.observed.node_offers import Bridge, Site
 from qlop.safety.audit import audit
 from tests import builders as b
 from tests.planner import planning
-from tests.safety.cases import Case, cases, step, vm
+from tests.safety.cases import Case, assert_refusals, step, vm
 from tests.safety.test_audit import plan_with, planned
 
 NEW = VmId(10001)
@@ -112,26 +112,25 @@ ALL_MEMORY = 32 * 1024
 CORES, MEMORY = Case(steps=writes(cores=9)), Case(steps=writes(memory=ALL_MEMORY + 1))
 
 
-@cases(
-    all_cores=Case(steps=writes(cores=8)),
-    one_core_more=CORES.but("node-limits"),
-    node_with_one_core=CORES.but("node-limits", observed=node(cores=1)),
-    cores_are_unknown=CORES.but(observed=node(cores=0)),
-    node_is_unknown=CORES.but(observed={"nodes": {}}),
-    container=CORES.but(last={"kind": GuestKind.CONTAINER}),
-    as_many_cores_as_now=CORES.but(
-        guests=[vm(options={"cores": "3", "sockets": "3"})], steps=writes(cores=9, sockets=1)
-    ),
-    all_memory=Case(steps=writes(memory=ALL_MEMORY)),
-    more_memory=MEMORY.but("node-limits"),
-    overcommitted=MEMORY.but(policy={"memory_overcommit": 1.5}),
-    memory_is_unknown=MEMORY.but(observed=node(memory_bytes=0)),
-    memory_that_it_has=MEMORY.but(guests=[vm(options={"memory": str(ALL_MEMORY + 1)})]),
-    memory_is_no_number=Case(steps=writes(memory="current=512")),
-    no_manifest=MEMORY.but(wants=[]),
-    bridge_in_another_option=Case(
-        steps=writes(args="a,bridge=vmbr9", net0="virtio"), observed={"site": SITE}
-    ),
-)
-def test_guest_may_use_all_of_its_node_but_no_more(case):
-    assert case.refusals() == case.expected
+def test_guest_may_use_all_of_its_node_but_no_more():
+    assert_refusals(
+        all_cores=Case(steps=writes(cores=8)),
+        one_core_more=CORES.but("node-limits"),
+        node_with_one_core=CORES.but("node-limits", observed=node(cores=1)),
+        cores_are_unknown=CORES.but(observed=node(cores=0)),
+        node_is_unknown=CORES.but(observed={"nodes": {}}),
+        container=CORES.but(last={"kind": GuestKind.CONTAINER}),
+        as_many_cores_as_now=CORES.but(
+            guests=[vm(options={"cores": "3", "sockets": "3"})], steps=writes(cores=9, sockets=1)
+        ),
+        all_memory=Case(steps=writes(memory=ALL_MEMORY)),
+        more_memory=MEMORY.but("node-limits"),
+        overcommitted=MEMORY.but(policy={"memory_overcommit": 1.5}),
+        memory_is_unknown=MEMORY.but(observed=node(memory_bytes=0)),
+        memory_that_it_has=MEMORY.but(guests=[vm(options={"memory": str(ALL_MEMORY + 1)})]),
+        memory_is_no_number=Case(steps=writes(memory="current=512")),
+        no_manifest=MEMORY.but(wants=[]),
+        bridge_in_another_option=Case(
+            steps=writes(args="a,bridge=vmbr9", net0="virtio"), observed={"site": SITE}
+        ),
+    )

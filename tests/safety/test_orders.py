@@ -49,7 +49,7 @@ from tests.safety.cases import (
     A,
     B,
     Case,
-    cases,
+    assert_refusals,
     marked,
     on_trial,
     order,
@@ -78,19 +78,18 @@ def changes(*fields, impact=Impact.HOT):
 WRITE = Case(steps=[step(ConfigureGuest, changes=changes("cores"))])
 
 
-@cases(
-    frozen=WRITE.but("frozen", orders=[order(Freeze)]),
-    freeze_has_ended=WRITE.but(orders=[order(Freeze, until=b.NOW)]),
-    suspended=WRITE.but("suspended", orders=[order(Suspend, scope=EVERYTHING)]),
-    other_node_is_suspended=WRITE.but(orders=[order(Suspend, scope=ELSEWHERE.scope)]),
-    target_is_suspended=WRITE.but(
-        "suspended",
-        orders=[order(Suspend, scope=ELSEWHERE.scope)],
-        steps=[step(MigrateGuest, mode=MigrationMode.ONLINE, target=b.PVE3)],
-    ),
-)
-def test_order_stops_changes(case):
-    assert case.refusals() == case.expected
+def test_order_stops_changes():
+    assert_refusals(
+        frozen=WRITE.but("frozen", orders=[order(Freeze)]),
+        freeze_has_ended=WRITE.but(orders=[order(Freeze, until=b.NOW)]),
+        suspended=WRITE.but("suspended", orders=[order(Suspend, scope=EVERYTHING)]),
+        other_node_is_suspended=WRITE.but(orders=[order(Suspend, scope=ELSEWHERE.scope)]),
+        target_is_suspended=WRITE.but(
+            "suspended",
+            orders=[order(Suspend, scope=ELSEWHERE.scope)],
+            steps=[step(MigrateGuest, mode=MigrationMode.ONLINE, target=b.PVE3)],
+        ),
+    )
 
 
 ASKS = WRITE.but("consent", wants=policy(ASK, OPEN))
@@ -108,38 +107,38 @@ LOSS = Case(
 UNDO = ASKS.but(last={"role": TrialRole.UNDO}, history=on_trial(failed=True, vmid=A))
 
 
-@cases(
-    allowed=WRITE,
-    asks=ASKS,
-    window_is_open=WRITE.but(wants=policy(WINDOW, OPEN)),
-    window_is_closed=WRITE.but("consent", wants=policy(WINDOW, CLOSED)),
-    window_by_the_clock_of_the_cluster=WRITE.but(
-        wants=policy(WINDOW, CLOSED), source={"cluster_ahead": timedelta(hours=1)}
-    ),
-    blackout=WRITE.but("consent", wants=policy(WINDOW, OPEN), policy=TODAY),
-    emergency=ASKS.but(orders=[ELSEWHERE, EMERGENCY]),
-    emergency_elsewhere=ASKS.but("consent", orders=[ELSEWHERE]),
-    emergency_opens_the_window=WRITE.but(wants=policy(WINDOW), orders=[EMERGENCY]),
-    emergency_does_not_change_what_only_warns=WRITE.but(
-        "consent", wants=policy(WARN), orders=[EMERGENCY]
-    ),
-    emergency_loses_no_data=LOSS.but("consent", orders=[EMERGENCY]),
-    no_manifest=ASKS.but(wants=[]),
-    creation=ASKS.but(steps=[step(CreateGuest, B, changes=changes("cores"))], guests=[]),
-    new_guest=ASKS.but(history=reserved()),
-    new_guest_has_run=ASKS.but("consent", history=reserved(ran=True)),
-    clone_gets_its_hardware_id=ASKS.but(
-        guests=[vm(hardware_id="uuid:new")], last={"expects": {EXPECTS_HARDWARE_ID: "uuid:new"}}
-    ),
-    unread_guest=ASKS.but("consent not-ours", guests=[b.guest(config=UNREAD)]),
-    undo=UNDO,
-    undo_of_a_trial_without_vmid=UNDO.but(history=on_trial(failed=True)),
-    undo_on_another_guest=UNDO.but("consent", history=on_trial(failed=True, vmid=B)),
-    undo_of_a_good_change=UNDO.but("consent", history=on_trial(vmid=A)),
-    undo_without_a_trial=UNDO.but("consent", history={}),
-)
-def test_change_needs_what_its_manifest_says(case):
-    assert case.refusals() == case.expected
+def test_change_needs_what_its_manifest_says():
+    assert_refusals(
+        allowed=WRITE,
+        asks=ASKS,
+        window_is_open=WRITE.but(wants=policy(WINDOW, OPEN)),
+        window_is_closed=WRITE.but("consent", wants=policy(WINDOW, CLOSED)),
+        window_by_the_clock_of_the_cluster=WRITE.but(
+            wants=policy(WINDOW, CLOSED), source={"cluster_ahead": timedelta(hours=1)}
+        ),
+        blackout=WRITE.but("consent", wants=policy(WINDOW, OPEN), policy=TODAY),
+        emergency=ASKS.but(orders=[ELSEWHERE, EMERGENCY]),
+        emergency_elsewhere=ASKS.but("consent", orders=[ELSEWHERE]),
+        emergency_opens_the_window=WRITE.but(wants=policy(WINDOW), orders=[EMERGENCY]),
+        emergency_does_not_change_what_only_warns=WRITE.but(
+            "consent", wants=policy(WARN), orders=[EMERGENCY]
+        ),
+        emergency_loses_no_data=LOSS.but("consent", orders=[EMERGENCY]),
+        no_manifest=ASKS.but(wants=[]),
+        creation=ASKS.but(steps=[step(CreateGuest, B, changes=changes("cores"))], guests=[]),
+        new_guest=ASKS.but(history=reserved()),
+        new_guest_has_run=ASKS.but("consent", history=reserved(ran=True)),
+        clone_gets_its_hardware_id=ASKS.but(
+            guests=[vm(hardware_id="uuid:new")],
+            last={"expects": {EXPECTS_HARDWARE_ID: "uuid:new"}},
+        ),
+        unread_guest=ASKS.but("consent not-ours", guests=[b.guest(config=UNREAD)]),
+        undo=UNDO,
+        undo_of_a_trial_without_vmid=UNDO.but(history=on_trial(failed=True)),
+        undo_on_another_guest=UNDO.but("consent", history=on_trial(failed=True, vmid=B)),
+        undo_of_a_good_change=UNDO.but("consent", history=on_trial(vmid=A)),
+        undo_without_a_trial=UNDO.but("consent", history={}),
+    )
 
 
 def key_of(case, **more):
@@ -155,26 +154,27 @@ BY_ID = ASKS.but(orders=[order(Approve, action="1")], last={"id": "1"})
 SCHEDULED = LOSS.but("consent", wants=policy(DO), last={"snapshot": "qlop-auto-20261124-0100"})
 
 
-@cases(
-    approved=APPROVED,
-    by_its_id=BY_ID,
-    id_is_approved_after_a_try_by_key=BY_ID.but(history={"tried": {KEY: b.NOW}}),
-    other_action=ASKS.but("consent", orders=[order(Approve, action=key_of(ASKS, vmid=B))]),
-    expired=ASKS.but("consent", orders=[order(Approve, action=KEY, until=b.NOW)]),
-    from_now=ASKS.but(orders=[order(Approve, action=KEY, since=b.NOW)]),
-    for_later=ASKS.but("consent", orders=[order(Approve, action=KEY, since=b.NOW + SECOND)]),
-    used=APPROVED.but("consent", history={"tried": {KEY: EARLIER}}),
-    given_after_the_last_try=APPROVED.but(history={"tried": {KEY: EARLIER - SECOND}}),
-    under_the_old_name=RENAMED,
-    used_under_the_old_name=RENAMED.but("consent", history={"tried": {OLD_KEY: b.NOW}}),
-    used_under_the_new_name=RENAMED.but("consent", history={"tried": {KEY: b.NOW}}),
-    scheduled_snapshot=SCHEDULED,
-    approved_scheduled_snapshot=SCHEDULED.but(orders=[order(Approve, action=key_of(SCHEDULED))]),
-    scheduled_snapshot_past_its_retention=SCHEDULED.but(last={"impact": Impact.NONE}),
-    other_snapshot=SCHEDULED.but(last={"snapshot": "mine"}),
-)
-def test_approval_counts_once_and_in_its_time(case):
-    assert case.refusals() == case.expected
+def test_approval_counts_once_and_in_its_time():
+    assert_refusals(
+        approved=APPROVED,
+        by_its_id=BY_ID,
+        id_is_approved_after_a_try_by_key=BY_ID.but(history={"tried": {KEY: b.NOW}}),
+        other_action=ASKS.but("consent", orders=[order(Approve, action=key_of(ASKS, vmid=B))]),
+        expired=ASKS.but("consent", orders=[order(Approve, action=KEY, until=b.NOW)]),
+        from_now=ASKS.but(orders=[order(Approve, action=KEY, since=b.NOW)]),
+        for_later=ASKS.but("consent", orders=[order(Approve, action=KEY, since=b.NOW + SECOND)]),
+        used=APPROVED.but("consent", history={"tried": {KEY: EARLIER}}),
+        given_after_the_last_try=APPROVED.but(history={"tried": {KEY: EARLIER - SECOND}}),
+        under_the_old_name=RENAMED,
+        used_under_the_old_name=RENAMED.but("consent", history={"tried": {OLD_KEY: b.NOW}}),
+        used_under_the_new_name=RENAMED.but("consent", history={"tried": {KEY: b.NOW}}),
+        scheduled_snapshot=SCHEDULED,
+        approved_scheduled_snapshot=SCHEDULED.but(
+            orders=[order(Approve, action=key_of(SCHEDULED))]
+        ),
+        scheduled_snapshot_past_its_retention=SCHEDULED.but(last={"impact": Impact.NONE}),
+        other_snapshot=SCHEDULED.but(last={"snapshot": "mine"}),
+    )
 
 
 def ended(*actions):
@@ -209,44 +209,46 @@ FILE_WRITE = Case(
 )
 
 
-@cases(
-    reboot=REBOOT.but(wants=policy(ASK, args=DO)),
-    reboot_for_a_field_that_asks=REBOOT.but("consent", wants=policy(DO, args=ASK)),
-    reboot_with_a_change_that_asks=REBOOT.but(
-        "consent", wants=policy(DO, cores=ASK), last={"changes": changes("cores")}
-    ),
-    reboot_with_both=REBOOT.but(
-        "consent", wants=policy(DO, args=ASK), last={"changes": changes("cores")}
-    ),
-    reboot_with_fields_that_are_not_enforced=REBOOT.but(
-        wants=policy(DO, args=WARN, cores=ChangeMode.IGNORE), last={"changes": changes("cores")}
-    ),
-    migration=MIGRATE.but(wants=policy(ASK, placement=DO)),
-    migration_asks=MIGRATE.but("consent", wants=policy(DO, placement=ASK)),
-    file=FILE_WRITE,
-    file_asks=FILE_WRITE.but("consent", wants=policy(ASK)),
-    shutdown=SHUTDOWN.but(wants=policy(ASK, power=DO)),
-    shutdown_asks=SHUTDOWN,
-    shutdown_again=SHUTDOWN.but(
-        history=ended("web/start", "web/shutdown", "web/snapshot", "db/start")
-    ),
-    shutdown_again_asks=SHUTDOWN.but(
-        "consent", history=ended("web/shutdown"), wants=policy(DO, power=ASK)
-    ),
-    shutdown_after_a_start=SHUTDOWN.but("consent", history=ended("web/shutdown", "web/start")),
-    write_after_a_shutdown=ASKS.but("consent", history=ended("web/shutdown")),
-    shutdown_of_a_replaced_guest=REPLACED,
-    shutdown_of_a_replaced_guest_waits=REPLACED.but("consent", wants=policy(DO, replace=WINDOW)),
-    shutdown_after_the_mark=MARKED_NOW,
-    replacement_asks=MARKED_NOW.but("consent", steps=[MARK], wants=policy(DO, replace=ASK)),
-    owner_mark_and_hardware_id=ASKS.but(last={"changes": changes("owner mark", "smbios1")}),
-    field_with_modes_for_its_parts=ASKS.but(
-        wants=policy(ASK, **{"net0.tag": DO}), last={"changes": changes("net0.rate")}
-    ),
-    field_that_asks=WRITE.but("consent", wants=policy(DO, cores=ASK)),
-)
-def test_each_kind_of_action_has_its_own_mode(case):
-    assert case.refusals() == case.expected
+def test_each_kind_of_action_has_its_own_mode():
+    assert_refusals(
+        reboot=REBOOT.but(wants=policy(ASK, args=DO)),
+        reboot_for_a_field_that_asks=REBOOT.but("consent", wants=policy(DO, args=ASK)),
+        reboot_with_a_change_that_asks=REBOOT.but(
+            "consent", wants=policy(DO, cores=ASK), last={"changes": changes("cores")}
+        ),
+        reboot_with_both=REBOOT.but(
+            "consent", wants=policy(DO, args=ASK), last={"changes": changes("cores")}
+        ),
+        reboot_with_fields_that_are_not_enforced=REBOOT.but(
+            wants=policy(DO, args=WARN, cores=ChangeMode.IGNORE),
+            last={"changes": changes("cores")},
+        ),
+        migration=MIGRATE.but(wants=policy(ASK, placement=DO)),
+        migration_asks=MIGRATE.but("consent", wants=policy(DO, placement=ASK)),
+        file=FILE_WRITE,
+        file_asks=FILE_WRITE.but("consent", wants=policy(ASK)),
+        shutdown=SHUTDOWN.but(wants=policy(ASK, power=DO)),
+        shutdown_asks=SHUTDOWN,
+        shutdown_again=SHUTDOWN.but(
+            history=ended("web/start", "web/shutdown", "web/snapshot", "db/start")
+        ),
+        shutdown_again_asks=SHUTDOWN.but(
+            "consent", history=ended("web/shutdown"), wants=policy(DO, power=ASK)
+        ),
+        shutdown_after_a_start=SHUTDOWN.but("consent", history=ended("web/shutdown", "web/start")),
+        write_after_a_shutdown=ASKS.but("consent", history=ended("web/shutdown")),
+        shutdown_of_a_replaced_guest=REPLACED,
+        shutdown_of_a_replaced_guest_waits=REPLACED.but(
+            "consent", wants=policy(DO, replace=WINDOW)
+        ),
+        shutdown_after_the_mark=MARKED_NOW,
+        replacement_asks=MARKED_NOW.but("consent", steps=[MARK], wants=policy(DO, replace=ASK)),
+        owner_mark_and_hardware_id=ASKS.but(last={"changes": changes("owner mark", "smbios1")}),
+        field_with_modes_for_its_parts=ASKS.but(
+            wants=policy(ASK, **{"net0.tag": DO}), last={"changes": changes("net0.rate")}
+        ),
+        field_that_asks=WRITE.but("consent", wants=policy(DO, cores=ASK)),
+    )
 
 
 PLAYBOOK = DesiredProvision(digest="new")
@@ -283,34 +285,35 @@ UPDATE = Case(
 COMPLETION = REBOOT.but(service=updates(OPEN), history=after_run(), wants=policy(ASK))
 
 
-@cases(
-    provisioning_asks=PROVISION.but("consent"),
-    approved_provisioning=PROVISION.but(orders=[order(Approve, action=key_of(PROVISION))]),
-    allowed_provisioning=PROVISION.but(wants=policy(DO)),
-    provisioning_in_the_window=PROVISION.but(wants=policy(WINDOW, OPEN)),
-    provisioning_outside_the_window=PROVISION.but("consent", wants=policy(WINDOW, CLOSED)),
-    emergency=PROVISION.but(orders=[EMERGENCY]),
-    emergency_opens_the_window=PROVISION.but(orders=[EMERGENCY], wants=policy(WINDOW)),
-    emergency_does_not_run_what_only_warns=PROVISION.but(
-        "consent", orders=[EMERGENCY], wants=policy(WARN)
-    ),
-    undo=PROVISION.but(last={"role": TrialRole.UNDO}, history=on_trial(failed=True)),
-    undo_without_a_trial=PROVISION.but("consent", last={"role": TrialRole.UNDO}, wants=policy(DO)),
-    no_manifest=UPDATE.but("consent unwanted", wants=[]),
-    check=UPDATE.but(
-        steps=[step(CheckSoftware, run=RunKind.UPDATE_CHECK, impact=Impact.NONE)],
-        service=updates(CLOSED),
-    ),
-    update=UPDATE,
-    update_without_reboot=UPDATE.but(service=updates(OPEN, may_reboot=False)),
-    update_outside_its_window=UPDATE.but("consent", service=updates(CLOSED)),
-    update_in_a_blackout=UPDATE.but("consent", policy=TODAY),
-    reboot_after_an_update=COMPLETION,
-    reboot_is_forbidden=COMPLETION.but("consent", service=updates(OPEN, may_reboot=False)),
-    updates_are_no_longer_declared=COMPLETION.but("consent", service={}),
-    second_reboot=COMPLETION.but("consent", history=after_run(is_rebooted=True)),
-    reboot_after_provisioning=COMPLETION.but("consent", history=after_run(RunKind.PROVISION)),
-    shutdown_after_an_update=COMPLETION.but("consent", steps=[step(ShutdownGuest)]),
-)
-def test_run_waits_for_its_window_or_approval(case):
-    assert case.refusals() == case.expected
+def test_run_waits_for_its_window_or_approval():
+    assert_refusals(
+        provisioning_asks=PROVISION.but("consent"),
+        approved_provisioning=PROVISION.but(orders=[order(Approve, action=key_of(PROVISION))]),
+        allowed_provisioning=PROVISION.but(wants=policy(DO)),
+        provisioning_in_the_window=PROVISION.but(wants=policy(WINDOW, OPEN)),
+        provisioning_outside_the_window=PROVISION.but("consent", wants=policy(WINDOW, CLOSED)),
+        emergency=PROVISION.but(orders=[EMERGENCY]),
+        emergency_opens_the_window=PROVISION.but(orders=[EMERGENCY], wants=policy(WINDOW)),
+        emergency_does_not_run_what_only_warns=PROVISION.but(
+            "consent", orders=[EMERGENCY], wants=policy(WARN)
+        ),
+        undo=PROVISION.but(last={"role": TrialRole.UNDO}, history=on_trial(failed=True)),
+        undo_without_a_trial=PROVISION.but(
+            "consent", last={"role": TrialRole.UNDO}, wants=policy(DO)
+        ),
+        no_manifest=UPDATE.but("consent unwanted", wants=[]),
+        check=UPDATE.but(
+            steps=[step(CheckSoftware, run=RunKind.UPDATE_CHECK, impact=Impact.NONE)],
+            service=updates(CLOSED),
+        ),
+        update=UPDATE,
+        update_without_reboot=UPDATE.but(service=updates(OPEN, may_reboot=False)),
+        update_outside_its_window=UPDATE.but("consent", service=updates(CLOSED)),
+        update_in_a_blackout=UPDATE.but("consent", policy=TODAY),
+        reboot_after_an_update=COMPLETION,
+        reboot_is_forbidden=COMPLETION.but("consent", service=updates(OPEN, may_reboot=False)),
+        updates_are_no_longer_declared=COMPLETION.but("consent", service={}),
+        second_reboot=COMPLETION.but("consent", history=after_run(is_rebooted=True)),
+        reboot_after_provisioning=COMPLETION.but("consent", history=after_run(RunKind.PROVISION)),
+        shutdown_after_an_update=COMPLETION.but("consent", steps=[step(ShutdownGuest)]),
+    )

@@ -36,7 +36,7 @@ from tests.safety.cases import (
     C,
     Case,
     D,
-    cases,
+    assert_refusals,
     order,
     step,
     vm,
@@ -103,45 +103,50 @@ SHORTER = TWO.but(
 )
 
 
-@cases(
-    two_of_one=TWO.but("fuse"),
-    two_of_two=TWO.but(policy=fuse(2)),
-    half_of_four=TWO.but(policy=fuse(share=0.5)),
-    one_is_acknowledged=TWO.but(orders=acknowledged("1")),
-    emergency=TWO.but(orders=[EMERGENCY]),
-    kind_has_its_own_limit=TWO.but(policy=fuse(reboot=1)),
-    kind_is_over_its_limit=TWO.but("fuse", policy=fuse(9, reboot=0, stop=1)),
-    shorter_retention=SHORTER,
-    shorter_retention_beside_an_action=SHORTER.but("fuse", steps=TWO.steps[:1]),
-    shorter_retention_within_the_limit=SHORTER.but(policy=fuse(2)),
-    shorter_retention_is_acknowledged=SHORTER.but(orders=[*SHORTER.orders, *acknowledged("1")]),
-    retention_that_needs_no_approval=SHORTER.but(
-        plan={"journal_notes": (replace(NOTE, approval=None),)}
-    ),
-    firewall_rules=FILTER,
-    firewall_rules_are_acknowledged=FILTER.but(orders=acknowledged("1")),
-    firewall_rules_in_an_emergency=FILTER.but(orders=[ELSEWHERE, EMERGENCY]),
-    object_shortens_a_retention=FILTER.but(
-        "fuse", steps=[replace(CUT, impact=Impact.NONE, shortens=frozenset({A, B}))]
-    ),
-    shorter_retention_without_its_approval=SHORTER.but(
-        "retention retention",
-        policy=fuse(2),
-        orders=[],
-        plan={
-            "journal_notes": (replace(NOTE, policy=replace(NOTE.policy, keep=Retention(last=1))),)
-        },
-    ),
-    shorter_retention_beside_an_action_without_it=SHORTER.but(
-        "retention",
-        steps=TWO.steps[:1],
-        orders=[],
-        plan={
-            "journal_notes": (
-                replace(NOTE, keys=KEYS[:1], policy=replace(NOTE.policy, keep=Retention(last=1))),
-            )
-        },
-    ),
-)
-def test_fuse_counts_the_guests_that_a_plan_interrupts(case):
-    assert case.refusals() == case.expected
+def test_fuse_counts_the_guests_that_a_plan_interrupts():
+    assert_refusals(
+        two_of_one=TWO.but("fuse"),
+        two_of_two=TWO.but(policy=fuse(2)),
+        half_of_four=TWO.but(policy=fuse(share=0.5)),
+        one_is_acknowledged=TWO.but(orders=acknowledged("1")),
+        emergency=TWO.but(orders=[EMERGENCY]),
+        kind_has_its_own_limit=TWO.but(policy=fuse(reboot=1)),
+        kind_is_over_its_limit=TWO.but("fuse", policy=fuse(9, reboot=0, stop=1)),
+        shorter_retention=SHORTER,
+        shorter_retention_beside_an_action=SHORTER.but("fuse", steps=TWO.steps[:1]),
+        shorter_retention_within_the_limit=SHORTER.but(policy=fuse(2)),
+        shorter_retention_is_acknowledged=SHORTER.but(
+            orders=[*SHORTER.orders, *acknowledged("1")]
+        ),
+        retention_that_needs_no_approval=SHORTER.but(
+            plan={"journal_notes": (replace(NOTE, approval=None),)}
+        ),
+        firewall_rules=FILTER,
+        firewall_rules_are_acknowledged=FILTER.but(orders=acknowledged("1")),
+        firewall_rules_in_an_emergency=FILTER.but(orders=[ELSEWHERE, EMERGENCY]),
+        object_shortens_a_retention=FILTER.but(
+            "fuse", steps=[replace(CUT, impact=Impact.NONE, shortens=frozenset({A, B}))]
+        ),
+        shorter_retention_without_its_approval=SHORTER.but(
+            "retention retention",
+            policy=fuse(2),
+            orders=[],
+            plan={
+                "journal_notes": (
+                    replace(NOTE, policy=replace(NOTE.policy, keep=Retention(last=1))),
+                )
+            },
+        ),
+        shorter_retention_beside_an_action_without_it=SHORTER.but(
+            "retention",
+            steps=TWO.steps[:1],
+            orders=[],
+            plan={
+                "journal_notes": (
+                    replace(
+                        NOTE, keys=KEYS[:1], policy=replace(NOTE.policy, keep=Retention(last=1))
+                    ),
+                )
+            },
+        ),
+    )

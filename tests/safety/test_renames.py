@@ -37,7 +37,7 @@ from tests.safety.cases import (
     A,
     B,
     Case,
-    cases,
+    assert_refusals,
     order,
     step,
     vanished,
@@ -71,52 +71,54 @@ SAME_ADDRESS = SAME_VMID.but(
 KNOWN_DB = {"replicas": frozenset({("db", 1)})}
 
 
-@cases(
-    same_vmid=SAME_VMID,
-    same_address=SAME_ADDRESS,
-    other_address=SAME_ADDRESS.but(history=gone(claims=(("10.0.0.6", "vmbr0", ""),))),
-    other_vlan=SAME_ADDRESS.but(
-        wants=[
-            want(options=ADDRESS, nics=(replace(NIC, properties={"bridge": "vmbr0", "tag": "5"}),))
-        ]
-    ),
-    other_kind=SAME_VMID.but(history=gone(kind=GuestKind.CONTAINER)),
-    never_ran=SAME_VMID.but(history=gone(has_run=False)),
-    was_removed=SAME_VMID.but(history=gone(is_removed=True)),
-    is_back=SAME_ADDRESS.but(guests=[vm(service="shop", name="shop")], last={"vmid": B}),
-    renamed_to_another_service=SAME_VMID.but(
-        wants=[want(vmid=A), want("db")], orders=renames("shop=db")
-    ),
-    another_service_is_renamed=SAME_VMID.but("missing", orders=renames("db=web")),
-    old_name_is_still_declared=SAME_VMID.but(
-        wants=[want(vmid=A), want("shop")], orders=renames("shop=db")
-    ),
-    recreation_is_ordered=SAME_VMID.but(orders=[order(Recreate, missing_since=EARLIER)]),
-    manifest_recreates=SAME_VMID.but(wants=[want(vmid=A, when_missing=WhenMissing.RECREATE)]),
-    replica_is_known=SAME_VMID.but(history=gone() | {"replicas": frozenset({WEB})}),
-    no_manifest=SAME_VMID.but(wants=[]),
-    no_creation=SAME_VMID.but(steps=[step(StartGuest, B)], guests=[vm(B)]),
-    after_other_actions=SAME_VMID.but(
-        "missing",
-        steps=[
-            step(CreateGuest, B, service="db"),
-            step(StartGuest, B, service="db"),
-            *SAME_VMID.steps,
-        ],
-        wants=[want(vmid=A), want("db")],
-        history=gone() | KNOWN_DB,
-    ),
-    other_bridge_and_a_second_nic=SAME_ADDRESS.but(
-        wants=[
-            want(
-                options=ADDRESS,
-                nics=(replace(NIC, properties={"bridge": "vmbr1"}), replace(NIC, slot="net1")),
-            )
-        ]
-    ),
-)
-def test_new_service_does_not_take_the_place_of_a_missing_guest(case):
-    assert case.refusals() == case.expected
+def test_new_service_does_not_take_the_place_of_a_missing_guest():
+    assert_refusals(
+        same_vmid=SAME_VMID,
+        same_address=SAME_ADDRESS,
+        other_address=SAME_ADDRESS.but(history=gone(claims=(("10.0.0.6", "vmbr0", ""),))),
+        other_vlan=SAME_ADDRESS.but(
+            wants=[
+                want(
+                    options=ADDRESS,
+                    nics=(replace(NIC, properties={"bridge": "vmbr0", "tag": "5"}),),
+                )
+            ]
+        ),
+        other_kind=SAME_VMID.but(history=gone(kind=GuestKind.CONTAINER)),
+        never_ran=SAME_VMID.but(history=gone(has_run=False)),
+        was_removed=SAME_VMID.but(history=gone(is_removed=True)),
+        is_back=SAME_ADDRESS.but(guests=[vm(service="shop", name="shop")], last={"vmid": B}),
+        renamed_to_another_service=SAME_VMID.but(
+            wants=[want(vmid=A), want("db")], orders=renames("shop=db")
+        ),
+        another_service_is_renamed=SAME_VMID.but("missing", orders=renames("db=web")),
+        old_name_is_still_declared=SAME_VMID.but(
+            wants=[want(vmid=A), want("shop")], orders=renames("shop=db")
+        ),
+        recreation_is_ordered=SAME_VMID.but(orders=[order(Recreate, missing_since=EARLIER)]),
+        manifest_recreates=SAME_VMID.but(wants=[want(vmid=A, when_missing=WhenMissing.RECREATE)]),
+        replica_is_known=SAME_VMID.but(history=gone() | {"replicas": frozenset({WEB})}),
+        no_manifest=SAME_VMID.but(wants=[]),
+        no_creation=SAME_VMID.but(steps=[step(StartGuest, B)], guests=[vm(B)]),
+        after_other_actions=SAME_VMID.but(
+            "missing",
+            steps=[
+                step(CreateGuest, B, service="db"),
+                step(StartGuest, B, service="db"),
+                *SAME_VMID.steps,
+            ],
+            wants=[want(vmid=A), want("db")],
+            history=gone() | KNOWN_DB,
+        ),
+        other_bridge_and_a_second_nic=SAME_ADDRESS.but(
+            wants=[
+                want(
+                    options=ADDRESS,
+                    nics=(replace(NIC, properties={"bridge": "vmbr1"}), replace(NIC, slot="net1")),
+                )
+            ]
+        ),
+    )
 
 
 BY_HAND = "a group that a person has made"
@@ -302,24 +304,23 @@ CARRY = Case(steps=[step(WriteFile)], orders=renames("old=web"), observed=balanc
 OTHER_FILE = DesiredFile(path="/etc/motd", content="")
 
 
-@cases(
-    carried=CARRY,
-    other_port=CARRY.but("consent", **declaring(config(port=81))),
-    servers_are_not_saved=CARRY.but("consent", last={"file": config()}),
-    content_is_not_declared=CARRY.but(
-        "consent unwanted", last={"file": carrying(config(port=81))}
-    ),
-    other_file=CARRY.but("no-evidence unwanted", **declaring(OTHER_FILE)),
-    no_rename=CARRY.but("consent unwanted", orders=[]),
-    old_name_is_still_declared=CARRY.but("consent unwanted", wants=[want(), want("old")]),
-    new_name_has_a_backend=CARRY.but("consent unwanted", observed=balancer("web")),
-    balancer_is_unread=CARRY.but(
-        "unwanted", observed=balancer() | {"load_balancers": {A: UNREAD}}
-    ),
-    file_is_unread=CARRY.but("consent no-evidence", observed=balancer() | {"guest_files": {}}),
-    no_balancer_is_declared=CARRY.but("unwanted", service={"files": (config(),)}),
-    no_manifest=CARRY.but("unwanted", wants=[]),
-    port_that_no_server_has_proved=CARRY.but("consent", **declaring(config(server_port=82))),
-)
-def test_route_follows_a_rename_only_with_its_servers_and_ports(case):
-    assert case.refusals() == case.expected
+def test_route_follows_a_rename_only_with_its_servers_and_ports():
+    assert_refusals(
+        carried=CARRY,
+        other_port=CARRY.but("consent", **declaring(config(port=81))),
+        servers_are_not_saved=CARRY.but("consent", last={"file": config()}),
+        content_is_not_declared=CARRY.but(
+            "consent unwanted", last={"file": carrying(config(port=81))}
+        ),
+        other_file=CARRY.but("no-evidence unwanted", **declaring(OTHER_FILE)),
+        no_rename=CARRY.but("consent unwanted", orders=[]),
+        old_name_is_still_declared=CARRY.but("consent unwanted", wants=[want(), want("old")]),
+        new_name_has_a_backend=CARRY.but("consent unwanted", observed=balancer("web")),
+        balancer_is_unread=CARRY.but(
+            "unwanted", observed=balancer() | {"load_balancers": {A: UNREAD}}
+        ),
+        file_is_unread=CARRY.but("consent no-evidence", observed=balancer() | {"guest_files": {}}),
+        no_balancer_is_declared=CARRY.but("unwanted", service={"files": (config(),)}),
+        no_manifest=CARRY.but("unwanted", wants=[]),
+        port_that_no_server_has_proved=CARRY.but("consent", **declaring(config(server_port=82))),
+    )

@@ -30,7 +30,7 @@ from tests.safety.cases import (
     C,
     Case,
     D,
-    cases,
+    assert_refusals,
     known,
     mark,
     marked,
@@ -62,23 +62,24 @@ BESIDE = Case(
 )
 
 
-@cases(
-    missing_guest=MISSING,
-    no_order=MISSING.but("recreated", orders=[]),
-    order_to_undo=MISSING.but("recreated", orders=[UNDO]),
-    empty_guest=MISSING.but("recreated", steps=[step(CreateGuest)]),
-    other_backup=MISSING.but("recreated", last={"volume": "nas:backup/other.zst"}),
-    other_vmid=MISSING.but("recreated", last={"vmid": B}),
-    order_for_an_earlier_loss=MISSING.but(
-        "recreated", orders=restore(missing_since=EARLIER - SECOND)
-    ),
-    guest_is_not_noted_as_missing=MISSING.but("recreated", history={"last_known": {A: known()}}),
-    beside_the_guest=BESIDE,
-    beside_a_guest_that_is_gone=BESIDE.but("vmid-unchecked", orders=restore(replaces=D)),
-    beside_a_guest_of_another_service=BESIDE.but("vmid-unchecked", orders=restore(replaces=C)),
-)
-def test_restore_matches_its_order(case):
-    assert case.refusals() == case.expected
+def test_restore_matches_its_order():
+    assert_refusals(
+        missing_guest=MISSING,
+        no_order=MISSING.but("recreated", orders=[]),
+        order_to_undo=MISSING.but("recreated", orders=[UNDO]),
+        empty_guest=MISSING.but("recreated", steps=[step(CreateGuest)]),
+        other_backup=MISSING.but("recreated", last={"volume": "nas:backup/other.zst"}),
+        other_vmid=MISSING.but("recreated", last={"vmid": B}),
+        order_for_an_earlier_loss=MISSING.but(
+            "recreated", orders=restore(missing_since=EARLIER - SECOND)
+        ),
+        guest_is_not_noted_as_missing=MISSING.but(
+            "recreated", history={"last_known": {A: known()}}
+        ),
+        beside_the_guest=BESIDE,
+        beside_a_guest_that_is_gone=BESIDE.but("vmid-unchecked", orders=restore(replaces=D)),
+        beside_a_guest_of_another_service=BESIDE.but("vmid-unchecked", orders=restore(replaces=C)),
+    )
 
 
 def marking(build):
@@ -106,29 +107,32 @@ SHUTDOWN = SWAP.but(
 )
 
 
-@cases(
-    ordered=SWAP,
-    no_order=SWAP.but("consent", orders=[]),
-    other_backup=SWAP.but("consent", steps=marking("backup:nas:backup/other.zst")),
-    other_guest=SWAP.but("consent", orders=restore(replaces=B, hardware_id=f"uuid:{A}")),
-    other_hardware=SWAP.but("consent", orders=restore(replaces=A, hardware_id="uuid:x")),
-    guest_is_not_ours=SWAP.but("not-ours replaced", guests=[vm(owner=None)]),
-    loss_is_not_stated=SWAP.but("data-loss", last={"impact": Impact.DOWNTIME}),
-    disks_are_moved=SWAP.but("data-loss", last={"moved_disks": ("scsi1",)}),
-    persistent_disk_stays=SWAP.but(
-        guests=[vm(build="empty", disks=["scsi1"])],
-        wants=[
-            want(disks=(DesiredDisk(slot="scsi1", storage=b.NAS, size_bytes=1, persistent=True),))
-        ],
-    ),
-    undo=SWAP.but(steps=marking(f"guest:{B}"), orders=[UNDO]),
-    undo_to_another_guest=SWAP.but("consent", steps=marking(f"guest:{C}"), orders=[UNDO]),
-    shutdown=SHUTDOWN,
-    shutdown_before_the_mark=SHUTDOWN.but("consent", guests=[vm()]),
-    reboot=SHUTDOWN.but("consent", steps=[step(RebootGuest, applies=("cores=4",))]),
-)
-def test_order_to_swap_approves_only_its_own_steps(case):
-    assert case.refusals() == case.expected
+def test_order_to_swap_approves_only_its_own_steps():
+    assert_refusals(
+        ordered=SWAP,
+        no_order=SWAP.but("consent", orders=[]),
+        other_backup=SWAP.but("consent", steps=marking("backup:nas:backup/other.zst")),
+        other_guest=SWAP.but("consent", orders=restore(replaces=B, hardware_id=f"uuid:{A}")),
+        other_hardware=SWAP.but("consent", orders=restore(replaces=A, hardware_id="uuid:x")),
+        guest_is_not_ours=SWAP.but("not-ours replaced", guests=[vm(owner=None)]),
+        loss_is_not_stated=SWAP.but("data-loss", last={"impact": Impact.DOWNTIME}),
+        disks_are_moved=SWAP.but("data-loss", last={"moved_disks": ("scsi1",)}),
+        persistent_disk_stays=SWAP.but(
+            guests=[vm(build="empty", disks=["scsi1"])],
+            wants=[
+                want(
+                    disks=(
+                        DesiredDisk(slot="scsi1", storage=b.NAS, size_bytes=1, persistent=True),
+                    )
+                )
+            ],
+        ),
+        undo=SWAP.but(steps=marking(f"guest:{B}"), orders=[UNDO]),
+        undo_to_another_guest=SWAP.but("consent", steps=marking(f"guest:{C}"), orders=[UNDO]),
+        shutdown=SHUTDOWN,
+        shutdown_before_the_mark=SHUTDOWN.but("consent", guests=[vm()]),
+        reboot=SHUTDOWN.but("consent", steps=[step(RebootGuest, applies=("cores=4",))]),
+    )
 
 
 EMPTY = vm(A, OFF, name="", owner=None)
@@ -155,17 +159,16 @@ def having(**more):
     return AGAIN.but("vmid-taken", guests=[vm(A, OFF, name="", **{"owner": None} | more)])
 
 
-@cases(
-    remains=AGAIN,
-    action_does_not_say_so=AGAIN.but("vmid-taken", last={"over_remains": False}),
-    no_failed_restore=AGAIN.but("vmid-taken", history={}),
-    running=AGAIN.but("vmid-taken", guests=[replace(EMPTY, power=ON)]),
-    container=AGAIN.but("vmid-taken", guests=[replace(EMPTY, kind=GuestKind.CONTAINER)]),
-    unread=AGAIN.but("vmid-taken", guests=[replace(EMPTY, config=UNREAD)]),
-    disk=having(disks=["scsi0"]),
-    unused_disk=having(unused={"unused0": "nas:vm-10000-disk-0"}),
-    network=having(nics=[b.nic()]),
-    owner=having(owner=mark(service="db")),
-)
-def test_restore_overwrites_only_the_empty_vm_of_a_failed_restore(case):
-    assert case.refusals() == case.expected
+def test_restore_overwrites_only_the_empty_vm_of_a_failed_restore():
+    assert_refusals(
+        remains=AGAIN,
+        action_does_not_say_so=AGAIN.but("vmid-taken", last={"over_remains": False}),
+        no_failed_restore=AGAIN.but("vmid-taken", history={}),
+        running=AGAIN.but("vmid-taken", guests=[replace(EMPTY, power=ON)]),
+        container=AGAIN.but("vmid-taken", guests=[replace(EMPTY, kind=GuestKind.CONTAINER)]),
+        unread=AGAIN.but("vmid-taken", guests=[replace(EMPTY, config=UNREAD)]),
+        disk=having(disks=["scsi0"]),
+        unused_disk=having(unused={"unused0": "nas:vm-10000-disk-0"}),
+        network=having(nics=[b.nic()]),
+        owner=having(owner=mark(service="db")),
+    )
