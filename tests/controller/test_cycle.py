@@ -385,13 +385,13 @@ async def test_claimed_guest_is_read_again_once() -> None:
 
 
 async def test_journal_is_checked_until_the_old_tasks_were_read() -> None:
-    setup = Setup(WANT, [b.observed()])
+    setup = Setup(WANT, [replace(b.observed(), past_tasks=None)])
     runner = setup.cycle_runner
     runner.caller = "qlop@pve!daemon"
 
     await runner.cycle(read_manifests=True, act=True)
     assert runner.checks_journal
 
-    setup.observer.observations = [replace(b.observed(), past_tasks=(), archived=())]
+    setup.observer.observations = [b.observed()]
     await runner.cycle(read_manifests=True, act=True)
     assert not runner.checks_journal
