@@ -91,9 +91,11 @@ async def _object_change(api: PveApi, planned: PlannedObject) -> str:
 async def _change_of_remains(api: PveApi, action: RestoreGuest) -> str:
     """Return why an incomplete VM must not be overwritten, empty if it is still without data."""
     config = await live_guest.config_of(api, action.kind, action.node, action.vmid)
-    if config.disks or config.unused or config.nics or config.mark is not None:
-        return f"guest {action.vmid} on {action.node} is no longer empty"
-    return ""
+    return "" if _is_empty(config) else f"guest {action.vmid} on {action.node} is no longer empty"
+
+
+def _is_empty(config: GuestConfig) -> bool:
+    return not (config.disks or config.unused or config.nics or config.mark)
 
 
 async def _guest_change(api: PveApi, action: GuestAction, precondition: Precondition) -> str:
@@ -105,10 +107,9 @@ async def _guest_change(api: PveApi, action: GuestAction, precondition: Precondi
     power = Power.STOPPED if is_final else precondition.power
     if change := await _power_change(api, action, power):
         return f"the guest {change}"
-    if precondition.other_guest is not None:
-        change = await _other_guest_change(api, precondition.other_guest)
-        if change:
-            return f"the other guest, {precondition.other_guest.vmid}, {change}"
+    other = precondition.other_guest
+    if other is not None and (change := await _other_guest_change(api, other)):
+        return f"the other guest, {other.vmid}, {change}"
     if precondition.backup is not None:
         return await _backup_change(api, precondition.backup, action.vmid)
     return ""
@@ -123,7 +124,7 @@ def _config_change(action: GuestAction, precondition: Precondition, config: Gues
     may_start = isinstance(action, StartGuest) and lock == live_guest.HIBERNATED
     if lock and not may_start:
         return f"the guest is locked ({lock})"
-    if isinstance(action, DeleteCopy) and action.is_remains and (config.disks or config.nics):
+    if isinstance(action, DeleteCopy) and action.is_remains and not _is_empty(config):
         return "the guest is no longer empty"
     if isinstance(action, DestroyGuest) and config.options.get("protection") == "1":
         return "the guest is protected"
@@ -164,6 +165,5 @@ async def _backup_change(api: PveApi, backup: ObservedBackup, vmid: VmId) -> str
     answer = await api.call(read_calls.guest_backups(backup.node, backup.storage, vmid))
     verifies = backup.verification is not Verification.NOT_OFFERED
     found = parse.parse_backups(answer, backup.node, backup.storage, verifies=verifies)
-    if backup in live_guest.value_of(found):
-        return ""
-    return f"backup {backup.volume} no longer exists, or has changed"
+    is_same = backup in live_guest.value_of(found)
+    return "" if is_same else f"backup {backup.volume} no longer exists, or has changed"

@@ -75,8 +75,8 @@ def removes_remains(source: PlanInput, planned: PlannedAction) -> bool:
         return False
     creation = source.history.interrupted_creations.get(action.vmid)
     config = known_config(source.observed.guests.get(action.vmid))
-    is_empty = config is not None and not (config.disks or config.nics or config.mark)
-    return is_empty and creation is not None and purpose_of(creation.service) is not None
+    has_data = config is None or config.disks or config.unused or config.nics or config.mark
+    return not has_data and creation is not None and purpose_of(creation.service) is not None
 
 
 def _is_copy(source: PlanInput, planned: PlannedAction) -> bool:

@@ -45,13 +45,12 @@ def _is_declared(
     service = source.desired.services.get(planned.service)
     if service is None or action.subject not in service.guests:
         return False
-    if isinstance(action, CheckSoftware) != (
-        action.run in {RunKind.DRIFT_CHECK, RunKind.UPDATE_CHECK}
-    ):
+    does = (action.run is RunKind.PROVISION, action.run is RunKind.UPDATE)
+    if does != (isinstance(action, ProvisionGuest), isinstance(action, UpdatePackages)):
         return False
-    if action.provision is None:
-        return service.os_updates is not None and not isinstance(action, ProvisionGuest)
-    if action.provision != service.provision:
+    if action.run in {RunKind.UPDATE, RunKind.UPDATE_CHECK}:
+        return service.os_updates is not None and action.provision is None
+    if action.provision is None or action.provision != service.provision:
         return False
     if isinstance(action, CheckSoftware):
         return not action.provision.script  # A script has no mode in which it changes nothing.
