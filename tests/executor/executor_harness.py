@@ -1,7 +1,7 @@
 """Run an executor, and collect its events and results."""
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 
@@ -13,7 +13,7 @@ from qlop.model.event import Event
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import ActionId, CycleId
 from qlop.model.plan.plan import PlannedAction
-from qlop.ports import Journal, PveApi
+from qlop.ports import Journal, PathProber, PveApi
 from tests.executor.fake_cluster import VirtualClock
 from tests.executor.planned import plan_of
 
@@ -25,6 +25,8 @@ class Harness:
     api: PveApi
     journal: Journal = field(default_factory=MemoryJournal)
     leading: bool = True
+    confirm_lease: Callable[[], Awaitable[str]] | None = None
+    prober: PathProber | None = None
     events: list[Event] = field(default_factory=list)
     results: list[Finished] = field(default_factory=list)
     ledger: Ledger = field(init=False)
@@ -39,6 +41,8 @@ class Harness:
             on_event=self.events.append,
             on_end=lambda _intended, finished: self.results.append(finished),
             may_dispatch=lambda: self.leading,
+            confirm_lease=self.confirm_lease,
+            path_prober=self.prober,
         )
 
     def start(self, *actions: PlannedAction, limits: Limits | None = None) -> Sequence[ActionId]:

@@ -96,6 +96,7 @@ class FakeCluster:
         self.tasks: dict[str, FakeTask] = {}
         self.task_log: list[str] = []
         self.backups: list[Json] = []
+        self.pools: list[Json] = []
         self.units: dict[str, float] = {}
         """When units in guests were last restarted."""
         self.outputs: list[str] = []
@@ -164,8 +165,8 @@ class FakeCluster:
             case "snapshot":
                 names = [*sorted(self._guest(call).snapshots), "current"]
                 return [{"name": name} for name in names]
-            case "content":
-                return list(self.backups)
+            case "pools" | "content":
+                return list(self.pools if call.route == "/pools" else self.backups)
             case other:
                 raise AssertionError(f"the fake cluster does not support {other}")
 

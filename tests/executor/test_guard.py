@@ -5,17 +5,30 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.action.action import Verb
+from qlop.model.action.action import EditObject, Verb
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import EXPECTS_HEALING, EXPECTS_OWNER, OURS, Outcome
 from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.observed.reading import Known
-from qlop.model.plan.plan import PlannedAction
+from qlop.model.plan.plan import PlannedAction, Precondition
+from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import ErrorKind, Json
 from qlop.pve.parsers import parse
 from tests.executor.executor_harness import SUCCEEDED, Harness, result_of
 from tests.executor.fake_cluster import FakeCluster, FakeGuest, refusing
-from tests.executor.planned import CREATING, GUEST_VERBS, MARK, SUCCESSOR, cluster_for, planned
+from tests.executor.planned import (
+    CREATING,
+    GUEST_VERBS,
+    HARDWARE_ID,
+    MARK,
+    NOTES,
+    SUCCESSOR,
+    UUID,
+    cluster_for,
+    planned,
+)
+from tests.safety.one_action import on_object
 
 CHECKED = [verb for verb in GUEST_VERBS if verb not in CREATING]
 
@@ -321,3 +334,81 @@ async def test_guest_is_destroyed_only_if_its_backup_has_not_changed(
 
     assert bool(cluster.mutations) is sent
     assert (end.outcome is Outcome.SUPERSEDED) is not sent
+
+
+CONTENTS = {
+    "empty": {},
+    "disk": {"scsi0": "nas:110/disk.raw,size=32G"},
+    "interface": {"net0": "virtio=BC:24:11:00:00:01,bridge=vmbr0"},
+    "unused-disk": {"unused0": "nas:110/disk.raw"},
+    "mark": {"description": NOTES},
+}
+
+
+@pytest.mark.parametrize("content", CONTENTS)
+@pytest.mark.parametrize("verb", [Verb.RESTORE, Verb.DELETE_COPY])
+async def test_remains_of_a_restore_are_given_up_only_while_they_are_empty(verb, content):
+    harness = Harness(cluster := cluster_for(Verb.DELETE_COPY))
+    only(cluster).config = {"digest": "d1", "smbios1": f"uuid={UUID}", **CONTENTS[content]}
+    one, flag = planned(verb), "over_remains" if verb is Verb.RESTORE else "is_remains"
+    unmarked = Precondition(mark=None, hardware_id=HARDWARE_ID)
+
+    await harness.carry_out(
+        replace(one, action=replace(one.action, **{flag: True}), precondition=unmarked)
+    )
+
+    assert len(cluster.mutations) == (content == "empty")
+
+
+@pytest.mark.parametrize("verb", [Verb.DESTROY, Verb.DELETE_COPY])
+async def test_running_guest_is_not_deleted_even_if_the_plan_allows_it(verb):
+    harness = Harness(cluster := cluster_for(verb))
+    only(cluster).running = True
+    one = planned(verb)
+
+    end = await harness.carry_out(replace(one, precondition=replace(one.precondition, power=None)))
+
+    assert (end.message, cluster.mutations) == ("the guest is running, not stopped", [])
+
+
+@pytest.mark.parametrize(
+    "one",
+    [
+        replace(adoption(), action=replace(adoption().action, digest="")),
+        replace(planned(Verb.RESIZE), expects=adoption().expects),
+    ],
+)
+async def test_only_a_mark_with_a_digest_is_written_without_a_check(one):
+    harness = Harness(cluster := cluster_for(Verb.CONFIGURE))
+    replaced(cluster)
+
+    end = await harness.carry_out(one)
+
+    assert (end.message, cluster.mutations) == ("another guest now has this VMID", [])
+
+
+async def test_protection_and_a_busy_node_do_not_stop_a_planned_reboot():
+    harness = Harness(cluster := cluster_for(Verb.REBOOT))
+    only(cluster).config["protection"], only(cluster).pressure = 1, 99
+
+    assert result_of(await harness.carry_out(planned(Verb.REBOOT))) == SUCCEEDED
+
+
+async def test_replaced_guest_is_not_healed():
+    harness = Harness(cluster := cluster_for(Verb.RESTART))
+    replaced(cluster)
+
+    await harness.carry_out(replace(planned(Verb.RESTART), expects={EXPECTS_HEALING: "restart"}))
+
+    assert cluster.mutations == []
+
+
+@pytest.mark.parametrize(("comment", "writes"), [("ours", 1), ("changed by hand", 0)])
+async def test_object_is_written_only_if_it_has_not_changed(comment, writes):
+    harness = Harness(cluster := FakeCluster())
+    cluster.pools = [{"poolid": "ward", "comment": comment}]
+    pool = ObservedObject(subject=Subject(SubjectKind.POOL, "ward"), options={"comment": "ours"})
+
+    await harness.carry_out(on_object(EditObject, pool.subject, pool, {"comment": "new"}))
+
+    assert len(cluster.mutations) == writes

@@ -12,6 +12,7 @@ from qlop.ports import ErrorKind, PveCall
 from tests.executor.executor_harness import Harness, result_of
 from tests.executor.fake_cluster import FakeCluster, VirtualClock, refusing
 from tests.executor.planned import GUEST_VERBS, cluster_for, planned
+from tests.safety.test_drain import BEGIN
 
 PVE1, PVE2 = NodeName("pve1"), NodeName("pve2")
 
@@ -67,3 +68,16 @@ async def test_several_actions_use_the_same_answer_for_a_second() -> None:
 
     assert (calls, {*objections}) == (1, {""})
     assert objection
+
+
+async def test_node_that_the_cluster_does_not_list_has_no_quorum():
+    assert "no connection" in await QuorumCheck(FakeCluster(), VirtualClock()).objection("pve9")
+
+
+async def test_maintenance_mode_is_not_switched_without_quorum():
+    harness = Harness(cluster := FakeCluster())
+    cluster.is_quorate = False
+
+    end = await harness.carry_out(BEGIN)
+
+    assert end.message == "The cluster has no quorum, so nothing is changed."

@@ -1,12 +1,14 @@
 """Which actions of a plan may start now."""
 
+from functools import partial
+
 import pytest
 
 from qlop.executor.ready_actions import choose, size_of
 from qlop.model.action.action import Verb
 from qlop.model.desired.site_policy import Limits
 from qlop.model.ids import ActionId, GuestName
-from qlop.model.plan.plan import Planned, PlannedAction
+from qlop.model.plan.plan import PlannedAction
 from tests.executor.planned import plan_of, planned
 
 
@@ -26,8 +28,9 @@ def started(
     busy: tuple[str, ...] = (),
     used: tuple[str, ...] = (),
     limits: Limits | None = None,
-) -> tuple[Planned, ...]:
-    return choose(
+):
+    return partial(
+        choose,
         plan_of(*actions),
         busy={GuestName(name) for name in busy},
         used_queues=used,
@@ -42,6 +45,7 @@ CASES = [
     pytest.param(started(A, on("a", verb=Verb.REBOOT)), (A,), id="one-action-per-guest"),
     pytest.param(started(A, B, busy=("a",)), (B,), id="busy-guest-waits"),
     pytest.param(started(CLONE, LATER), (CLONE,), id="dependent-action-waits"),
+    pytest.param(started(A, on("b", after=(A.id,)), C), (A, C), id="waits-for-another-guest"),
     pytest.param(started(LATER), (LATER,), id="action-after-a-finished-one-starts"),
     pytest.param(
         started(A, B, C, limits=TWO), (A, B), id="first-actions-of-the-plan-have-priority"
@@ -76,15 +80,13 @@ CASES = [
 
 
 @pytest.mark.parametrize(("chosen", "expected"), CASES)
-def test_actions_that_may_start_are_chosen(
-    chosen: tuple[PlannedAction, ...], expected: tuple[PlannedAction, ...]
-) -> None:
-    assert chosen == expected
+def test_actions_that_may_start_are_chosen(chosen, expected):
+    assert chosen() == expected
 
 
 @pytest.mark.parametrize(
     ("queue", "count"),
-    [("node:pve1", 6), ("migration:pve1", 2), ("storage:lvm@pve1", 1), ("unknown:x", 1)],
+    [("node:pve1", 6), ("migration:pve1", 2), ("storage:lvm@pve1", 3), ("unknown:x", 1)],
 )
 def test_size_of_a_queue(queue: str, count: int) -> None:
-    assert size_of(queue, Limits()) == count
+    assert size_of(queue, Limits(storage_clones=3)) == count

@@ -76,6 +76,8 @@ STAYS = {
     "PVE did not say": seen(cluster(ours()), migrations={b.WEB_VMID: Unknown("403")}),
     "linked clone": cluster(ours(volume="local-lvm:base-9-disk-0/vm-1-disk-0")),
     "qm unlock": cluster(ours(lock="backup")),
+    "in the state error": cluster(ours(ha_state="error")),
+    "in the state freeze": cluster(ours(ha_state="freeze")),
     "spec.placement.nodes": cluster(ours(), placement=Placement(allowed=frozenset({b.PVE1}))),
     "changes: warn": cluster(
         ours(), change_policy=ChangePolicy(fields={PLACEMENT: ChangeMode.WARN})

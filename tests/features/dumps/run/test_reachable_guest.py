@@ -9,14 +9,17 @@ from qlop.features.dumps.run.job import ReachableGuest
 from qlop.features.dumps.run.reachable_guest import owned_guest, reach, why_busy
 from qlop.model.guest.guest import Power
 from qlop.model.history.folds.fold import fold
+from qlop.model.history.records import Inflight
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.ports import ErrorKind, Json, PortError, PveApi, PveCall
 from qlop.settings.connections import GuestSshSettings
 from tests import builders as b
+from tests.safety.one_action import recorded
 
 WEB = GuestName("web")
 WANT = b.desired_guest()
+ENDED = Inflight(intended=b.intended(), ended_at=b.NOW)
 SETTINGS = GuestSshSettings(key_file=Path("/key"), known_hosts=Path("/known"))
 
 
@@ -65,6 +68,7 @@ def test_guest_that_is_being_changed_is_busy() -> None:
     changing = b.plan_input(b.desired(WANT), b.observed(b.guest()), fold([b.intended()]))
 
     assert why_busy(quiet, WEB, b.guest()) == ""
+    assert why_busy(recorded(quiet, inflight={WEB: ENDED}), WEB, b.guest()) == ""
     assert why_busy(quiet, WEB, b.guest(lock="backup")) == "Guest web is locked (backup)."
     assert why_busy(changing, WEB, b.guest()).startswith("Guest web is being changed: ")
 
