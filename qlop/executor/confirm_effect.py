@@ -24,7 +24,7 @@ from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.pauses import grown
 from qlop.ports import Clock, ErrorKind, PortError, PveApi
 from qlop.pve.calls import read_calls
-from qlop.pve.parsers.parse_archives import parse_archives
+from qlop.pve.parsers.parse_backup_archives import parse_archives
 from qlop.pve.parsers.parse_config import parse_snapshots
 from qlop.pve.parsers.parse_resources import vmid_in
 from qlop.pve.parsers.payload import FormatError, rows_of

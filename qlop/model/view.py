@@ -1,17 +1,23 @@
-"""Describe the data that the web server shows."""
+"""Describe the data that the web server shows, and the requests that it passes to the daemon."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from typing import Protocol
 
+from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.dump_status import DumpStatus, DumpWork
 from qlop.model.event import Event
 from qlop.model.fleet.report import FleetStatus
 from qlop.model.guest_names import Named, resolve
 from qlop.model.history.records import JournalRecord
 from qlop.model.local_time import with_local_times
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.usage import UsageSeries
 from qlop.model.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.preview import Preview
 from qlop.model.status import Status
 
 
@@ -68,3 +74,42 @@ class View:
     def local(self, text: str) -> str:
         """Return a message with its times in the time zone of the site."""
         return with_local_times(text, self.zone or "UTC", self.now)
+
+
+class Control(Protocol):
+    """The requests that the daemon accepts."""
+
+    def view(self) -> View:
+        """Return the current state of the daemon."""
+
+    def trigger(self) -> None:
+        """Request a cycle that reads the manifests. Do not wait for it."""
+
+    def fetch(self) -> None:
+        """Fetch the git repository of the manifests soon. Do not wait for it."""
+
+    async def give(self, orders: Sequence[Order]) -> None:
+        """Store all ``orders`` and request a cycle.
+
+        Raises:
+            PortError: if they can't be stored. Then none is.
+        """
+
+    async def preview(self, tree: SourceTree) -> Preview:
+        """Return the plan for other manifests, with the last observation of the cluster.
+
+        Raises:
+            PortError: if these manifests need data that was not read.
+        """
+
+    async def manifests_at(self, revision: str) -> SourceTree:
+        """Return the manifests of a branch, tag or commit. Empty means the newest commit.
+
+        Raises:
+            PortError: if the manifests do not come from git.
+        """
+
+    async def usage_series(
+        self, guest: ObservedGuest, period: str
+    ) -> Known[UsageSeries] | Unknown:
+        """Read the statistics of a guest from PVE."""

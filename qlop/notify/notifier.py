@@ -1,7 +1,7 @@
 """Deliver notices to each destination in a task of its own. Cycles never wait for this."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -11,6 +11,7 @@ import structlog
 from qlop import atomic_file
 from qlop.model.finding import Finding, Severity
 from qlop.model.pauses import grown
+from qlop.model.problem import FindProblems
 from qlop.model.status import NOTIFICATION_FAILED, Status
 from qlop.notify import destination, message, outbox
 from qlop.notify.destination import Destination
@@ -41,10 +42,11 @@ class Notifier:
         self,
         settings: NotifySettings,
         file: Path,
+        of_features: Sequence[FindProblems],
         send: Callable[[Destination, Message], Awaitable[str]] = destination.send,
     ) -> None:
         self._settings, self._file, self._send = settings, file, send
-        self._tracker = Tracker(settings)
+        self._tracker = Tracker(settings, of_features)
         self._outbox = outbox.Outbox()
         self._sender = Sender()
         self._group: asyncio.TaskGroup | None = None

@@ -4,22 +4,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
-from qlop.features.backups.show import in_daemon as backups
-from qlop.features.drain.show import in_daemon as drain
-from qlop.features.dumps.show import in_daemon as dumps
-from qlop.features.gateways.show import in_daemon as gateways
-from qlop.features.load_tests.show import in_daemon as load_tests
-from qlop.features.restore_tests.show import in_daemon as restore_tests
 from qlop.model.problem import FindProblems, Problem, Topic
 from qlop.model.status import Status
 from qlop.notify import problems
 from qlop.notify.outbox import Notice
 from qlop.notify.problems import Evidence
 from qlop.settings.reporting import NotifySettings
-
-OF_FEATURES = tuple(
-    one.problems for one in (drain, dumps, restore_tests, load_tests, backups, gateways)
-)
 
 TEXT_MAX = 500
 """Texts may come from guests and from PVE. Longer ones are cut."""
@@ -31,9 +21,7 @@ class Tracker:
     Durations are measured in seconds of a clock that nobody can set.
     """
 
-    def __init__(
-        self, settings: NotifySettings, of_features: Sequence[FindProblems] = OF_FEATURES
-    ) -> None:
+    def __init__(self, settings: NotifySettings, of_features: Sequence[FindProblems]) -> None:
         self._settings, self._of_features = settings, of_features
         self._begun: dict[str, tuple[Notice, float]] = {}
         self._ended: dict[str, tuple[datetime, float]] = {}

@@ -10,14 +10,13 @@ from dataclasses import replace
 from aiohttp import web
 
 from qlop.model.plan.plan import NOTES, Plan, Planned
-from qlop.model.view import View
+from qlop.model.view import Control, View
 from qlop.ports import PortError
 from qlop.render import explain, history, plan, status
 from qlop.text import subject_names
 from qlop.text.line import Line, line, plain, printable
 from qlop.web import health
 from qlop.web.authorization import Caller, Refusal, Right
-from qlop.web.view import Control
 
 ENTRIES_MAX = 50
 LENGTH_MAX = 40_000

@@ -7,13 +7,13 @@ from aiohttp import web
 
 from qlop.journal import order_json
 from qlop.model.orders import Order
+from qlop.model.view import Control
 from qlop.render import order
 from qlop.text import line
 from qlop.text.json_value import Plain
 from qlop.text.line import Line
 from qlop.text.route import Answer
 from qlop.text.time_zone import in_zone
-from qlop.web.view import Control
 
 CONTROL: web.AppKey[Control] = web.AppKey("control")
 

@@ -11,6 +11,7 @@ from qlop.journal import order_json
 from qlop.journal.json_values import RecordError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.orders import with_proven_user
+from qlop.model.view import Control
 from qlop.ports import PortError
 from qlop.render import preview
 from qlop.sources import transfer
@@ -18,7 +19,6 @@ from qlop.text.route import Handler, NoAnswerError, Routes
 from qlop.web import health, page, webhook
 from qlop.web.authorization import Caller
 from qlop.web.bodies import document_answer, orders_answer, sent_json, text_answer
-from qlop.web.view import Control
 
 BODY_S = 10.0
 """How long a client may take to send its manifests. The next request for a plan must wait."""

@@ -13,7 +13,7 @@ from qlop.model.guest_names import AmbiguousNameError
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.usage import PERIODS
 from qlop.model.status import SubjectStatus
-from qlop.model.view import View
+from qlop.model.view import Control, View
 from qlop.ports import PortError
 from qlop.render import event, history, plan
 from qlop.render.page import decisions, fleet, guests, overview
@@ -22,7 +22,6 @@ from qlop.text import line
 from qlop.text.json_value import Plain, json_value
 from qlop.web import health, page_orders
 from qlop.web.authorization import Caller, Refusal, Right
-from qlop.web.view import Control
 
 STATIC = Path(__file__).parent / "static"
 POLICY = (

@@ -9,6 +9,7 @@ from aiohttp import web
 from pydantic import SecretStr
 
 from qlop.model.guest_names import AmbiguousNameError
+from qlop.model.view import Control
 from qlop.ports import PortError
 from qlop.settings.values import Address
 from qlop.text import line
@@ -19,7 +20,6 @@ from qlop.web.authorization import Caller, Refusal, Right
 from qlop.web.bodies import CONTROL, document_answer, sent_json, text_answer
 from qlop.web.operations import Operations
 from qlop.web.tokens import Tokens
-from qlop.web.view import Control
 
 BODY_BYTES_MAX = 16 * 1024**2
 """Enough to adopt or plan ten thousand guests with one request."""

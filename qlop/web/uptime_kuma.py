@@ -10,10 +10,10 @@ import structlog
 
 from qlop import http_client
 from qlop.model.finding import Finding, Severity
+from qlop.model.view import View
 from qlop.settings.reporting import UptimeKumaSettings
 from qlop.tls import client_context
 from qlop.web import health
-from qlop.web.view import View
 
 HTTP = http_client.Client(timeout_s=10, bytes_max=4096)
 PROBLEMS_SENT = 5

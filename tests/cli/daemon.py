@@ -4,9 +4,9 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
+from qlop.model.view import Control
 from qlop.web import server
 from qlop.web.listening import Listener, LocalSocket, listening
-from qlop.web.view import Control
 from qlop.wiring import features
 
 

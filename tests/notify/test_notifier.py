@@ -25,6 +25,7 @@ from qlop.notify.destination import Destination
 from qlop.notify.message import Message, Sender, compose
 from qlop.notify.notifier import Notifier
 from qlop.settings.reporting import NotifySettings
+from qlop.wiring import features
 from tests.model.test_outage import RUNNING, STOPPED
 from tests.render.worlds import DB, NOW
 
@@ -69,7 +70,7 @@ class People:
     async def run(self, *phases: tuple[Status, float], **settings: str) -> Notifier:
         """Run a new daemon that sees each status for some minutes."""
         chosen = NotifySettings.model_validate({"urls": MAIL, **settings})
-        notifier = Notifier(chosen, self.file, self._receive)
+        notifier = Notifier(chosen, self.file, features.PROBLEMS, self._receive)
         async with in_background(notifier.run()):
             for status, minutes in phases:
                 for _ in range(int(minutes * 4)):

@@ -12,12 +12,11 @@ from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.observed.usage import Load, Usage
 from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.units import GIB
-from qlop.model.view import View
+from qlop.model.view import Control, View
 from qlop.settings.values import Address
 from qlop.web import server
 from qlop.web.listening import Port, listening
 from qlop.web.tokens import Tokens
-from qlop.web.view import Control
 from qlop.wiring import features
 from tests.e2e.served import TIMEOUT_S
 from tests.render import worlds

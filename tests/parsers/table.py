@@ -39,7 +39,7 @@ from qlop.pve.http import answer
 from qlop.pve.parsers import (
     parse_accounts,
     parse_agent,
-    parse_archives,
+    parse_backup_archives,
     parse_backup_content,
     parse_members,
     parse_objects,
@@ -322,11 +322,13 @@ CLUSTER: Mapping[str, Parser] = {
         partial(parse_backup_content.parse_backup_config, VM), "#a\nscsi0: a:b,size=1G\nlxc.a: b"
     ),
     "archives": of_json(
-        partial(parse_archives.parse_archives, node=NODE, storage=StorageId("a"), verifies=True),
+        partial(
+            parse_backup_archives.parse_archives, node=NODE, storage=StorageId("a"), verifies=True
+        ),
         _BACKUP,
     ),
     "volumes": of_json(partial(parse_site.parse_stored, node=NODE), _BACKUP),
-    "pruned": of_json(parse_archives.parse_pruned, [{"volid": "a", "mark": "remove"}]),
+    "pruned": of_json(parse_backup_archives.parse_pruned, [{"volid": "a", "mark": "remove"}]),
     "accounts": of_json(
         parse_accounts.parse_accounts, [{"userid": "a", "expire": 1, "tokens": [{"tokenid": "b"}]}]
     ),
@@ -365,9 +367,10 @@ CLUSTER: Mapping[str, Parser] = {
     "pools": of_json(parse_site.parse_pools, [{"poolid": "a"}]),
     "guests of jobs": of_json(parse_site.parse_job_vmids, [{"vmid": "100,101"}]),
     "encrypting": of_json(
-        parse_archives.parse_encrypting, [{"storage": "a", "type": "pbs", "encryption-key": "b"}]
+        parse_backup_archives.parse_encrypting,
+        [{"storage": "a", "type": "pbs", "encryption-key": "b"}],
     ),
-    "zone": of_json(parse_archives.parse_zone, {"timezone": ZONE}),
+    "zone": of_json(parse_backup_archives.parse_zone, {"timezone": ZONE}),
     "certificates": of_json(
         parse_members.parse_certificates,
         [{"filename": "a", "fingerprint": "b"}, {"filename": "pve-root-ca.pem", "pem": "c"}],

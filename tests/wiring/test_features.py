@@ -6,11 +6,10 @@ from pathlib import Path
 import pytest
 
 import qlop.features
-from qlop.notify import tracker
 from qlop.text import line
 from qlop.text.route import NoAnswerError
 from qlop.web import queries
-from qlop.wiring.features import FEATURES, PROBLEMS, ROUTES
+from qlop.wiring.features import FEATURES, ROUTES
 from tests.web.views import VIEW, Obedient
 
 FOLDERS = Path(qlop.features.__file__).parent
@@ -22,10 +21,6 @@ def test_each_folder_of_features_is_in_the_list() -> None:
     folders = [file.parent.name for file in FOLDERS.glob("*/__init__.py")]
 
     assert sorted(one.name for one in FEATURES) == sorted(folders), "see wiring/features.py"
-
-
-def test_notifications_have_the_problems_of_each_feature() -> None:
-    assert tracker.OF_FEATURES == PROBLEMS
 
 
 def test_no_route_hides_another() -> None:

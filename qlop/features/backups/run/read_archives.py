@@ -16,7 +16,7 @@ from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import ObservedTask
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
-from qlop.pve.parsers import parse_archives
+from qlop.pve.parsers import parse_backup_archives
 from qlop.pve.reads import api_reads
 from qlop.pve.reads.assemble import Overview
 from qlop.pve.reads.backups import VERIFYING
@@ -127,13 +127,16 @@ class ArchiveReader:
         nodes = sorted(overview.online)
         encrypting, lists, zones = await asyncio.gather(
             api_reads.ask(
-                self._api, read_calls.storages(), parse_archives.parse_encrypting, TIMEOUT_S
+                self._api, read_calls.storages(), parse_backup_archives.parse_encrypting, TIMEOUT_S
             ),
             asyncio.gather(*(self._archives(store) for store in stores)),
             asyncio.gather(
                 *(
                     api_reads.ask(
-                        self._api, read_calls.node_time(node), parse_archives.parse_zone, TIMEOUT_S
+                        self._api,
+                        read_calls.node_time(node),
+                        parse_backup_archives.parse_zone,
+                        TIMEOUT_S,
                     )
                     for node in nodes
                 )
@@ -151,7 +154,7 @@ class ArchiveReader:
 
     async def _archives(self, store: ObservedStorage) -> Known[tuple[Archive, ...]] | Unknown:
         parse_answer = partial(
-            parse_archives.parse_archives,
+            parse_backup_archives.parse_archives,
             node=store.node,
             storage=store.storage,
             verifies=store.plugin in VERIFYING,
@@ -167,7 +170,7 @@ class ArchiveReader:
                 api_reads.ask(
                     self._api,
                     read_calls.prune_preview(store.node, asked),
-                    parse_archives.parse_pruned,
+                    parse_backup_archives.parse_pruned,
                     PREVIEW_TIMEOUT_S,
                 )
                 for store in stores
