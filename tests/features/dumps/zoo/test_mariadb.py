@@ -18,7 +18,7 @@ from tests.features.dumps.zoo import steps
 pytestmark = [
     pytest.mark.real,
     pytest.mark.slow,  # real database servers
-    pytest.mark.timeout(120),
+    pytest.mark.timeout(400),
 ]
 
 VISIT = "BEGIN; INSERT INTO visits () VALUES (); INSERT INTO payments VALUES (last_insert_id()); COMMIT;"
