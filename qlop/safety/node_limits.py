@@ -45,7 +45,9 @@ def _missing(
     if node is None or want is None:
         return
     old = config.options if config is not None else {}
-    cores = _number(written, "cores") * _number(written, "sockets")
+    deleted = action.delete if isinstance(action, ConfigureGuest) else ()
+    new = {**{key: old[key] for key in old if key not in deleted}, **written}
+    cores = _number(new, "cores") * _number(new, "sockets")
     old_cores = _number(old, "cores") * _number(old, "sockets")
     if action.kind is GuestKind.VM and 0 < node.cores < cores and cores > old_cores:
         yield f"{cores} cores"

@@ -110,6 +110,7 @@ def node(**more):
 
 ALL_MEMORY = 32 * 1024
 CORES, MEMORY = Case(steps=writes(cores=9)), Case(steps=writes(memory=ALL_MEMORY + 1))
+SOCKETS = Case(steps=writes(cores=5), guests=[vm(options={"cores": "2", "sockets": "2"})])
 
 
 def test_guest_may_use_all_of_its_node_but_no_more():
@@ -123,6 +124,9 @@ def test_guest_may_use_all_of_its_node_but_no_more():
         as_many_cores_as_now=CORES.but(
             guests=[vm(options={"cores": "3", "sockets": "3"})], steps=writes(cores=9, sockets=1)
         ),
+        cores_times_the_sockets_it_has=SOCKETS.but("node-limits"),
+        sockets_times_the_cores_it_has=SOCKETS.but("node-limits", steps=writes(sockets=5)),
+        sockets_are_deleted=SOCKETS.but(last={"delete": ("sockets",)}),
         all_memory=Case(steps=writes(memory=ALL_MEMORY)),
         more_memory=MEMORY.but("node-limits"),
         overcommitted=MEMORY.but(policy={"memory_overcommit": 1.5}),
