@@ -95,12 +95,12 @@ def applies(order: orders.Order, planned: Planned) -> bool:  # noqa: C901 - a ca
         case orders.ConfirmMissing():
             return (planned.service, planned.index) in order.replicas
         case orders.MakeCopy() | orders.DeleteCopy():
-            return (order.service, order.index) == (
+            return order.replica == (
                 original_service(planned.service),
                 planned.index,
             )
         case orders.ReplicaOrder():
-            return (order.service, order.index) == (planned.service, planned.index)
+            return order.replica == (planned.service, planned.index)
         case (
             orders.Suspend() | orders.Freeze() | orders.RunLoadTest() | orders.NotOurs()
             | orders.CancelReturn() | orders.Rebalance() | orders.Revoke()

@@ -468,7 +468,7 @@ def _failed_tests(source: PlanInput) -> Iterator[Finding]:
     if not source.history.restore_tests:
         return
     for name, want in sorted(source.desired.guests.items()):
-        results = source.history.restore_tests.get((want.service, want.index), ())
+        results = source.history.restore_tests.get(want.replica, ())
         if results and results[-1].result is TestResult.FAILED:
             yield titled_warning(
                 RESTORE_TEST_FAILED,

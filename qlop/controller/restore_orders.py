@@ -45,7 +45,7 @@ def is_missing(seen: CycleResult, name: GuestName) -> bool:
     if held is None or seen.source is None:
         return False
     want = seen.source.desired.guests.get(name)
-    replica = (want.service, want.index) if want is not None else None
+    replica = want.replica if want is not None else None
     builder = PlanBuilder(seen.source)
     return held.reason in {Hold.MISSING, Hold.HALF_MADE} or (
         held.reason is not Hold.IN_FLIGHT
@@ -76,7 +76,7 @@ def vanished_guest(seen: CycleResult, want: DesiredGuest) -> VanishedGuest:
         CommandError: if the journal does not know that it is missing.
     """
     assert seen.source is not None, "the cluster was read"
-    gone = seen.source.history.vanished.get((want.service, want.index))
+    gone = seen.source.history.vanished.get(want.replica)
     if gone is None:
         raise CommandError(
             f"The journal has not recorded yet that {want.name} is missing.",
@@ -174,7 +174,7 @@ def existing_guest(seen: CycleResult, want: DesiredGuest) -> ObservedGuest:
         CommandError: if it does not exist, or qlop does not manage it.
     """
     assert seen.source is not None, "the cluster was read"
-    guest = PlanBuilder(seen.source).ownership.owned.get((want.service, want.index))
+    guest = PlanBuilder(seen.source).ownership.owned.get(want.replica)
     if guest is None:
         raise CommandError(
             f"qlop does not manage a guest for {want.name} now.", f"see: qlop explain {want.name}"
@@ -245,7 +245,7 @@ def undo_restore(head: Head, seen: CycleResult, want: DesiredGuest) -> UndoResto
     assert seen.source is not None, "the cluster was read"
     owners = PlanBuilder(seen.source).ownership
     guest = existing_guest(seen, want)
-    older = previous(owners, (want.service, want.index))
+    older = previous(owners, want.replica)
     if older is None or not is_restored(mark_of(older).next_build):
         raise CommandError(
             f"{want.name} has no earlier guest that a restore has replaced.",

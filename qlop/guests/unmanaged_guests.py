@@ -1,7 +1,6 @@
 """List the unmanaged guests, each with the reason."""
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.existence import interrupted_creation
 from qlop.guests.ownership.marks import config_of
 from qlop.model.ids import GuestName
@@ -16,7 +15,7 @@ def unmanaged(builder: PlanBuilder) -> tuple[Unmanaged, ...]:
     missing = {
         want.vmid: want.name
         for want in builder.source.desired.guests.values()
-        if want.vmid is not None and replica_of(want) not in owned
+        if want.vmid is not None and want.replica not in owned
     }
     found = [*builder.ownership.unmanaged, *builder.ownership.mismatched.values()]
     return tuple(

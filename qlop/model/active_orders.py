@@ -124,10 +124,10 @@ def fold(records: Iterable[Order]) -> Orders:
     restores: dict[tuple[ServiceName, int], OrderId] = {}
     for order in with_new_names(records):
         if isinstance(order, Restore | UndoRestore):
-            active.pop(restores.get((order.service, order.index), order.id), None)
-            restores[order.service, order.index] = order.id
+            active.pop(restores.get(order.replica, order.id), None)
+            restores[order.replica] = order.id
         if isinstance(order, Claim | Adopt):
-            last = active.get(restores.get((order.service, order.index), order.id))
+            last = active.get(restores.get(order.replica, order.id))
             if isinstance(last, UndoRestore) or (isinstance(last, Restore) and last.replaces):
                 del active[last.id]
         if isinstance(order, Revoke):
@@ -154,32 +154,24 @@ def orders_of(orders: Iterable[Order]) -> Orders:
         freezes=tuple(order for order in given if isinstance(order, Freeze)),
         emergencies=tuple(order for order in given if isinstance(order, BreakGlass)),
         acknowledged=tuple(order for order in given if isinstance(order, Acknowledge)),
-        undeleted={
-            (order.service, order.index): order for order in given if isinstance(order, Undelete)
-        },
-        recreations={
-            (order.service, order.index): order for order in given if isinstance(order, Recreate)
-        },
+        undeleted={order.replica: order for order in given if isinstance(order, Undelete)},
+        recreations={order.replica: order for order in given if isinstance(order, Recreate)},
         restores={
-            (order.service, order.index): order
-            for order in given
-            if isinstance(order, Restore | UndoRestore)
+            order.replica: order for order in given if isinstance(order, Restore | UndoRestore)
         },
         test_copies={
-            (order.service, order.index): order
+            order.replica: order
             for order in given
             if isinstance(order, DeleteCopy)
             or (isinstance(order, MakeCopy) and order.purpose is Purpose.TEST_COPY)
         },
         restore_tests={
-            (order.service, order.index): order
+            order.replica: order
             for order in given
             if isinstance(order, MakeCopy) and order.purpose is Purpose.RESTORE_TEST
         },
         load_tests={order.service: order for order in given if isinstance(order, RunLoadTest)},
-        restarts={
-            (order.service, order.index): order for order in given if isinstance(order, Restart)
-        },
+        restarts={order.replica: order for order in given if isinstance(order, Restart)},
         backups={order.replica: order for order in given if isinstance(order, BackUp)},
         confirmed=next(
             (order for order in reversed(given) if isinstance(order, ConfirmMissing)), None

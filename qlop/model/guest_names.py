@@ -92,7 +92,7 @@ def _candidates(source: PlanInput, plan: Plan) -> Iterator[_Candidate]:
     """Yield all guests, and the services that are not called like their guest."""
     unmanaged = {one.vmid for one in plan.unmanaged}
     replicas: dict[ReplicaId | None, str] = {
-        (want.service, want.index): want.name for want in source.desired.guests.values()
+        want.replica: want.name for want in source.desired.guests.values()
     }
     taken: set[VmId | None] = set()
     for name in sorted({*plan.verdicts, *source.desired.guests}):
@@ -103,7 +103,7 @@ def _candidates(source: PlanInput, plan: Plan) -> Iterator[_Candidate]:
         if want is not None:
             names = {want.options.get("name"), want.options.get("hostname")}
             names.add(f"{want.service}-{want.index}")
-            if gone := source.history.vanished.get((want.service, want.index)):
+            if gone := source.history.vanished.get(want.replica):
                 # Another guest may have the VMID of a missing one.
                 vmid = None if gone.guest.vmid in source.observed.guests else gone.guest.vmid
         if vmid in unmanaged and not (held is not None and held.reason is Hold.ADOPTION):

@@ -11,7 +11,7 @@ from dataclasses import replace
 from qlop.guests.adoption import mark_write
 from qlop.guests.adoption.mark_write import guest_text, not_possible, option_text
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, replica_of
+from qlop.guests.builder.proposal import Proposal
 from qlop.guests.config.config_diff import change_of
 from qlop.guests.existence import missing_guest
 from qlop.guests.ownership.marks import config_of
@@ -55,7 +55,7 @@ def adoption_previews(source: PlanInput) -> Mapping[GuestName, AdoptionPreview]:
     return {
         name: preview
         for name, want in sorted(source.desired.guests.items())
-        if replica_of(want) not in builder.ownership.owned
+        if want.replica not in builder.ownership.owned
         and (preview := preview_adoption(builder, want)) is not None
     }
 
@@ -85,7 +85,7 @@ def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[D
 
 def _plan_guest(builder: PlanBuilder, scratch: PlanBuilder, want: DesiredGuest) -> bool:
     """Plan the adoption of a guest; return False if it is not to be adopted."""
-    if replica_of(want) in builder.ownership.generations:
+    if want.replica in builder.ownership.generations:
         return False  # Its guest in use is missing. `qlop claim` continues its line.
     guest = _existing(builder, want)
     is_existing = isinstance(want.source, ExistingSource)
@@ -99,9 +99,9 @@ def _plan_guest(builder: PlanBuilder, scratch: PlanBuilder, want: DesiredGuest) 
             builder.set_verdict(want.name, None, held)
         return is_existing
     order = builder.orders.adoptions.get(guest.vmid)
-    if order is not None and (order.service, order.index) != replica_of(want):
+    if order is not None and order.replica != want.replica:
         order = None
-    if replica_of(want) in builder.ownership.duplicates or (order is None and not is_existing):
+    if want.replica in builder.ownership.duplicates or (order is None and not is_existing):
         return False
     preview, step = _preview(scratch, want, guest)
     if step is None:
@@ -112,7 +112,7 @@ def _plan_guest(builder: PlanBuilder, scratch: PlanBuilder, want: DesiredGuest) 
     else:
         reason = f"{order.by} ordered it, and the guest matches its manifest"
         steps = Proposal(steps=(replace(step, reason=reason),))
-        builder.add_actions(want.name, guest.vmid, replica_of(want), steps)
+        builder.add_actions(want.name, guest.vmid, want.replica, steps)
     return True
 
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 from qlop.features.backups.plan import ordered_backups, routine_copies
 from qlop.features.software.plan import run_trial
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of, replica_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import migration, power, reboot, snapshots, snippets
 from qlop.guests.config import allowed_changes, config_actions, config_diff, root_only
 from qlop.guests.creation import vmid_owner
@@ -34,7 +34,7 @@ from qlop.model.plan.verdict import Held, Hold
 def plan_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> None:
     """Plan the changes of an existing managed guest, or hold it with the reason."""
     proposal = ordered_backups.first(builder, want, guest, needs(builder, want, guest))
-    builder.add_actions(want.name, guest.vmid, replica_of(want), proposal)
+    builder.add_actions(want.name, guest.vmid, want.replica, proposal)
 
 
 def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Proposal:
@@ -104,11 +104,11 @@ def _start_before(
     Gates may hold its replacement for a long time. They don't hold a restore that a person has
     ordered, and the guest may be stopped for the same reason.
     """
-    order = builder.orders.restores.get(replica_of(want))
+    order = builder.orders.restores.get(want.replica)
     is_unused = order is not None and order.generation == mark_of(guest).generation
     is_swap = is_unused and (not isinstance(order, Restore) or order.replaces == guest.vmid)
     is_ordered = is_swap and not builder.source.cluster_ahead
-    has_successor = replica_of(want) in builder.ownership.successors
+    has_successor = want.replica in builder.ownership.successors
     if guest.power is not Power.STOPPED or is_ordered or has_successor:
         return None
     start = _power(builder, want, guest, have)
@@ -247,7 +247,7 @@ def _unsupported_hold(
             f" {want.kind.name.lower()}. PVE can't convert it.",
             remedy="Give the service another name. qlop then creates a new guest beside this one.",
         )
-    line = generations(builder.ownership, replica_of(want), guest).line
+    line = generations(builder.ownership, want.replica, guest).line
     is_whole = line[0].generation == 0
     if want.vmid is not None and is_whole and all(turn.vmid != want.vmid for turn in line):
         return Held(

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 
 from qlop.guests.builder.capacity import Capacity, storage_on
 from qlop.guests.builder.missing_privilege import VNET
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.config import node_check
 from qlop.guests.ownership import ownership
 from qlop.guests.placement import find_template
@@ -26,7 +25,7 @@ def check(desired: Desired, observed: Observed) -> tuple[Finding, ...]:
     found: dict[tuple[str, str], Finding] = {}
     for name in sorted(desired.guests):
         want = desired.guests[name]
-        for message in _problems(want, owners.owned.get(replica_of(want)), observed, capacity):
+        for message in _problems(want, owners.owned.get(want.replica), observed, capacity):
             found.setdefault(
                 (want.service, message),
                 Finding(

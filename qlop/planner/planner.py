@@ -37,7 +37,6 @@ from qlop.features.software.plan.plan_software import SoftwarePlan
 from qlop.guests import unmanaged_guests
 from qlop.guests.adoption import claim, cluster_rename, release, renaming
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.creation import create_guest
 from qlop.guests.existence import (
     journal_gap,
@@ -128,14 +127,14 @@ def _plan_guests(builder: PlanBuilder) -> None:
     source = builder.source
     missing = []
     wanted = [source.desired.guests[name] for name in sorted(source.desired.guests)]
-    idle = [want for want in wanted if not in_flight.hold(builder, want.name, replica_of(want))]
+    idle = [want for want in wanted if not in_flight.hold(builder, want.name, want.replica)]
     for want in idle:
-        owned = builder.ownership.owned.get(replica_of(want))
+        owned = builder.ownership.owned.get(want.replica)
         if owned is None:
             missing.append(want)
         elif not (
-            release.plan_guest(builder, want.name, replica_of(want), owned)
-            or renaming.plan_replica(builder, want.name, replica_of(want), owned)
+            release.plan_guest(builder, want.name, want.replica, owned)
+            or renaming.plan_replica(builder, want.name, want.replica, owned)
         ):
             existing_guest.plan_guest(builder, want, owned)
     if missing:
@@ -166,7 +165,7 @@ def _test_and_heal(builder: PlanBuilder) -> LoadTests:
 
 def _all_held(builder: PlanBuilder, held: Held) -> Plan:
     for name, want in builder.source.desired.guests.items():
-        owned = builder.ownership.owned.get(replica_of(want))
+        owned = builder.ownership.owned.get(want.replica)
         builder.set_verdict(name, owned.vmid if owned is not None else None, held)
     for subject in cluster_objects.declared(builder.source.desired):
         builder.set_object_verdict(subject, held)

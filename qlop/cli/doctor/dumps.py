@@ -35,7 +35,7 @@ async def check(
     async def version(dump: DesiredDump, name: GuestName) -> str | CheckResult:
         """Return the version of the server in a guest, or the problem."""
         want, about = desired.guests.get(name), f"Dump {dump.name}, guest {name}"
-        guest = None if want is None else owned.get((want.service, want.index))
+        guest = None if want is None else owned.get(want.replica)
         if want is None or guest is None or guest.power is not Power.RUNNING:
             return skipped(f"{about}: the guest is not running, so its server is not checked.")
         reached = await reachable_guest.reach(api, ssh, want, guest)

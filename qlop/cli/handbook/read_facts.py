@@ -37,9 +37,9 @@ def read(settings: Settings) -> Facts:
         observed=source.observed,
         history=source.history,
         managed={
-            name: owned[want.service, want.index]
+            name: owned[want.replica]
             for name, want in source.desired.guests.items()
-            if (want.service, want.index) in owned
+            if want.replica in owned
         },
         backups={status.guest: status for status in result.status.backups},
         dumps_verified_at={

@@ -120,7 +120,7 @@ def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901 - a case fo
             is_gone = vmid not in source.observed.guests and source.observed.complete
             return is_gone or _is_replaced(order, source.observed)
         case kind.MakeCopy(purpose=Purpose.RESTORE_TEST):
-            results = history.restore_tests.get((order.service, order.index), ())
+            results = history.restore_tests.get(order.replica, ())
             return any(result.run == order.id for result in results)
         case kind.RunLoadTest():
             records = history.load_tests.get(order.service, ())
@@ -130,7 +130,7 @@ def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901 - a case fo
             copied = (service_of_copy(Purpose.TEST_COPY, name) for name in names)
             return not any(_marks(name, order.index, source.observed) for name in copied)
         case kind.Recreate() | kind.Restore():
-            missing = history.vanished.get((order.service, order.index))
+            missing = history.vanished.get(order.replica)
             return missing is None or missing.since != order.missing_since
         case kind.CancelReturn(node=node, at=at):
             return not any(
@@ -240,8 +240,8 @@ def _subject(
 ) -> SubjectStatus:
     guest = observed.guests.get(verdict.vmid) if verdict.vmid is not None else None
     in_flight = history.inflight.get(name)
-    service, index = (want.service, want.index) if want is not None else _replica_of(name, guest)
-    tests = history.restore_tests.get((want.service, want.index), ()) if want is not None else ()
+    service, index = want.replica if want is not None else _replica_of(name, guest)
+    tests = history.restore_tests.get(want.replica, ()) if want is not None else ()
     return SubjectStatus(
         name=name,
         service=service,
@@ -282,13 +282,12 @@ def _has_backup_task(guest: ObservedGuest, observed: Observed) -> bool:
 
 
 def _was_deleted(want: DesiredGuest, observed: Observed, history: History) -> bool:
-    gone = history.vanished.get((want.service, want.index))
+    gone = history.vanished.get(want.replica)
     return gone is not None and gone.guest.has_run and gone.guest.vmid not in observed.guests
 
 
 def _is_in_service(want: DesiredGuest, history: History) -> bool:
-    replica = want.service, want.index
-    reserved = history.reservations.get(replica)
+    reserved = history.reservations.get(want.replica)
     running = history.inflight.get(want.name)
     if (
         running is not None
@@ -296,7 +295,7 @@ def _is_in_service(want: DesiredGuest, history: History) -> bool:
         and running.intended.verb is Verb.PROVISION
     ):
         return False  # A new guest is unhealthy until its software is installed.
-    if reserved is None or reserved.ran or replica in history.vanished:
+    if reserved is None or reserved.ran or want.replica in history.vanished:
         return want.power is Power.RUNNING
     known = history.last_known.get(reserved.vmid)  # A person or PVE HA may have started it.
     return want.power is Power.RUNNING and known is not None and known.has_run

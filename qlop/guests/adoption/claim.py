@@ -10,7 +10,7 @@ from collections.abc import Iterable
 
 from qlop.guests.adoption import mark_write
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, replica_of
+from qlop.guests.builder.proposal import Proposal
 from qlop.guests.existence import unreadable_guest
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
@@ -27,10 +27,8 @@ from qlop.model.plan.plan import ProposedAction
 
 def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
     """Plan the owner marks of guests that a person has identified; return the other guests."""
-    claims = {(order.service, order.index): order for order in builder.orders.claims.values()}
-    return [
-        want for want in missing if not _plan_guest(builder, want, claims.get(replica_of(want)))
-    ]
+    claims = {order.replica: order for order in builder.orders.claims.values()}
+    return [want for want in missing if not _plan_guest(builder, want, claims.get(want.replica))]
 
 
 def _plan_guest(builder: PlanBuilder, want: DesiredGuest, order: Claim | None) -> bool:
@@ -48,7 +46,7 @@ def _plan_guest(builder: PlanBuilder, want: DesiredGuest, order: Claim | None) -
             step = _step(
                 builder, want, guest, f"{order.by} said that guest {guest.vmid} is {want.name}"
             )
-            builder.add_actions(want.name, guest.vmid, replica_of(want), Proposal(steps=(step,)))
+            builder.add_actions(want.name, guest.vmid, want.replica, Proposal(steps=(step,)))
             return True
     builder.set_verdict(want.name, guest.vmid, held)
     return True
@@ -56,7 +54,7 @@ def _plan_guest(builder: PlanBuilder, want: DesiredGuest, order: Claim | None) -
 
 def _is_outdated(builder: PlanBuilder, order: Claim) -> bool:
     """Return whether another guest came into use after the order."""
-    found = builder.ownership.generations.get((order.service, order.index))
+    found = builder.ownership.generations.get(order.replica)
     given = order.at + builder.source.cluster_ahead
     return found is not None and any(
         turn.vmid != order.vmid and turn.since is not None and turn.since > given
@@ -67,16 +65,16 @@ def _is_outdated(builder: PlanBuilder, order: Claim) -> bool:
 def _step(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, reason: str
 ) -> ProposedAction:
-    if guest in builder.ownership.predecessors.get(replica_of(want), ()):
+    if guest in builder.ownership.predecessors.get(want.replica, ()):
         return handover.begin_turn(builder, want, guest, reason)
-    mark = mark_for(builder, replica_of(want), guest, config_of(guest))
+    mark = mark_for(builder, want.replica, guest, config_of(guest))
     return mark_write.mark_step(want.name, guest, config_of(guest), mark, reason=reason)
 
 
 def refusal(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> str:
     """Return why a person can't claim a guest: its owner. Empty if it has none."""
     replica = ownership.replicas(builder.ownership).get(guest.vmid)
-    if replica == replica_of(want):
+    if replica == want.replica:
         unread = unreadable_guest.hold(builder, replica)
         return f"guest {unread[0].vmid} may still be in use, and can't be read" if unread else ""
     if replica is not None:

@@ -20,7 +20,7 @@ def plan_guest(
 ) -> bool:
     """Plan the release of a guest; return False if nobody ordered it."""
     order = builder.orders.releases.get(guest.vmid)
-    if order is None or (order.service, order.index) != replica:
+    if order is None or order.replica != replica:
         return False
     want = builder.source.desired.guests.get(name)
     held = mark_write.hold(

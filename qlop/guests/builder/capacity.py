@@ -48,7 +48,7 @@ class Capacity:
         self._files: set[str] = set()
         self._services: defaultdict[NodeName, Counter[ServiceName]] = defaultdict(Counter)
         self._apart = _apart(desired)
-        wanted = {(want.service, want.index): want for want in desired.guests.values()}
+        wanted = {want.replica: want for want in desired.guests.values()}
         managed = [*ownership.owned.items(), *ownership.successors.items()]
         replicas = {guest.vmid: replica for replica, guest in managed}
         for guest in observed.guests.values():

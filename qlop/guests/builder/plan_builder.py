@@ -11,7 +11,7 @@ from functools import cached_property
 
 from qlop.guests.builder import backoff, backup_index, backup_job_index, backup_prune_right
 from qlop.guests.builder.capacity import Capacity
-from qlop.guests.builder.proposal import Proposal, in_sequence, replica_of
+from qlop.guests.builder.proposal import Proposal, in_sequence
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.lookalike import Lookalikes
 from qlop.guests.ownership.renames import Renames
@@ -169,7 +169,7 @@ class PlanBuilder:
     @cached_property
     def wanted(self) -> Mapping[ReplicaId, DesiredGuest]:
         """Return the guests of the manifests by service and index."""
-        return {replica_of(want): want for want in self.source.desired.guests.values()}
+        return {want.replica: want for want in self.source.desired.guests.values()}
 
     @cached_property
     def last_starts(self) -> Mapping[str, datetime]:
@@ -241,12 +241,12 @@ class PlanBuilder:
 
     def trial(self, want: DesiredGuest, guest: ObservedGuest) -> Trial | None:
         """Return the trial of this guest, None if there is none or if it is its predecessor's."""
-        trial = self.source.history.trials.get((want.service, want.index))
+        trial = self.source.history.trials.get(want.replica)
         return trial if trial is not None and trial.vmid in {None, guest.vmid} else None
 
     def running_guest(self, want: DesiredGuest) -> ObservedGuest | None:
         """Return the managed guest for ``want``, if it is running and has the declared kind."""
-        guest = self.ownership.owned.get(replica_of(want))
+        guest = self.ownership.owned.get(want.replica)
         if guest is None or guest.power is not Power.RUNNING or guest.kind is not want.kind:
             return None
         return guest

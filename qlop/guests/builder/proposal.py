@@ -116,11 +116,6 @@ def in_sequence(
     return tuple(chain)
 
 
-def replica_of(guest: DesiredGuest) -> tuple[ServiceName, int]:
-    """Return a guest's service and index."""
-    return guest.service, guest.index
-
-
 def removed_guest_name(service: ServiceName, index: int) -> GuestName:
     """Return the name of a managed guest that was removed from the manifests."""
     return GuestName(f"{service}-{index}")

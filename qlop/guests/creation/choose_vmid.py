@@ -4,7 +4,6 @@ A guest with such a VMID would inherit the old backups, and the retention would 
 """
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.creation import vmid_owner
 from qlop.guests.existence import last_seen
 from qlop.model.desired.state import DesiredGuest
@@ -20,7 +19,7 @@ def choose(builder: PlanBuilder, want: DesiredGuest) -> VmId | Held:
     if want.vmid is not None:
         return _declared(builder, want, want.vmid, uses)
     builder.ask(Questions(vmid_uses=True))
-    reserved = builder.source.history.reservations.get(replica_of(want))
+    reserved = builder.source.history.reservations.get(want.replica)
     low, high = want.vmid_range
     if (
         reserved is not None
@@ -113,8 +112,8 @@ def _declared(builder: PlanBuilder, want: DesiredGuest, vmid: VmId, uses: VmidUs
 
 def _belonged_to(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> bool:
     """Return whether an earlier guest of the same replica had this VMID."""
-    vanished = last_seen.vanished(builder).get(replica_of(want))
-    reserved = builder.source.history.reservations.get(replica_of(want))
+    vanished = last_seen.vanished(builder).get(want.replica)
+    reserved = builder.source.history.reservations.get(want.replica)
     return (vanished is not None and vanished.guest.vmid == vmid) or (
         reserved is not None and reserved.vmid == vmid
     )

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, replica_of
+from qlop.guests.builder.proposal import Proposal
 from qlop.guests.config import node_check
 from qlop.guests.creation import backup_content, choose_vmid, creation_actions
 from qlop.guests.existence import (
@@ -25,15 +25,15 @@ from qlop.model.plan.verdict import Held, Hold
 
 def plan_guest(builder: PlanBuilder, want: DesiredGuest) -> None:
     """Plan the creation of a missing guest, or hold it with the reason."""
-    unreadable = unreadable_guest.hold(builder, replica_of(want))
+    unreadable = unreadable_guest.hold(builder, want.replica)
     if unreadable is not None:
         builder.set_verdict(want.name, unreadable[0].vmid, unreadable[1])
         return
-    found = builder.ownership.generations.get(replica_of(want))
+    found = builder.ownership.generations.get(want.replica)
     if found is not None and any(old.vmid == want.vmid for old in found.predecessors):
         want = replace(want, vmid=None)
     proposal = creation(builder, want, generation=found.next_generation if found else 0)
-    builder.add_actions(want.name, None, replica_of(want), proposal)
+    builder.add_actions(want.name, None, want.replica, proposal)
 
 
 def creation(
@@ -116,7 +116,7 @@ def _backup_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
 
 def _line(builder: PlanBuilder, want: DesiredGuest, generation: int, vmid: VmId) -> Line:
     """Return the line for the mark of a new guest. A successor is not in it before its turn."""
-    owners, replica = builder.ownership, replica_of(want)
+    owners, replica = builder.ownership, want.replica
     if replica in owners.owned:
         return ownership.generations(owners, replica, owners.owned[replica]).line
     found = owners.generations.get(replica)
@@ -125,8 +125,7 @@ def _line(builder: PlanBuilder, want: DesiredGuest, generation: int, vmid: VmId)
 
 def existence_hold(builder: PlanBuilder, want: DesiredGuest, generation: int) -> Held | None:
     """Return why the guest may exist already, None if it certainly does not."""
-    replica = replica_of(want)
-    duplicates = builder.ownership.duplicates.get(replica)
+    duplicates = builder.ownership.duplicates.get(want.replica)
     if duplicates is not None:
         return Held(
             reason=Hold.DUPLICATE_MARK,
@@ -136,7 +135,7 @@ def existence_hold(builder: PlanBuilder, want: DesiredGuest, generation: int) ->
     unrecorded = unrecorded_creation.hold(builder, want)
     if unrecorded is not None:
         return unrecorded
-    leftover = interrupted_creation.find(builder, replica)
+    leftover = interrupted_creation.find(builder, want.replica)
     if leftover is not None:
         return interrupted_creation.hold(leftover)
     return (

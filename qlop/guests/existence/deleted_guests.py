@@ -51,7 +51,7 @@ def archived(source: PlanInput) -> tuple[KnownGuest, ...]:
 
 def unnamed(source: PlanInput) -> tuple[DeletedGuest, ...]:
     """Return the deleted guests that can't be matched to a guest of the manifests."""
-    wanted = {(want.service, want.index) for want in source.desired.guests.values()}
+    wanted = {want.replica for want in source.desired.guests.values()}
     matched = {guest.vmid for guest in archived(source) if guest.replica in wanted}
     deleted = {guest.vmid: guest for guest in _started(source)}
     for found in source.observed.archived or ():

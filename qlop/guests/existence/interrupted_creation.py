@@ -9,7 +9,6 @@ another one.
 from dataclasses import dataclass
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.ownership import ownership
 from qlop.model.action.action import Verb
 from qlop.model.desired.state import DesiredGuest
@@ -49,7 +48,7 @@ def find_at(builder: PlanBuilder, guest: ObservedGuest) -> Leftover | None:
 
 def never_started(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
     """Return whether qlop created a guest and never started it, so that it has no users."""
-    reserved = builder.source.history.reservations.get(replica_of(want))
+    reserved = builder.source.history.reservations.get(want.replica)
     return (
         guest.power is Power.STOPPED
         and reserved is not None

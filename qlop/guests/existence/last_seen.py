@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import removed_guest_name, replica_of
+from qlop.guests.builder.proposal import removed_guest_name
 from qlop.guests.existence import last_duties
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.line import Generations
@@ -82,7 +82,7 @@ def _from_line(builder: PlanBuilder, want: DesiredGuest, found: Generations) -> 
         kind=want.kind,
         name=want.name,
         node=older[0].node if older else min(builder.source.observed.nodes),
-        replica=replica_of(want),
+        replica=want.replica,
         generation=turn.generation,
         line=found.line,
     )

@@ -5,7 +5,6 @@ use the VMID that a restore needs, and let the retention delete the good backups
 """
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.existence import last_seen, own_backups
 from qlop.guests.ownership import ownership
 from qlop.model.desired.state import DesiredGuest, ExistingSource, WhenMissing
@@ -26,15 +25,15 @@ _NOT_RECREATED = "This guest has run, so qlop does not create a new, empty one."
 
 def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     """Return the hold of a missing guest that has run, None if the guest may be created."""
-    line = builder.ownership.generations.get(replica_of(want))
+    line = builder.ownership.generations.get(want.replica)
     if line is not None and line.is_in_doubt:
         return _doubt_hold(want, line.line[-1].vmid)
-    gone = last_seen.vanished(builder).get(replica_of(want))
+    gone = last_seen.vanished(builder).get(want.replica)
     if gone is None or want.when_missing is WhenMissing.RECREATE:
         return None
     if not gone.guest.has_run and not gone.guest.generation:
         return None  # A successor stands for a guest that has run, also before its first start.
-    can_continue = ownership.previous(builder.ownership, replica_of(want)) is not None
+    can_continue = ownership.previous(builder.ownership, want.replica) is not None
     if recreation(builder, want) and (can_continue or not isinstance(want.source, ExistingSource)):
         return None
     return _held(builder, want, gone)
@@ -42,8 +41,8 @@ def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
 
 def recreation(builder: PlanBuilder, want: DesiredGuest) -> Recreate | None:
     """Return the order to give up the guest that is missing now, None if there is none."""
-    gone = last_seen.vanished(builder).get(replica_of(want))
-    order = builder.orders.recreations.get(replica_of(want))
+    gone = last_seen.vanished(builder).get(want.replica)
+    order = builder.orders.recreations.get(want.replica)
     return order if order and gone and order.missing_since == gone.since else None
 
 
@@ -74,7 +73,7 @@ def _held(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held
     consequence, recreate = _NOT_RECREATED, ""
     if not isinstance(want.source, ExistingSource):
         recreate = f"To build an empty guest instead: `qlop recreate {want.name}`."
-    predecessor = ownership.previous(builder.ownership, replica_of(want))
+    predecessor = ownership.previous(builder.ownership, want.replica)
     if predecessor is not None:
         consequence = (
             f"This guest had replaced guest {predecessor.vmid} on {predecessor.node}, which still exists"

@@ -11,7 +11,6 @@ from datetime import datetime
 from typing import Generic, TypeVar
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.existence import last_seen
 from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.state import DesiredGuest
@@ -56,7 +55,7 @@ class OwnBackups:
     """The backups of all guests that a replica has had. Its guest in use may be missing."""
 
     def __init__(self, builder: PlanBuilder, want: DesiredGuest) -> None:
-        self._builder, self._replica = builder, replica_of(want)
+        self._builder, self._replica = builder, want.replica
         owners = builder.ownership
         guest, found = owners.owned.get(self._replica), owners.generations.get(self._replica)
         gone = None if guest is not None else last_seen.vanished(builder).get(self._replica)

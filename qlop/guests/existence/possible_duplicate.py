@@ -36,7 +36,7 @@ def hold(builder: PlanBuilder, want: DesiredGuest, *, generation: int = 0) -> He
             remedy="Wait for the restore to finish.",
         )
     builder.reread |= {match.guest.vmid for match in found}
-    mismatched = builder.ownership.mismatched.get((want.service, want.index))
+    mismatched = builder.ownership.mismatched.get(want.replica)
     is_mismatch = any(match.guest is mismatched for match in found)
     named = "; ".join(
         f"{_text(match.guest)} may be {want.name} ({', '.join(match.reasons[:REASONS_MAX])})"
@@ -64,7 +64,7 @@ def _remedy(builder: PlanBuilder, want: DesiredGuest, found: Sequence[Lookalike]
     if cluster is not None:
         new = builder.source.desired.cluster.name
         return f"If the cluster was renamed: `qlop rename-cluster {cluster} {new}`. {not_ours}"
-    if (want.service, want.index) in builder.ownership.owned:
+    if want.replica in builder.ownership.owned:
         return f"If it is left over from this replacement, destroy it in PVE. {not_ours}"
     claims = [
         f"`qlop claim {want.name} {match.guest.vmid}`"

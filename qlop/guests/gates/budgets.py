@@ -6,7 +6,6 @@ from functools import partial
 from typing import assert_never
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.ownership.marks import mark_of
 from qlop.guests.preconditions.readiness import is_coming_up, is_down, is_uncertain
 from qlop.model.action.action import MarkForReplacement, Verb
@@ -68,7 +67,7 @@ def hold_over_budget(builder: PlanBuilder) -> None:
         want = builder.source.desired.guests.get(subject)
         if want is None or want.power is not Power.RUNNING or subject in down.stopped:
             continue
-        node = builder.ownership.owned[replica_of(want)].node
+        node = builder.ownership.owned[want.replica].node
         if subject in down.unhealthy and want.service not in down.repairing:
             down.repairing.add(want.service)
             continue
@@ -86,7 +85,7 @@ def hold_together(builder: PlanBuilder, wants: Iterable[DesiredGuest]) -> Held |
         if subject in builder.source.desired.guests:
             down.add(builder.source.desired.guests[subject], planned.action.node)
     for want in wants:
-        node = builder.ownership.owned[replica_of(want)].node
+        node = builder.ownership.owned[want.replica].node
         held = _hold(builder, want, node, down)
         if held is not None:
             return held
@@ -107,9 +106,9 @@ def _down(builder: PlanBuilder) -> _Down:
     for want in builder.source.desired.guests.values():
         if want.power is not Power.RUNNING:
             continue
-        guest = builder.ownership.owned.get(replica_of(want))
+        guest = builder.ownership.owned.get(want.replica)
         node = guest.node if guest is not None else None
-        in_flight = builder.in_flight.get(replica_of(want))
+        in_flight = builder.in_flight.get(want.replica)
         if in_flight is not None and in_flight.intended.verb in _STOPS_OR_STARTS:
             down.repairing.add(want.service)
         if is_down(builder, want):
@@ -149,12 +148,14 @@ def _hold(builder: PlanBuilder, want: DesiredGuest, node: NodeName, down: _Down)
 
 def _is_ordered(builder: PlanBuilder, want: DesiredGuest) -> bool:
     """Return whether a person has ordered to replace or restart this guest, and it is not done."""
-    replica = replica_of(want)
-    guest, restart = builder.ownership.owned[replica], builder.orders.restarts.get(replica)
+    guest, restart = (
+        builder.ownership.owned[want.replica],
+        builder.orders.restarts.get(want.replica),
+    )
     if restart is not None and restart.vmid == guest.vmid:
         return restart.id not in builder.source.history.restarted
     found = guest.vmid, mark_of(guest).generation
-    match builder.orders.restores.get(replica):
+    match builder.orders.restores.get(want.replica):
         case Restore(replaces=vmid, generation=generation):
             return found == (vmid, generation)
         case UndoRestore(vmid=vmid, generation=generation):

@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.gates.rollout import is_visible, not_ready_reason
 from qlop.guests.preconditions.readiness import readiness_of
 from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
@@ -114,7 +113,7 @@ def _stop_hold(builder: PlanBuilder, dependents: frozenset[ServiceName]) -> Held
     for service in sorted(dependents):
         for name in builder.source.desired.services[service].guests:
             want = builder.source.desired.guests[name]
-            guest = builder.ownership.owned.get(replica_of(want))
+            guest = builder.ownership.owned.get(want.replica)
             may_run = guest is not None and guest.power is not Power.STOPPED
             if want.power is Power.STOPPED and may_run:
                 return Held(

@@ -12,7 +12,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.preconditions.readiness import is_down, readiness_of
 from qlop.model.action.action import verb_of
 from qlop.model.desired.state import DesiredGuest, DesiredService
@@ -100,7 +99,7 @@ def _hold(
     held: Held,
 ) -> None:
     """Hold the changes of all these guests except the first one that is down anyway."""
-    is_one_down = any(replica_of(want) in builder.in_flight for want in later)
+    is_one_down = any(want.replica in builder.in_flight for want in later)
     for want in later:
         first = changes.get(want.name)
         if first is None:
@@ -173,7 +172,7 @@ def _last_change(
     changed_at = (
         changed.at
         for want in wants
-        if (changed := changes.get(replica_of(want))) is not None
+        if (changed := changes.get(want.replica)) is not None
         and changed.fingerprint == service.fingerprint
     )
     return max(changed_at, default=None)

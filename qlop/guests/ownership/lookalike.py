@@ -81,8 +81,7 @@ class Lookalikes:
         self._missing = [
             want
             for want in wants
-            if (want.service, want.index) not in owners.owned
-            and want.vmid not in source.observed.guests
+            if want.replica not in owners.owned and want.vmid not in source.observed.guests
         ]
         self._vmids_in_manifests = {want.vmid for want in wants}
 
@@ -94,7 +93,7 @@ class Lookalikes:
         """
         if not self._guests:
             return ()
-        replica = (want.service, want.index)
+        replica = want.replica
         known = self._known_reasons(want, generation)
         likely = {} if replica in self._owners.owned else self._likely_reasons(want)
         return tuple(
@@ -163,8 +162,7 @@ class Lookalikes:
 
     def _known_reasons(self, want: DesiredGuest, generation: int) -> Mapping[VmId, list[str]]:
         """Return the guests that their owner mark, hardware id or the journal identifies."""
-        replica = (want.service, want.index)
-        is_replaced = replica in self._owners.owned
+        is_replaced = want.replica in self._owners.owned
         found: dict[VmId, list[str]] = defaultdict(list)
         for vmid, reason in self._marked(want, is_replaced=is_replaced):
             found[vmid].append(reason)
@@ -175,7 +173,10 @@ class Lookalikes:
             ids = _derived_ids(self._cluster, want, vmid, generations)
             if self._guests[vmid][1].hardware_id in ids:
                 found[vmid].append(f"hardware id of {want.name}")
-        recorded, marks = self._known.get(replica, ()), self._owners.generations.get(replica)
+        recorded, marks = (
+            self._known.get(want.replica, ()),
+            self._owners.generations.get(want.replica),
+        )
         last = marks.line[-1].vmid if marks is not None and not is_replaced else None
         if last in self._guests and all(known.vmid != last for known in recorded):
             found[last].append(f"last VMID of {want.name}")
@@ -200,12 +201,11 @@ class Lookalikes:
 
         During a replacement, copies of the old guest are ignored.
         """
-        replica = (want.service, want.index)
-        for vmid in self._by_mark.get(replica, ()):
+        for vmid in self._by_mark.get(want.replica, ()):
             if not is_replaced or is_ours(self._guests[vmid][1].mark, self._cluster, vmid):
                 yield vmid, self._mark_text(want, vmid)
         for vmid, remains in () if is_replaced else self._damaged_marks:
-            if not remains.lacks_service and remains.may_name(*replica):
+            if not remains.lacks_service and remains.may_name(*want.replica):
                 yield vmid, f"damaged owner mark of {want.name}"
 
     def _likely_reasons(self, want: DesiredGuest) -> Mapping[VmId, list[str]]:
@@ -213,7 +213,7 @@ class Lookalikes:
         found: dict[VmId, list[str]] = defaultdict(list)
         for vmid in self._named_like(want):
             found[vmid].append("same name")
-        known = self._known.get((want.service, want.index), ())
+        known = self._known.get(want.replica, ())
         claims = {claim for guest in known for claim in guest.claims}
         for claim in sorted(
             map(_comparable, claims.union(guest_addresses.desired_addresses(want)))
@@ -238,12 +238,11 @@ class Lookalikes:
     def _could_have(self, want: DesiredGuest, vmid: VmId, remains: DamagedMark) -> bool:
         """Return whether a guest whose mark names no service could be ``want``."""
         guest, (low, high) = self._guests[vmid][0], want.vmid_range
-        replica = (want.service, want.index)
         fits = guest.kind is want.kind and not guest.template and low <= vmid <= high
         return (
             fits
-            and remains.may_name(*replica)
-            and replica in self._identities.get(vmid, {replica})
+            and remains.may_name(*want.replica)
+            and want.replica in self._identities.get(vmid, {want.replica})
         )
 
     @cached_property
@@ -255,7 +254,7 @@ class Lookalikes:
         found: dict[VmId, set[ReplicaId]] = defaultdict(set)
         for want in self._missing:
             for vmid in (*self._known_reasons(want, 0), *self._named_like(want)):
-                found[vmid].add((want.service, want.index))
+                found[vmid].add(want.replica)
         ids = {(vmid, config.hardware_id) for vmid, (_, config) in self._guests.items()}
         for replica, recorded in self._known.items():
             for known in recorded:

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.placement import choose_node, find_template
 from qlop.model.action.action import (
     Creation,
@@ -62,7 +61,7 @@ def _node(builder: PlanBuilder, want: DesiredGuest) -> NodeName | None:
     for planned in builder.actions.get(want.name, ()):
         if isinstance(planned.action, Creation | MigrateGuest):
             return destination(planned.action)
-    guest = builder.ownership.owned.get(replica_of(want))
+    guest = builder.ownership.owned.get(want.replica)
     return guest.node if guest is not None else None
 
 
@@ -70,7 +69,7 @@ def _remedy(builder: PlanBuilder, want: DesiredGuest, node: NodeName) -> str:
     """Return why a guest is not on ``node``, as far as this is known, and what to do."""
     observed, capacity = builder.source.observed, builder.capacity
     move = f"Migrate it to {node} in PVE, or write spread: false."
-    guest = builder.ownership.owned.get(replica_of(want))
+    guest = builder.ownership.owned.get(want.replica)
     storages = {disk.storage for disk in want.disks}
     if isinstance(want.source, CloneSource):
         storages.add(want.source.storage)

@@ -75,7 +75,7 @@ def _reserve_memory(builder: PlanBuilder, subject: GuestName, in_flight: Infligh
     if want is None:
         return
     intended = in_flight.intended
-    guest = builder.ownership.owned.get((want.service, want.index))
+    guest = builder.ownership.owned.get(want.replica)
     if guest is None:
         memory = want.memory_bytes if want.power is Power.RUNNING else 0
         builder.capacity.add_guest(intended.target, want.service, memory)

@@ -3,7 +3,6 @@
 from datetime import datetime
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
@@ -19,7 +18,7 @@ def condition_of(builder: PlanBuilder, want: DesiredGuest) -> tuple[Condition, s
 
     Without checks, a running guest is healthy.
     """
-    guest = builder.ownership.owned.get(replica_of(want))
+    guest = builder.ownership.owned.get(want.replica)
     if guest is None:
         return Condition.UNHEALTHY, "the guest does not exist"
     if guest.power is Power.UNKNOWN:
@@ -40,7 +39,7 @@ def readiness_of(builder: PlanBuilder, want: DesiredGuest) -> tuple[Condition, s
     Without checks, the health is unknown for some time after a start by qlop (``readyAfter``).
     """
     health = condition_of(builder, want)
-    guest = builder.ownership.owned.get(replica_of(want))
+    guest = builder.ownership.owned.get(want.replica)
     if guest and guest.power is Power.RUNNING and is_unprovisioned(builder, want, guest):
         return Condition.UNKNOWN, "the guest is new, and its software is not installed yet"
     until = _ready_at(builder, want)
@@ -81,15 +80,15 @@ def is_down(builder: PlanBuilder, want: DesiredGuest) -> bool:
     Guests with any action in flight count. Running guests with unknown health do not (see
     ``is_uncertain``).
     """
-    guest = builder.ownership.owned.get(replica_of(want))
-    if guest is None or guest.power is not Power.RUNNING or replica_of(want) in builder.in_flight:
+    guest = builder.ownership.owned.get(want.replica)
+    if guest is None or guest.power is not Power.RUNNING or want.replica in builder.in_flight:
         return True
     return condition_of(builder, want)[0] is Condition.UNHEALTHY
 
 
 def is_uncertain(builder: PlanBuilder, want: DesiredGuest) -> bool:
     """Return whether a guest was checked and its health is still unknown."""
-    guest = builder.ownership.owned.get(replica_of(want))
+    guest = builder.ownership.owned.get(want.replica)
     if guest is None or guest.vmid not in builder.source.observed.health:
         return False
     return condition_of(builder, want)[0] is Condition.UNKNOWN
@@ -97,6 +96,6 @@ def is_uncertain(builder: PlanBuilder, want: DesiredGuest) -> bool:
 
 def is_coming_up(builder: PlanBuilder, want: DesiredGuest) -> bool:
     """Return whether qlop started a guest without checks so recently that it may not be ready."""
-    guest = builder.ownership.owned.get(replica_of(want))
+    guest = builder.ownership.owned.get(want.replica)
     runs = guest is not None and guest.power is Power.RUNNING
     return runs and readiness_of(builder, want)[0] is not condition_of(builder, want)[0]

@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.config import drives
 from qlop.guests.ownership.marks import mark_of
 from qlop.guests.removal import waiting_for_deletion
@@ -112,8 +111,8 @@ def hold_renamed(builder: PlanBuilder) -> None:
 
 def _is_new(builder: PlanBuilder, want: DesiredGuest) -> bool:
     """Return whether a guest does not exist yet, or never ran."""
-    guest = builder.ownership.owned.get(replica_of(want))
-    reserved = builder.source.history.reservations.get(replica_of(want))
+    guest = builder.ownership.owned.get(want.replica)
+    reserved = builder.source.history.reservations.get(want.replica)
     is_idle = guest is None or guest.power is Power.STOPPED
     return is_idle and (reserved is None or not reserved.ran)
 
@@ -221,7 +220,7 @@ def _question(rename: _Rename) -> str:
 def _remedy(builder: PlanBuilder, rename: _Rename) -> str:
     """Return how to keep a guest: with its old name or, if possible, with the new one."""
     kept = f"To keep it, restore the name {rename.name} in the manifests."
-    if replica_of(rename.want) in builder.ownership.owned:
+    if rename.want.replica in builder.ownership.owned:
         return kept
     return f"{kept} To keep it with its new name: `{_command(builder, rename)}`."
 

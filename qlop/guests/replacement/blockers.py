@@ -4,7 +4,6 @@ from dataclasses import replace
 
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.changes import power
 from qlop.guests.existence import interrupted_creation
 from qlop.guests.existence.missing_guest import RESTORES
@@ -78,7 +77,7 @@ def ha_hold(guest: ObservedGuest) -> Held | None:
 
 def _unused_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     """Return the hold while the guest of a cancelled replacement could be taken for the new one."""
-    for other in builder.ownership.predecessors.get(replica_of(want), ()):
+    for other in builder.ownership.predecessors.get(want.replica, ()):
         if not mark_of(other).next_build:
             return _held(
                 f"The guest has to be replaced. First, guest {other.vmid} has to be marked as not"

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import on_guest, precondition_of, replica_of
+from qlop.guests.builder.proposal import on_guest, precondition_of
 from qlop.guests.config.config_diff import OWNER_MARK, change_of
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import generations, needs_hardware_id
@@ -36,7 +36,7 @@ def end_turn(
 
     ``other`` is the required state of that guest, None if it does not exist yet.
     """
-    line = generations(builder.ownership, replica_of(want), guest).line
+    line = generations(builder.ownership, want.replica, guest).line
     line = extended(line, turn.generation, turn.vmid, builder.source.cluster_now)
     step = _retirement(want.name, guest, line, f"guest {turn.vmid} is ready to take over")
     precondition = precondition_of(config_of(guest), Power.STOPPED)
@@ -66,7 +66,7 @@ def begin_turn(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, reason: str
 ) -> ProposedAction:
     """Return the write that puts a replaced guest back into use, because no other guest is."""
-    found = builder.ownership.generations[replica_of(want)]
+    found = builder.ownership.generations[want.replica]
     line = extended(found.line, found.next_generation, guest.vmid, builder.source.cluster_now)
     mark = _in_use(replace(mark_of(guest), generation=found.next_generation, line=line))
     return _write(want.name, guest, mark, _onboot(guest, boots=mark_of(guest).boots), reason)
@@ -76,10 +76,10 @@ def update_active(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 ) -> ProposedAction | None:
     """Return the write that gives the guest in use its line, None if it has it."""
-    found, mark = builder.ownership.generations.get(replica_of(want)), mark_of(guest)
+    found, mark = builder.ownership.generations.get(want.replica), mark_of(guest)
     if found is None or needs_hardware_id(config_of(guest)):
         return None
-    line, previous = _dated(builder, replica_of(want)), found.previous
+    line, previous = _dated(builder, want.replica), found.previous
     if mark.line[-1:] == line[-1:] or not (mark.line or mark.next_build or line[1:]):
         return None
     options: Mapping[str, str] = {}

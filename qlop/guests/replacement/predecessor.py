@@ -6,7 +6,7 @@ After that, the rules for removed guests apply to the predecessor (``removed_gue
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, precondition_of, replica_of, unchanged_guest
+from qlop.guests.builder.proposal import Proposal, precondition_of, unchanged_guest
 from qlop.guests.changes import power
 from qlop.guests.ownership.line import was_used
 from qlop.guests.ownership.marks import config_of, mark_of
@@ -32,7 +32,7 @@ def missing_disk_hold(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 ) -> Held | None:
     """Return the hold of a guest that did not get a disk of its predecessor, else None."""
-    old = previous(builder.ownership, replica_of(want))
+    old = previous(builder.ownership, want.replica)
     if old is None or mark_of(guest).moved_disks:
         return None
     if any(turn.vmid != guest.vmid for turn in mark_of(old).line[-1:]):
@@ -42,7 +42,7 @@ def missing_disk_hold(
 
 def guarded_start(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) -> Proposal:
     """Return a change of power. A start waits until the guests that are not in use are stopped."""
-    others = builder.ownership.predecessors.get(replica_of(want), ())
+    others = builder.ownership.predecessors.get(want.replica, ())
     if (
         not others
         or step.precondition is None
@@ -91,7 +91,7 @@ def with_onboot(builder: PlanBuilder, want: DesiredGuest) -> DesiredGuest:
     This applies if the manifest does not declare ``onBoot``. During the replacement, the new guest
     does not start with its node, so that it does not run beside the old one.
     """
-    old = previous(builder.ownership, replica_of(want))
+    old = previous(builder.ownership, want.replica)
     if old is None or "onboot" in want.options or not mark_of(old).boots:
         return want
     return replace(want, options={**want.options, "onboot": "1"})
@@ -103,7 +103,7 @@ def hold_unhealthy(builder: PlanBuilder) -> None:
         want = builder.source.desired.guests.get(name)
         if want is None or not isinstance(found.verdict, Converged):
             continue
-        old = previous(builder.ownership, replica_of(want))
+        old = previous(builder.ownership, want.replica)
         if old is not None and want.power is Power.RUNNING:
             condition, why = readiness_of(builder, want)
             if condition is Condition.UNHEALTHY:
@@ -146,8 +146,8 @@ def last_guest_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGue
 
     It may have the only data that is left, and somebody may have started it for that reason.
     """
-    is_in_doubt = builder.ownership.generations[replica_of(want)].is_in_doubt
-    why = "being replaced" if is_in_doubt else text(builder, replica_of(want), guest)
+    is_in_doubt = builder.ownership.generations[want.replica].is_in_doubt
+    why = "being replaced" if is_in_doubt else text(builder, want.replica, guest)
     return Held(
         reason=Hold.REPLACEMENT,
         message=f"The guest was {why}. It is not changed while {want.name} has no guest in use.",
@@ -164,13 +164,13 @@ def retire(
     one is healthy. With stop-first, a person must have started it, and both would use the same
     addresses.
     """
-    write = handover.update_predecessor(builder, name, replica_of(want), guest)
+    write = handover.update_predecessor(builder, name, want.replica, guest)
     if write is not None:
         return Proposal(steps=(write,))
     condition, why = readiness_of(builder, want)
-    replaced = text(builder, replica_of(want), guest)
+    replaced = text(builder, want.replica, guest)
     if guest.power is Power.STOPPED:
-        held = missing_disk_hold(builder, want, builder.ownership.owned[replica_of(want)])
+        held = missing_disk_hold(builder, want, builder.ownership.owned[want.replica])
         if held is not None:
             return Proposal(held=held)
         if want.power is not Power.RUNNING or condition is Condition.HEALTHY:

@@ -22,7 +22,6 @@ from qlop.guests.builder.proposal import (
     on_vmid,
     precondition_of,
     relying_on,
-    replica_of,
     unchanged_guest,
 )
 from qlop.guests.changes import power
@@ -56,7 +55,7 @@ def continue_replacement(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> Proposal | None:
     """Return the next actions of a replacement that has begun, None if none has."""
-    mark, found = mark_of(guest), generations(builder.ownership, replica_of(want), guest)
+    mark, found = mark_of(guest), generations(builder.ownership, want.replica, guest)
     if not mark.next_build:
         return None
     why = _cancelled(builder, want, guest, have)
@@ -72,7 +71,7 @@ def continue_replacement(
 
 def cancel(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, why: str) -> Proposal:
     """Return the next write that gives up a replacement."""
-    found = generations(builder.ownership, replica_of(want), guest)
+    found = generations(builder.ownership, want.replica, guest)
     first = _hardware_id_write(builder, want, guest, found.successor)
     return Proposal(steps=first or (handover.cancellation(want, guest, found.line, why),))
 
@@ -96,7 +95,7 @@ def _cancelled(
     """Return why a replacement that has begun is no longer wanted, empty if it goes on."""
     begun, wanted = mark_of(guest).next_build, source_name(want.source)
     is_required = replacement_reason.reason_for(builder, want, guest, have) is not None
-    has_successor = replica_of(want) in builder.ownership.successors
+    has_successor = want.replica in builder.ownership.successors
     if not _has_all_disks(guest):
         return ""
     if is_required and is_restored(wanted) and wanted != begun:
@@ -157,7 +156,7 @@ def _mark_for_replacement(
         mark_of(guest),
         next_build=source_name(want.source),
         moved_disks=replacement_reason.moved_disks(want, guest, have),
-        line=generations(builder.ownership, replica_of(want), guest).line,
+        line=generations(builder.ownership, want.replica, guest).line,
     )
     impact = max(change.impact for change in why.changes)
     return replace(handover.marking(want.name, guest, mark, reason, impact), changes=why.changes)
@@ -168,7 +167,7 @@ def _create_successor(
 ) -> Proposal:
     """Return the creation of the successor and all following actions."""
     moved_disks = replacement_reason.moved_disks(want, guest, have)
-    generation = generations(builder.ownership, replica_of(want), guest).next_generation
+    generation = generations(builder.ownership, want.replica, guest).next_generation
     held = blockers.unrecorded_restore_hold(builder, want)
     if held is not None:
         return Proposal(held=held)
@@ -300,7 +299,7 @@ def with_old_guest_running(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, held: Held
 ) -> Proposal:
     """Return a hold and, if the old guest is stopped but has all its disks, its start."""
-    successor = builder.ownership.successors.get(replica_of(want))
+    successor = builder.ownership.successors.get(want.replica)
     if (
         not _has_all_disks(guest)
         or guest.kind is not want.kind
@@ -336,7 +335,7 @@ def _shutdown(
     shutdown = power.plan_power(stopped, guest, have)
     if not shutdown.steps:
         return shutdown
-    successor = builder.ownership.successors.get(replica_of(want))
+    successor = builder.ownership.successors.get(want.replica)
     new = "a new guest" if successor is None else f"{successor.vmid},"
     source = source_text(source_name(want.source))
     step = replace(

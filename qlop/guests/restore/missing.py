@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, replica_of
+from qlop.guests.builder.proposal import Proposal
 from qlop.guests.creation import backup_content, creation_actions, vmid_owner
 from qlop.guests.existence import interrupted_creation, last_seen, possible_duplicate
 from qlop.guests.ownership import ownership
@@ -28,12 +28,12 @@ def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[D
 
 def _plan_guest(builder: PlanBuilder, want: DesiredGuest) -> bool:
     """Plan the restore of a guest. Return False if no person has ordered it."""
-    gone = last_seen.vanished(builder).get(replica_of(want))
-    order = builder.orders.restores.get(replica_of(want))
+    gone = last_seen.vanished(builder).get(want.replica)
+    order = builder.orders.restores.get(want.replica)
     if gone is None or not isinstance(order, Restore) or order.missing_since != gone.since:
         return False
     proposal = _restore(builder, want, order, gone.guest)
-    builder.add_actions(want.name, None, replica_of(want), proposal)
+    builder.add_actions(want.name, None, want.replica, proposal)
     return True
 
 
@@ -56,7 +56,7 @@ def _restore(
         if isinstance(want.source, ExistingSource)
         else backup_content.kept_build(want, content),
     )
-    found = builder.ownership.generations.get(replica_of(want))
+    found = builder.ownership.generations.get(want.replica)
     line = found.line if found is not None else ()
     request = creation_actions.CreationRequest(
         cluster=builder.source.desired.cluster.name,

@@ -7,7 +7,6 @@ is restored, the old one is stopped and kept, and the new one starts.
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.creation import backup_content
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
@@ -24,7 +23,7 @@ def with_ordered_backup(
 
     The order is also the approval, and it does not wait for a maintenance window.
     """
-    order = builder.orders.restores.get(replica_of(want))
+    order = builder.orders.restores.get(want.replica)
     if not isinstance(order, Restore) or order.replaces != guest.vmid:
         return want
     found = config_of(guest).hardware_id, mark_of(guest).generation

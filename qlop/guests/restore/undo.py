@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, replica_of, unchanged_guest
+from qlop.guests.builder.proposal import Proposal, unchanged_guest
 from qlop.guests.changes import power
 from qlop.guests.creation import create_guest
 from qlop.guests.existence import missing_guest
@@ -30,7 +30,7 @@ def plan_returns(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[
     """Plan the ordered returns from missing guests to their predecessors; return the others."""
     others = []
     for want in missing:
-        previous = ownership.previous(builder.ownership, replica_of(want))
+        previous = ownership.previous(builder.ownership, want.replica)
         order = missing_guest.recreation(builder, want) if previous is not None else None
         if previous is None or order is None:
             others.append(want)
@@ -40,7 +40,7 @@ def plan_returns(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[
         )
         reason = f"{order.by} ordered to continue with guest {previous.vmid}"
         steps = () if held else (handover.begin_turn(builder, want, previous, reason),)
-        builder.add_actions(want.name, None, replica_of(want), Proposal(steps=steps, held=held))
+        builder.add_actions(want.name, None, want.replica, Proposal(steps=steps, held=held))
     return others
 
 
@@ -48,12 +48,12 @@ def plan_undo(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> Proposal | None:
     """Return the next action that returns to the previous guest, None if nobody ordered it."""
-    order = builder.orders.restores.get(replica_of(want))
+    order = builder.orders.restores.get(want.replica)
     if not isinstance(order, UndoRestore):
         return None
     if (order.vmid, order.generation) != (guest.vmid, mark_of(guest).generation):
         return None
-    older = builder.ownership.predecessors.get(replica_of(want), ())
+    older = builder.ownership.predecessors.get(want.replica, ())
     previous = next((one for one in older if one.vmid == order.previous), None)
     if previous is None or config_of(previous).hardware_id != order.hardware_id:
         return Proposal.hold(
@@ -66,7 +66,7 @@ def plan_undo(
     if held is not None:
         return Proposal(held=held)
     reason = f"{order.by} ordered to return to guest {previous.vmid}"
-    build, found = guest_name(previous.vmid), builder.ownership.generations[replica_of(want)]
+    build, found = guest_name(previous.vmid), builder.ownership.generations[want.replica]
     if mark_of(guest).next_build != build:
         if mark_of(guest).next_build:
             return replace_guest.cancel(builder, want, guest, reason)

@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from functools import partial
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.existence.interrupted_creation import never_started
 from qlop.guests.gates.rollout import is_visible
 from qlop.model.action.action import ConfigureGuest, Creation, ResizeDisk, StartGuest
@@ -36,7 +35,7 @@ def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     judged = _judged(builder, want.service, service.fingerprint)
     if judged is None:
         return None
-    lost = replica_of(want) in builder.source.history.lost
+    lost = want.replica in builder.source.history.lost
     rest = " The change was undone, but the guest is still not healthy." if lost else ""
     return Held(
         reason=Hold.REVISION_BAD,

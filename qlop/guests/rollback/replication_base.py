@@ -8,7 +8,6 @@ the snapshot of the rollback. Without it, the job fails until a person deletes t
 from datetime import datetime
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.state import DesiredGuest
@@ -19,7 +18,7 @@ from qlop.model.plan.questions import Questions
 
 def needed(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> dict[str, str]:
     """Return the snapshots of trials that replication may still need, each with the reason."""
-    names = builder.source.history.leftovers.get(replica_of(want))
+    names = builder.source.history.leftovers.get(want.replica)
     at = _rolled_back_at(builder, want) if names else None
     if not names or at is None or not isinstance(guest.snapshots, Known):
         return {}

@@ -4,7 +4,6 @@ from dataclasses import replace
 from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.changes import snapshot_support, snapshots
 from qlop.guests.rollback import replication_base, tpm_snapshot
 from qlop.model.desired.rollout import RollbackMode
@@ -80,7 +79,7 @@ def prepare(
 
 def _is_usable(builder: PlanBuilder, want: DesiredGuest, snapshot: ObservedSnapshot) -> bool:
     """Return whether the snapshot of an earlier attempt is complete, recent and in the journal."""
-    taken = builder.source.history.leftovers.get(replica_of(want), frozenset())
+    taken = builder.source.history.leftovers.get(want.replica, frozenset())
     return (
         snapshot.name in taken
         and not snapshot.stage
@@ -108,7 +107,7 @@ def cleanup(
     Only snapshots of qlop are deleted, by the journal and their mark. If the rollback did not
     help, the snapshot is kept for a person. Replication may need it, too.
     """
-    replica, history = replica_of(want), builder.source.history
+    replica, history = want.replica, builder.source.history
     names = history.leftovers.get(replica, frozenset())
     names -= history.kept_snapshots.get(replica, frozenset())
     if not names or builder.trial(want, guest) is not None or replica in history.lost:
@@ -131,7 +130,7 @@ def note(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: G
     """
     rollback = builder.source.desired.services[want.service].rollback
     notes = [*replication_base.needed(builder, want, guest).values()]
-    leftovers = builder.source.history.leftovers.get(replica_of(want), frozenset())
+    leftovers = builder.source.history.leftovers.get(want.replica, frozenset())
     stuck = tpm_snapshot.undeletable(builder, want, guest, have)
     notes += [why for name, why in stuck.items() if name in leftovers]
     if rollback.mode is RollbackMode.NONE or not isinstance(guest.snapshots, Known):

@@ -31,6 +31,7 @@ from qlop.model.ids import (
     GuestName,
     NodeName,
     PoolId,
+    ReplicaId,
     Revision,
     ServiceName,
     StorageId,
@@ -253,6 +254,11 @@ class DesiredGuest:
     exporters: tuple[Exporter, ...] = ()
     memory_bytes: int
     origin: Origin
+
+    @property
+    def replica(self) -> ReplicaId:
+        """Return the service and the index."""
+        return self.service, self.index
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -120,7 +120,7 @@ def checked_guests(
     if not checked:
         return copies
     wanted = {
-        (want.service, want.index): want
+        want.replica: want
         for want in desired.guests.values()
         if want.service in checked and want.power is Power.RUNNING
     }
@@ -156,7 +156,7 @@ def checked_copies(
         for want in desired.guests.values()
         for name in former_names(renames, want.service)
     }
-    wanted |= {(want.service, want.index): want for want in desired.guests.values()}
+    wanted |= {want.replica: want for want in desired.guests.values()}
     found: dict[VmId, CheckedGuest] = {}
     for guest in observed.guests.values():
         config = guest.config.value if isinstance(guest.config, Known) else None

@@ -113,7 +113,7 @@ def _kept(keep: Retention) -> str:
 
 
 def _tests(facts: Facts, want: DesiredGuest) -> Sequence[RestoreTested]:
-    return facts.history.restore_tests.get((want.service, want.index), ())
+    return facts.history.restore_tests.get(want.replica, ())
 
 
 def _newest(facts: Facts, want: DesiredGuest) -> str:

@@ -214,7 +214,7 @@ def managed_guests(source: PlanInput) -> list[ManagedGuest]:
     found = ownership.identify(
         source.desired.cluster.name, source.observed, source.history, renames
     )
-    wanted = {(want.service, want.index): want for want in source.desired.guests.values()}
+    wanted = {want.replica: want for want in source.desired.guests.values()}
     managed = []
     for (service, index), guest in sorted(found.owned.items()):
         want = wanted.get((service, index))

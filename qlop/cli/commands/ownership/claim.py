@@ -13,7 +13,6 @@ from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.guests.adoption import claim as claims
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.ownership import ownership
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.owner_mark import OwnerMark
@@ -55,7 +54,7 @@ def claim(name: Name, vmid: Vmid, *, given: OrderOptions) -> int:
         without_guest = [
             guest.name
             for guest in source.desired.guests.values()
-            if replica_of(guest) not in builder.ownership.owned
+            if guest.replica not in builder.ownership.owned
         ]
         listed = ", ".join(without_guest) or "none"
         raise CommandError(
@@ -81,7 +80,7 @@ def claim(name: Name, vmid: Vmid, *, given: OrderOptions) -> int:
 
 def why_not(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> str:
     """Return why ``guest`` can't be ``want``, empty if it can."""
-    owned = builder.ownership.owned.get(replica_of(want))
+    owned = builder.ownership.owned.get(want.replica)
     if owned is not None:
         return f"{want.name} already has a guest: {owned.vmid} on {owned.node}"
     if guest.kind is not want.kind:
@@ -137,7 +136,7 @@ def why_managed(builder: PlanBuilder, vmid: VmId) -> str:
         return f"the configuration of guest {vmid} can't be read: is {guest.node} online?"
     replica = ownership.replicas(builder.ownership).get(vmid)
     for want in builder.source.desired.guests.values():
-        if replica_of(want) == replica:
+        if want.replica == replica:
             return f"guest {vmid} is {want.name}, which is in the manifests"
     return ""
 

@@ -59,7 +59,7 @@ def confirm_missing(
         raise CommandError("Nothing was confirmed.")
     order = ConfirmMissing(
         **order_options.head(given, default=CONFIRMED_FOR),
-        replicas=frozenset((want.service, want.index) for want in created),
+        replicas=frozenset(want.replica for want in created),
     )
     return order_options.give([order], given, as_json=as_json)
 
@@ -91,7 +91,7 @@ def list_lines(result: CycleResult, created: list[DesiredGuest]) -> list[Line]:
     ]
     builder = PlanBuilder(result.source)
     for want in created:
-        backup = archived.get((want.service, want.index))
+        backup = archived.get(want.replica)
         text = (
             f"{trace}: qlop will create it, empty"
             if backup is None

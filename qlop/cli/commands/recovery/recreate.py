@@ -11,7 +11,6 @@ from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.existence import missing_under_old_name
 from qlop.guests.ownership import ownership
 from qlop.model.desired.state import DesiredGuest
@@ -69,7 +68,7 @@ def recreate(
             "start the daemon, or run `qlop apply`, then try again",
         )
     warning, question = f"The new {name} will have none of the old data.", "create it empty"
-    if older := ownership.previous(PlanBuilder(result.source).ownership, replica_of(want)):
+    if older := ownership.previous(PlanBuilder(result.source).ownership, want.replica):
         warning = (
             f"Guest {older.vmid} will be {name} again, with the data from before its replacement."
         )
@@ -94,7 +93,7 @@ def disappearance(source: PlanInput, want: DesiredGuest) -> VanishedGuest | None
     """Return the missing guest that the journal has for ``want``, also under another name."""
     other = missing_under_old_name.lookalike(PlanBuilder(source), want)
     replica = other.guest.replica if other is not None else None
-    return source.history.vanished.get(replica or (want.service, want.index))
+    return source.history.vanished.get(replica or want.replica)
 
 
 def missing_guests(result: CycleResult) -> dict[GuestName, Held]:

@@ -11,7 +11,7 @@ from datetime import datetime
 from qlop.features.backups.plan import backup_jobs, job_retention
 from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of, replica_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.lost_answers import SKEW
 from qlop.model.action.action import BackUpGuest, DeleteBackup, OlderBackups
 from qlop.model.action.action_id import action_id
@@ -150,7 +150,7 @@ def _deletions(  # noqa: PLR0917 - the parameters of every rule, and two more
     """
     own, zone = deletable(builder, guest, policy.storage) or {}, policy.schedule.zone
     keep = kept(own, policy.keep, zone) | kept(own, approved, zone) | {max(own, default=None)}
-    order = builder.orders.restores.get(replica_of(want))
+    order = builder.orders.restores.get(want.replica)
     ordered = order.volume if isinstance(order, Restore) and order.replaces == guest.vmid else ""
     return tuple(
         ProposedAction(

@@ -4,7 +4,6 @@ All backups of a stopped old guest are equal, and PVE would delete its good ones
 """
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.model.desired.state import DesiredService
 from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
@@ -45,7 +44,7 @@ def in_use(
     now. So no guest loses its backups because it was not seen, or because its notes were wiped.
     """
     found = {guest.vmid for guest in builder.guests_by_service.get(service.name, ())}
-    replicas = (replica_of(builder.source.desired.guests[name]) for name in service.guests)
+    replicas = (builder.source.desired.guests[name].replica for name in service.guests)
     missing = [replica for replica in replicas if replica not in builder.ownership.owned]
     if missing:
         gone = [builder.source.history.vanished.get(replica) for replica in missing]

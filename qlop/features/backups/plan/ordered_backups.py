@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from qlop.features.backups.plan import backups
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of, replica_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.preconditions import availability
 from qlop.model.action.action import BackUpGuest, OlderBackups, ResumeGuest, StartGuest
@@ -28,7 +28,7 @@ def first(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, changes: Proposal
 ) -> Proposal:
     """Return the ordered backup of a guest in place of its ``changes``, which may be risky."""
-    order = builder.orders.backups.get(replica_of(want))
+    order = builder.orders.backups.get(want.replica)
     if (
         order is None
         or order.vmid != guest.vmid
@@ -65,12 +65,11 @@ def _is_urgent(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, changes: Proposal
 ) -> bool:
     """Return whether users would wait for the backup: of a start, a restore or a rollback."""
-    replica = replica_of(want)
     is_checked = changes.held is not None and changes.held.reason is Hold.VERIFYING
-    if replica in builder.source.history.trials and (changes.steps or is_checked):
+    if want.replica in builder.source.history.trials and (changes.steps or is_checked):
         return True
     actions = [
         step.action for step in changes.steps if not builder.backoff_hold(action_id(step.action))
     ]
-    is_replaced = bool(mark_of(guest).next_build) or replica in builder.orders.restores
+    is_replaced = bool(mark_of(guest).next_build) or want.replica in builder.orders.restores
     return any(is_replaced or isinstance(one, StartGuest | ResumeGuest) for one in actions)

@@ -13,7 +13,6 @@ from qlop.features.backups.plan import backup_jobs, backups
 from qlop.features.backups.plan.retention import compare, consent
 from qlop.features.backups.plan.retention.consent import Affected
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.backup_retention import RetentionPolicy
@@ -48,7 +47,7 @@ def plan_retentions(builder: PlanBuilder) -> None:
         _plan_service(builder, service)
     for dump in desired.dumps:
         want = desired.guests.get(dump.guest)
-        guest = builder.ownership.owned.get(replica_of(want)) if want is not None else None
+        guest = builder.ownership.owned.get(want.replica) if want is not None else None
         owner = _Owner(
             key=Kept.DUMP.of(dump.name),
             vmid=guest.vmid if guest is not None else None,
@@ -63,7 +62,7 @@ def _plan_service(builder: PlanBuilder, service: DesiredService) -> None:
     snapshots = wanted[0].snapshots if wanted else None
     if snapshots is None or (service.backup is None and snapshots.schedule is None):
         return
-    guests = [found for want in wanted if (found := builder.ownership.owned.get(replica_of(want)))]
+    guests = [found for want in wanted if (found := builder.ownership.owned.get(want.replica))]
     if service.backup is not None:
         owners = [
             _Owner(

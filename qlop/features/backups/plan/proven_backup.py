@@ -4,7 +4,7 @@ Newer backups may be damaged without anybody knowing it. PVE never deletes a pro
 """
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import on_guest, precondition_of, replica_of
+from qlop.guests.builder.proposal import on_guest, precondition_of
 from qlop.model.action.action import ProtectBackup
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.impact import Impact
@@ -33,7 +33,7 @@ def plan_protection(
 
     Backups that a person has protected stay protected.
     """
-    replica, history = replica_of(want), builder.source.history
+    replica, history = want.replica, builder.source.history
     volume = proven_archive(history, replica)
     if volume:
         builder.ask(Questions(archives=True))

@@ -55,7 +55,7 @@ def backups_of(source: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackup
     """Return all backups of the guests that a replica has had, the newest first."""
     found = judged(PlanBuilder(source), plan, want) or []
     best = next((one for one in found if one.backup.is_usable and not one.refusal), None)
-    tests = source.history.restore_tests.get((want.service, want.index), ())
+    tests = source.history.restore_tests.get(want.replica, ())
     results = {test.backup: test for test in tests}
     listed = (
         ListedBackup(

@@ -10,7 +10,6 @@ from qlop.features.backups.plan import backup_jobs
 from qlop.features.backups.run import backup_list
 from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.creation import root_restore
 from qlop.guests.existence.own_backups import Judged
 from qlop.guests.lost_answers import SKEW
@@ -75,7 +74,7 @@ def _status(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> BackupStatu
     if judged is None:
         return None
     service, verdict = source.desired.services[want.service], plan.verdicts.get(want.name)
-    is_missing = replica_of(want) in source.history.vanished
+    is_missing = want.replica in source.history.vanished
     vmid = verdict.vmid if verdict is not None and not is_missing else None
     guest = source.observed.guests.get(vmid) if vmid is not None else None
     policy, found = service.backup, _find(source, want, judged)

@@ -10,7 +10,6 @@ from datetime import timedelta
 from qlop.features.balancer.plan import request_holds
 from qlop.features.balancer.plan.balancer_guest import BalancerGuest
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.preconditions.readiness import condition_of, readiness_of
 from qlop.model.desired.features.balancer import Route
 from qlop.model.desired.state import DesiredGuest
@@ -48,7 +47,7 @@ def set_verdicts(builder: PlanBuilder, balancer: BalancerGuest, change: Act | He
     for route in balancer.routes.values():
         wants = [desired.guests[guest] for guest in desired.services[route.service].guests]
         verdict: Verdict
-        if isinstance(change, Act) or not all(replica_of(one) in balancer.slots for one in wants):
+        if isinstance(change, Act) or not all(one.replica in balancer.slots for one in wants):
             verdict = change or _not_configured(builder, balancer)
         else:
             running = [want for want in wants if want.power is Power.RUNNING]
@@ -63,7 +62,7 @@ def _held_change(
     builder: PlanBuilder, balancer: BalancerGuest, wants: Sequence[DesiredGuest], change: Held
 ) -> Held:
     """Return the hold of the servers. It is an outage if it keeps the first healthy guest out."""
-    is_empty = all(balancer.slots[replica_of(want)].server is None for want in wants)
+    is_empty = all(balancer.slots[want.replica].server is None for want in wants)
     is_ready = any(
         readiness_of(builder, want)[0] is Condition.HEALTHY and _is_steady(builder, want)
         for want in wants
@@ -75,7 +74,7 @@ def _verdict(
     builder: PlanBuilder, balancer: BalancerGuest, route: Route, wants: Sequence[DesiredGuest]
 ) -> Verdict:
     name, own = balancer.want.name, builder.verdicts[balancer.want.name].verdict
-    slots = {want.name: balancer.slots[replica_of(want)] for want in wants}
+    slots = {want.name: balancer.slots[want.replica] for want in wants}
     states = ", ".join(f"{guest} {_state(slot)}" for guest, slot in slots.items())
     works = any(one[0] == route.service and slot.is_up for one, slot in balancer.slots.items())
     certificate = _certificate_hold(builder, balancer, route)
@@ -117,7 +116,7 @@ def _disagreement(
 ) -> Held | None:
     """Return the hold for a healthy guest that HAProxy can't use."""
     for want in wants:
-        slot = balancer.slots[replica_of(want)]
+        slot = balancer.slots[want.replica]
         if slot.server is None or slot.server.is_drained or slot.is_up:
             continue
         if readiness_of(builder, want)[0] is not Condition.HEALTHY:
@@ -137,10 +136,10 @@ def _disagreement(
 
 def _is_steady(builder: PlanBuilder, want: DesiredGuest) -> bool:
     """Return whether nothing changes a healthy guest, and HAProxy had the time to find it."""
-    guest = builder.ownership.owned[replica_of(want)]
+    guest = builder.ownership.owned[want.replica]
     health = builder.source.observed.health.get(guest.vmid)
     is_new = health is not None and builder.source.now - health.since < SEEN_AFTER
-    return not (is_new or replica_of(want) in builder.in_flight or builder.is_busy(guest))
+    return not (is_new or want.replica in builder.in_flight or builder.is_busy(guest))
 
 
 def _no_server(
@@ -162,7 +161,7 @@ def _no_server(
         reason=Hold.LOAD_BALANCER,
         message=message,
         remedy=f"See `qlop explain {wants[0].name}`.",
-        is_outage=not any(replica_of(want) in builder.ownership.owned for want in wants),
+        is_outage=not any(want.replica in builder.ownership.owned for want in wants),
     )
 
 

@@ -13,7 +13,7 @@ from qlop.features.balancer.plan import (
 from qlop.features.balancer.plan.balancer_guest import BalancerGuest, balancer_guests, name_of
 from qlop.features.balancer.plan.servers import Leaving
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import in_sequence, on_guest, precondition_of, replica_of
+from qlop.guests.builder.proposal import in_sequence, on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability, suspend
 from qlop.model.action.action import SetServers, Verb, verb_of
@@ -68,7 +68,7 @@ def _plan_change(
     if not isinstance(balancer.found, Known):
         return balancer.unreadable
     name, wanted = balancer.want.name, servers.wanted_servers(builder, balancer, leaving)
-    verdict, running = builder.verdicts[name], builder.in_flight.get(replica_of(balancer.want))
+    verdict, running = builder.verdicts[name], builder.in_flight.get(balancer.want.replica)
     is_done = wanted == balancer.found.value.servers and balancer.found.value.is_saved
     if running is not None and (not is_done or running.intended.verb is Verb.SET_SERVERS):
         return held_in(verdict.verdict)
@@ -106,7 +106,7 @@ def _action(
         precondition=precondition_of(config_of(guest), Power.RUNNING),
         expects={EXPECTS_FILE: digest_of(wanted)},
     )
-    return in_sequence([step], *replica_of(balancer.want))[0]
+    return in_sequence([step], *balancer.want.replica)[0]
 
 
 def _reasons(

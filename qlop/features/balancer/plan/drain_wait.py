@@ -5,7 +5,6 @@ from datetime import timedelta
 from qlop.features.balancer.plan import renamed_routes
 from qlop.features.balancer.plan.balancer_guest import BalancerGuest, has_check_on, name_of
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.preconditions.readiness import condition_of
 from qlop.model.action.action import Verb, nodes_of, verb_of
 from qlop.model.guest.health import Condition
@@ -26,7 +25,7 @@ def hold(
     route, slot = balancer.routes.get(first.service), balancer.slots.get(replica)
     if route is None:
         return None
-    running = builder.in_flight.get(replica_of(balancer.want))
+    running = builder.in_flight.get(balancer.want.replica)
     is_changing = running and running.intended.verb is Verb.SET_SERVERS and not running.ambiguous
     is_serving = slot is not None and slot.server is not None and not slot.server.is_drained
     if is_changing or (is_serving and isinstance(change, Act)):
@@ -70,7 +69,7 @@ def _waiting(message: str) -> Held:
 
 def _blocked(builder: PlanBuilder, balancer: BalancerGuest, cause: Held) -> Held | None:
     """Return the hold for a balancer that can't be changed. An unhealthy one has no clients."""
-    if _has(builder, replica_of(balancer.want), Condition.UNHEALTHY):
+    if _has(builder, balancer.want.replica, Condition.UNHEALTHY):
         return None
     message = f"The guest can't leave the load balancer {balancer.want.name} now. {cause.message}"
     if cause.reason in {Hold.IN_FLIGHT, Hold.TASK_RUNNING, Hold.AMBIGUOUS}:

@@ -22,7 +22,7 @@ def owned_guest(source: PlanInput, name: GuestName) -> ObservedGuest | str:
     if want is None:
         return f"Guest {name} is not in the manifests."
     owners = ownership.identify(source.desired.cluster.name, source.observed, source.history)
-    guest = owners.owned.get((want.service, want.index))
+    guest = owners.owned.get(want.replica)
     if guest is None:
         return f"No managed guest {name} was found. Run `qlop explain {name}`."
     if guest.power is not Power.RUNNING:

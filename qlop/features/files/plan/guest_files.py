@@ -11,7 +11,7 @@ from qlop.features.balancer.plan import balancer_certificates, balancer_routes
 from qlop.features.firewall.plan import balancer_lists
 from qlop.features.gateways.plan import vpn_peers
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_vmid, precondition_of, replica_of
+from qlop.guests.builder.proposal import Proposal, on_vmid, precondition_of
 from qlop.guests.config import allowed_changes
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import WriteFile
@@ -182,7 +182,7 @@ def _add_writes(
         )
         proposal = _allowed(builder, want, guest, writes)
         proposal = replace(proposal, held=proposal.held or held)
-        builder.add_actions(want.name, guest.vmid, replica_of(want), proposal)
+        builder.add_actions(want.name, guest.vmid, want.replica, proposal)
 
 
 def _risk(builder: PlanBuilder, want: DesiredGuest, write: WriteFile) -> str:

@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Sequence
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.features.firewall import (
     INTERNET,
@@ -75,7 +74,7 @@ def is_readable(builder: PlanBuilder, guest: ObservedGuest) -> bool:
 
 
 def _running(builder: PlanBuilder, name: GuestName) -> ObservedGuest | None:
-    guest = builder.ownership.owned.get(replica_of(builder.source.desired.guests[name]))
+    guest = builder.ownership.owned.get(builder.source.desired.guests[name].replica)
     return (
         guest if guest and guest.power is Power.RUNNING and is_readable(builder, guest) else None
     )

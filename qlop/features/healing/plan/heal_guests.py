@@ -14,7 +14,7 @@ from qlop.features.healing.plan.healing_actions import healing_action
 from qlop.features.healing.plan.next_step import NextStep
 from qlop.features.healing.plan.shared_failure import COOLDOWN, SharedFailures
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, replica_of
+from qlop.guests.builder.proposal import Proposal
 from qlop.guests.changes import power
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.traits import TRAITS, Downtime
@@ -76,7 +76,7 @@ def heal_guests(builder: PlanBuilder) -> None:
         else:
             being_healed = unhealthy.want.name
             step = healing_action(unhealthy.want, unhealthy.guest, unhealthy.health, held)
-            replica = replica_of(unhealthy.want)
+            replica = unhealthy.want.replica
             builder.add_actions(
                 unhealthy.want.name, unhealthy.guest.vmid, replica, Proposal(steps=(step,))
             )
@@ -124,7 +124,7 @@ def _unhealthy_guests(builder: PlanBuilder) -> list[UnhealthyGuest]:
     for service in source.desired.services.values():
         for name in service.guests if service.healing else ():
             want = source.desired.guests[name]
-            guest = builder.ownership.owned.get(replica_of(want))
+            guest = builder.ownership.owned.get(want.replica)
             health = source.observed.health.get(guest.vmid) if guest is not None else None
             if guest is None or health is None or health.condition is not Condition.UNHEALTHY:
                 continue
@@ -137,7 +137,7 @@ def _unhealthy_guests(builder: PlanBuilder) -> list[UnhealthyGuest]:
             is_converged = isinstance(builder.verdicts[name].verdict, Converged)
             if not (rules and is_converged and guest.power is want.power is Power.RUNNING):
                 continue
-            case = source.history.healing.get(replica_of(want))
+            case = source.history.healing.get(want.replica)
             steps = next_step.steps_in(case, rules[0].mode, health.since)
             found.append(
                 UnhealthyGuest(want=want, guest=guest, health=health, rules=rules, steps=steps)
@@ -252,7 +252,7 @@ def _changing_guest(builder: PlanBuilder, want: DesiredGuest) -> GuestName | Non
     """Return a guest of the same service that is being changed."""
     for name in builder.source.desired.services[want.service].guests:
         other = builder.source.desired.guests[name]
-        is_changing = replica_of(other) in builder.in_flight or (
+        is_changing = other.replica in builder.in_flight or (
             isinstance(builder.verdicts[name].verdict, Act)
         )
         if name != want.name and is_changing:

@@ -10,7 +10,6 @@ from datetime import timedelta
 from functools import cached_property
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Nic, Power
 from qlop.model.guest.health import Check, Condition, HttpCheck, RunningCheck, TcpCheck, check_text
@@ -36,7 +35,7 @@ class SharedFailures:
             for want in desired.guests.values()
             if want.power is Power.RUNNING
             and desired.services[want.service].checks
-            and (guest := builder.ownership.owned.get(replica_of(want))) is not None
+            and (guest := builder.ownership.owned.get(want.replica)) is not None
         }
 
     def group_of(self, want: DesiredGuest) -> str:

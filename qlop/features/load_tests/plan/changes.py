@@ -6,7 +6,7 @@ from dataclasses import replace
 from qlop.features.backups.plan import routine_copies
 from qlop.features.restore_tests.plan import try_commit
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, replica_of
+from qlop.guests.builder.proposal import Proposal
 from qlop.guests.existence.interrupted_creation import never_started
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import (
@@ -90,10 +90,10 @@ def _reaches_copy(planned: PlannedAction) -> bool:
 
 def _is_exempt(builder: PlanBuilder, want: DesiredGuest, planned: PlannedAction) -> bool:
     """Return whether an action completes a new guest, undoes a change, or is for an emergency."""
-    guest = builder.ownership.owned.get(replica_of(want))
+    guest = builder.ownership.owned.get(want.replica)
     if guest is None or guest.vmid != planned.action.vmid or want.power is not Power.RUNNING:
         return True
-    created = builder.source.history.reservations.get(replica_of(want))
+    created = builder.source.history.reservations.get(want.replica)
     nodes = nodes_of(planned.action)
     return (
         planned.undoes
@@ -109,7 +109,7 @@ def _is_exempt(builder: PlanBuilder, want: DesiredGuest, planned: PlannedAction)
 def hold_change(builder: PlanBuilder, change: PlannedAction) -> None:
     """Remove a change from the plan. The guest is still started, healed and backed up."""
     want = builder.source.desired.guests[change.action.subject]
-    guest, chain = builder.ownership.owned[replica_of(want)], builder.actions.pop(want.name)
+    guest, chain = builder.ownership.owned[want.replica], builder.actions.pop(want.name)
     position = chain.index(change)
     kept = [planned for planned in chain[:position] if not planned.prepares]
     kept += [
@@ -123,7 +123,7 @@ def hold_change(builder: PlanBuilder, change: PlannedAction) -> None:
         warnings=builder.verdicts[want.name].warnings,
     )
     rest = routine_copies.with_copies(builder, want, guest, config_of(guest), rest)
-    builder.add_actions(want.name, guest.vmid, replica_of(want), rest)
+    builder.add_actions(want.name, guest.vmid, want.replica, rest)
     for waiting in list(builder.awaiting_approval.values()):
         if waiting.action.subject == want.name:
             del builder.awaiting_approval[waiting.id]
@@ -135,7 +135,7 @@ def hold_new_guests(builder: PlanBuilder, service: DesiredService) -> list[Guest
         name
         for name in filter(builder.actions.__contains__, service.guests)
         if isinstance(builder.actions[name][0].action, CloneGuest | CreateGuest)
-        and replica_of(builder.source.desired.guests[name]) not in builder.ownership.owned
+        and builder.source.desired.guests[name].replica not in builder.ownership.owned
     ]
     for name in names:
         del builder.actions[name]

@@ -11,7 +11,6 @@ from qlop.features.load_tests.plan import changes, in_production, on_copy
 from qlop.features.load_tests.plan.due_test import DueTest, due_test, working
 from qlop.features.restore_tests.plan import plan_copies
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.preconditions import suspend
 from qlop.model.desired.state import DesiredService
 from qlop.model.guest.restore_test_copy import Purpose
@@ -98,7 +97,7 @@ def _obstacle(builder: PlanBuilder, due: DueTest) -> Held | None:
         return _NEEDS_DAEMON
     for name in filter(None, (due.first.name, due.test.runner)):
         want = builder.source.desired.guests[name]
-        guest = builder.ownership.owned.get(replica_of(want))
+        guest = builder.ownership.owned.get(want.replica)
         if held := suspend.hold_of_guest(
             builder.orders, want, (guest.node,) if guest is not None else ()
         ):

@@ -4,7 +4,6 @@ from qlop.features.files.plan import guest_files
 from qlop.features.load_tests.plan.due_test import ENDS_BY_ITSELF, DueTest, blocked, working
 from qlop.features.software.plan.run_steps import run_guest
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.preconditions.readiness import readiness_of
 from qlop.model.desired.change_policy import PROVISION, ChangeMode
 from qlop.model.desired.contact_address import static_address
@@ -48,13 +47,13 @@ def next_step(builder: PlanBuilder, due: DueTest) -> Measurement | Held:
     """Return the measurement in an open window, or what it waits for."""
     assert due.test.runner is not None, "a test in production has a runner"
     first, sender = due.first, builder.source.desired.guests[due.test.runner]
-    guest = builder.ownership.owned.get(replica_of(first))
-    runner = builder.ownership.owned.get(replica_of(sender))
+    guest = builder.ownership.owned.get(first.replica)
+    runner = builder.ownership.owned.get(sender.replica)
     if runner is None or runner.power is not Power.RUNNING:
         return blocked(
             f"{sender.name} (loadTest.runner) is not running", f"See `qlop explain {sender.name}`."
         )
-    if guest is None or first.name in builder.actions or replica_of(first) in builder.in_flight:
+    if guest is None or first.name in builder.actions or first.replica in builder.in_flight:
         return working(f"{first.name} is being changed")
     held = held_in(builder.verdicts[first.name].verdict)
     if held is not None and held.reason is not Hold.VERIFYING:

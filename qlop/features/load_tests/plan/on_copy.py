@@ -12,7 +12,6 @@ from qlop.features.load_tests.plan.due_test import ENDS_BY_ITSELF, DueTest, bloc
 from qlop.features.restore_tests.plan import try_commit
 from qlop.features.restore_tests.plan.wanted import TEST_MAX, WantedCopy, newest_backup
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.change_policy import UNUSED_GUEST_POLICY
 from qlop.model.desired.contact_address import gateway, static_address
@@ -41,7 +40,7 @@ def wanted(builder: PlanBuilder, due: DueTest) -> list[WantedCopy] | Held:
     """
     copies = []
     for want in (*_dependencies(builder, due), due.first):
-        guest = builder.ownership.owned.get(replica_of(want))
+        guest = builder.ownership.owned.get(want.replica)
         if guest is None or not isinstance(guest.config, Known):
             return blocked(
                 f"{want.name} is missing or can't be read", f"See `qlop explain {want.name}`."

@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import replica_of
 from qlop.guests.builder.schedule_times import last_due, next_due
 from qlop.guests.existence import own_backups
 from qlop.model.desired.features.restore_tests import DesiredRestoreTest
@@ -71,7 +70,7 @@ def wanted_copies(builder: PlanBuilder) -> Iterator[WantedCopy]:
     Tests run one after another, so that they do not slow down the guests in use.
     """
     for order in builder.orders.test_copies.values():
-        want = builder.wanted.get((order.service, order.index))
+        want = builder.wanted.get(order.replica)
         if isinstance(order, MakeCopy) and want is not None:
             yield _ordered(want, order)
     due = [*_ordered_tests(builder), *_scheduled_tests(builder)]
@@ -136,7 +135,7 @@ def _scheduled_tests(builder: PlanBuilder) -> Iterator[_DueTest]:
         for service in test.services:
             for name in builder.source.desired.services[service].guests:
                 want = builder.source.desired.guests[name]
-                replica = replica_of(want)
+                replica = want.replica
                 if replica in builder.ownership.owned and not _has_ended(builder, replica, run):
                     yield _DueTest(original=want, run=run, asked_at=due, cause=test)
 

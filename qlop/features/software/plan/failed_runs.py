@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from qlop.features.software.plan.run_steps import RunGuest
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, replica_of
+from qlop.guests.builder.proposal import Proposal
 from qlop.guests.config import allowed_changes
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.software_run import RunKind, RunState, run_fingerprint
@@ -55,8 +55,8 @@ def second_attempt(
         return proposal
     key = approval_id(approval_key(step.action))
     name, history = one.want.name, builder.source.history
-    if replica_of(one.want) in {*history.lost, *history.kept_snapshots}:
-        kept = ", ".join(sorted(history.leftovers.get(replica_of(one.want), ())))
+    if one.want.replica in {*history.lost, *history.kept_snapshots}:
+        kept = ", ".join(sorted(history.leftovers.get(one.want.replica, ())))
         failure += " The guest was not repaired." + (f" Snapshot {kept} is kept." if kept else "")
     remedy = (
         f"See `qlop output {name}`, and correct the cause. To try again: `qlop approve {key}`."

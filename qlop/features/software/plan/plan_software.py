@@ -11,7 +11,7 @@ from datetime import timedelta
 from qlop.features.software.plan import failed_runs, os_updates, provision
 from qlop.features.software.plan.run_steps import RunGuest, run_guest
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, replica_of
+from qlop.guests.builder.proposal import Proposal
 from qlop.model.action.action import CloneGuest, CreateGuest, Verb
 from qlop.model.desired.features.software import DesiredProvision
 from qlop.model.desired.state import DesiredService
@@ -125,7 +125,7 @@ class SoftwarePlan:
     ) -> None:
         builder, subject = self._builder, _subject(SubjectKind.OS_UPDATES, one)
         trial, started = builder.trial(one.want, one.guest), builder.last_starts.get(one.want.name)
-        running = builder.in_flight.get(replica_of(one.want))
+        running = builder.in_flight.get(one.want.replica)
         is_watched = trial and trial.run and trial.run.kind is RunKind.UPDATE
         if (
             is_watched
@@ -147,7 +147,7 @@ class SoftwarePlan:
             builder.warn(name, f"provision: {warning}")
         if proposal.steps:
             steps = Proposal(steps=proposal.steps, warnings=builder.verdicts[name].warnings)
-            builder.add_actions(name, one.guest.vmid, replica_of(one.want), steps)
+            builder.add_actions(name, one.guest.vmid, one.want.replica, steps)
         elif proposal.held is not None:
             self._waiting[name] = proposal.held
 
@@ -180,7 +180,7 @@ def _mark_creations(builder: PlanBuilder, service: DesiredService) -> None:
 
 def _hold_if_busy(builder: PlanBuilder, one: RunGuest) -> None:
     """Hold a guest with a run that the journal does not know, for example after its loss."""
-    if not one.is_busy or replica_of(one.want) in builder.in_flight:
+    if not one.is_busy or one.want.replica in builder.in_flight:
         return
     builder.replan_at(builder.source.now)
     if one.want.power is Power.RUNNING:  # A guest must not be able to prevent its shutdown.

@@ -6,7 +6,7 @@ from datetime import timedelta
 from qlop.features.software.plan import failed_runs
 from qlop.features.software.plan.run_steps import RunGuest, run_step, with_snapshot
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, replica_of
+from qlop.guests.builder.proposal import Proposal
 from qlop.guests.config import allowed_changes
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import condition_of
@@ -72,7 +72,7 @@ def plan_run(
 def unknown_result(builder: PlanBuilder, guests: Sequence[RunGuest]) -> Held | None:
     """Return the hold of a rollout while the run may have failed in one of the guests."""
     for one in guests:
-        if (one.unread or one.is_busy) and replica_of(one.want) not in builder.in_flight:
+        if (one.unread or one.is_busy) and one.want.replica not in builder.in_flight:
             why = one.unread or "it is still in progress"
             return Held(
                 reason=Hold.ROLLOUT,
@@ -112,12 +112,12 @@ def _reason_to_ask(builder: PlanBuilder, one: RunGuest, provision: DesiredProvis
         return "" if age < NEW_FOR else _FIRST_RUN
     if last is not None and last.basis == provision.digest:
         return ""
-    is_older = history.provisioned.get(replica_of(one.want)) == provision.digest
+    is_older = history.provisioned.get(one.want.replica) == provision.digest
     if last is not None and last.state is RunState.FAILED:
         is_older = False  # The manifest was reverted after a failed run.
     if is_older or (last is not None and last.hardware_id != config_of(one.guest).hardware_id):
         return "the guest was restored or rolled back, and has an earlier version"
-    created = history.reservations.get(replica_of(one.want))
+    created = history.reservations.get(one.want.replica)
     if last is None and (created is None or created.vmid != one.guest.vmid):
         return _FIRST_RUN
     return ""
