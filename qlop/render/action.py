@@ -5,46 +5,8 @@ Only the names of changed options are shown, not their values: some values are s
 
 from typing import assert_never
 
-from qlop.model.action.action import (
-    Action,
-    AddObject,
-    AssignPool,
-    BackUpGuest,
-    CheckSoftware,
-    CloneGuest,
-    ConfigureGuest,
-    CreateGuest,
-    CreateSnapshot,
-    DeleteBackup,
-    DeleteCopy,
-    DeleteSnapshot,
-    DestroyGuest,
-    EditObject,
-    MarkForReplacement,
-    MigrateGuest,
-    MigrationMode,
-    ProtectBackup,
-    ProvisionGuest,
-    ReassignDisk,
-    RebootGuest,
-    RegenerateCloudInit,
-    RemoveObject,
-    ResetGuest,
-    ResizeDisk,
-    RestartGuest,
-    RestartUnit,
-    RestoreGuest,
-    ResumeGuest,
-    RollbackSnapshot,
-    RunAction,
-    SetServers,
-    ShutdownGuest,
-    StartGuest,
-    StopCopy,
-    UpdatePackages,
-    WriteFile,
-    verb_of,
-)
+from qlop.model.action import action as act
+from qlop.model.action.action import Action, verb_of
 from qlop.model.desired.source_name import source_text
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.drain import HA_MODE
@@ -55,86 +17,92 @@ from qlop.text.duration import duration_text
 
 _KINDS = {GuestKind.VM: "VM", GuestKind.CONTAINER: "container"}
 _MODES = {
-    MigrationMode.ONLINE: "live",
-    MigrationMode.OFFLINE: "stopped",
-    MigrationMode.RESTART: "by restarting it",
+    act.MigrationMode.ONLINE: "live",
+    act.MigrationMode.OFFLINE: "stopped",
+    act.MigrationMode.RESTART: "by restarting it",
 }
 
 
 def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for each action
     """Return the effect of an action: ``start simrs-1 (10001) on pve1``."""
-    if isinstance(action, EditObject) and HA_MODE in action.options:
+    if isinstance(action, act.EditObject) and HA_MODE in action.options:
         return f"{action.options[HA_MODE]} the maintenance mode of PVE HA on {action.about.name}"
-    if isinstance(action, EditObject) and (service := service_of(action.subject)):
+    if isinstance(action, act.EditObject) and (service := service_of(action.subject)):
         mode = action.options.get("mode")
         return f"set the firewall rules of {service} ({mode or 'last valid version'})"
-    if isinstance(action, AddObject | EditObject | RemoveObject):
-        is_edit = isinstance(action, EditObject)
+    if isinstance(action, act.AddObject | act.EditObject | act.RemoveObject):
+        is_edit = isinstance(action, act.EditObject)
         written = f": {', '.join(sorted(action.options))}" if is_edit else ""
         return f"{verb_of(action).value} {action.subject}{written}"
     guest = f"{action.subject} ({action.vmid})"
     match action:
-        case CreateGuest():
+        case act.CreateGuest():
             return f"create {_KINDS[action.kind]} {guest} on {action.node}"
-        case CloneGuest():
+        case act.CloneGuest():
             linked = "" if action.full else "linked "
             return f"clone {linked}template {action.source} to {guest} on {action.target}"
-        case RestoreGuest():
+        case act.RestoreGuest():
             return f"restore {guest} on {action.node} from {action.volume}"
-        case ConfigureGuest():
+        case act.ConfigureGuest():
             names = [*sorted(action.set), *(f"without {name}" for name in action.delete)]
             return f"configure {guest}: {', '.join(names)}"
-        case ResizeDisk():
+        case act.ResizeDisk():
             return f"grow {action.slot} of {guest} to {format_size(action.size_bytes)}"
-        case RegenerateCloudInit():
+        case act.RegenerateCloudInit():
             return f"regenerate the cloud-init drive of {guest}"
-        case AssignPool():
+        case act.AssignPool():
             change = f"take {guest} out of" if action.leaves else f"put {guest} into"
             return f"{change} pool {action.pool}"
-        case MarkForReplacement():
+        case act.MarkForReplacement():
             return f"replace {guest} by a guest built from {source_text(action.build)}"
-        case ReassignDisk():
+        case act.ReassignDisk():
             return f"move {action.slot} of {guest} to {action.successor}"
-        case SetServers():
+        case act.SetServers():
             return f"set the servers of {guest}"
-        case WriteFile():
+        case act.WriteFile():
             return f"write {action.file.path} in {guest}"
-        case ProvisionGuest() | UpdatePackages() | CheckSoftware():
+        case act.ProvisionGuest() | act.UpdatePackages() | act.CheckSoftware():
             return _run_text(action, guest)
-        case RestartUnit():
+        case act.RestartUnit():
             return f"restart {action.unit} in {guest}"
-        case StartGuest() | ResumeGuest() | RebootGuest() | RestartGuest() | ResetGuest():
+        case (
+            act.StartGuest()
+            | act.ResumeGuest()
+            | act.RebootGuest()
+            | act.RestartGuest()
+            | act.ResetGuest()
+        ):
             return f"{verb_of(action).value} {guest} on {action.node}"
-        case ShutdownGuest():
+        case act.ShutdownGuest():
             force = ", by force if necessary" if action.force_stop else ""
             return f"shut down {guest} on {action.node}{force}"
-        case MigrateGuest():
+        case act.MigrateGuest():
             return f"migrate {guest} from {action.node} to {action.target}, {_MODES[action.mode]}"
-        case CreateSnapshot():
+        case act.CreateSnapshot():
             return f"take snapshot {action.snapshot} of {guest}"
-        case DeleteSnapshot():
+        case act.DeleteSnapshot():
             return f"delete snapshot {action.snapshot} of {guest}"
-        case RollbackSnapshot():
+        case act.RollbackSnapshot():
             return f"roll {guest} back to snapshot {action.snapshot}, its disks included"
-        case BackUpGuest():
+        case act.BackUpGuest():
             return f"back up {guest} to {action.storage}"
-        case DeleteBackup():
+        case act.DeleteBackup():
             return f"delete backup {action.volume} of {guest}"
-        case ProtectBackup():
+        case act.ProtectBackup():
             verb = "protect" if action.protected else "stop protecting"
             return f"{verb} backup {action.volume} of {guest}"
-        case DestroyGuest():
+        case act.DestroyGuest():
             return f"destroy {guest} and its disks on {action.node}"
-        case StopCopy():
+        case act.StopCopy():
             return f"stop the copy {guest} on {action.node}"
-        case DeleteCopy():
+        case act.DeleteCopy():
             return f"delete the copy {guest} on {action.node}"
         case _ as never:
             assert_never(never)
 
 
-def _run_text(action: RunAction, guest: str) -> str:
-    provision, is_check = action.provision, isinstance(action, CheckSoftware)
+def _run_text(action: act.RunAction, guest: str) -> str:
+    provision, is_check = action.provision, isinstance(action, act.CheckSoftware)
     if provision is None:
         return f"check for updates in {guest}" if is_check else f"update the packages in {guest}"
     if is_check:

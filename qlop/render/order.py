@@ -4,40 +4,10 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import assert_never
 
+from qlop.model import orders as kind
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.local_time import utc_text
-from qlop.model.orders import (
-    NO_END,
-    Acknowledge,
-    Adopt,
-    Approve,
-    BackUp,
-    BreakGlass,
-    CancelReturn,
-    Claim,
-    ConfirmMissing,
-    DeleteCopy,
-    Drain,
-    Freeze,
-    MakeCopy,
-    NotOurs,
-    Order,
-    Rebalance,
-    Recreate,
-    Release,
-    Rename,
-    RenameCluster,
-    ReplicaOrder,
-    Restart,
-    Restore,
-    Revoke,
-    RunLoadTest,
-    Suspend,
-    Undelete,
-    UndoRestore,
-    approval_id,
-    kind_of,
-)
+from qlop.model.orders import NO_END, Order, ReplicaOrder, approval_id, kind_of
 from qlop.model.units import counted
 from qlop.text.duration import age_text
 from qlop.text.json_value import Document, json_value
@@ -47,28 +17,41 @@ from qlop.text.line import Line, Span, Tone, table
 def subject_of(order: Order) -> str:
     """Return the guest, service or node that an order applies to, else ``cluster``."""
     match order:
-        case Approve(action=action):
+        case kind.Approve(action=action):
             return subject_and_verb(action)[0]
-        case Suspend(scope=scope) | BreakGlass(scope=scope):
+        case kind.Suspend(scope=scope) | kind.BreakGlass(scope=scope):
             return scope.name or "cluster"
-        case Undelete() | Adopt() | Release() | Recreate() | Restart() | Claim():
+        case (
+            kind.Undelete()
+            | kind.Adopt()
+            | kind.Release()
+            | kind.Recreate()
+            | kind.Restart()
+            | kind.Claim()
+        ):
             return _guest(order)
-        case Restore() | UndoRestore() | MakeCopy() | DeleteCopy() | BackUp():
+        case (
+            kind.Restore()
+            | kind.UndoRestore()
+            | kind.MakeCopy()
+            | kind.DeleteCopy()
+            | kind.BackUp()
+        ):
             return _guest(order)
-        case Drain() | CancelReturn():
+        case kind.Drain() | kind.CancelReturn():
             return order.node
-        case RunLoadTest():
+        case kind.RunLoadTest():
             return order.service
-        case Rename():
+        case kind.Rename():
             return order.new
         case (
-            NotOurs()
-            | RenameCluster()
-            | ConfirmMissing()
-            | Freeze()
-            | Acknowledge()
-            | Revoke()
-            | Rebalance()
+            kind.NotOurs()
+            | kind.RenameCluster()
+            | kind.ConfirmMissing()
+            | kind.Freeze()
+            | kind.Acknowledge()
+            | kind.Revoke()
+            | kind.Rebalance()
         ):
             return "cluster"
         case _ as never:
@@ -87,64 +70,64 @@ def names_of(order: Order) -> set[str]:
 def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each order
     """Return the content of an order in a few words."""
     match order:
-        case Approve(action=action, since=since):
+        case kind.Approve(action=action, since=since):
             subject, verb = subject_and_verb(action)
             start = "" if since is None else f" from {utc_text(since)} on"
             return f"approve {verb} of {subject} ({approval_id(action)}){start}"
-        case Suspend(scope=scope):
+        case kind.Suspend(scope=scope):
             return f"suspend {scope.text()}"
-        case Freeze():
+        case kind.Freeze():
             return "freeze everything"
-        case BreakGlass(scope=scope):
+        case kind.BreakGlass(scope=scope):
             return f"BREAK GLASS for {scope.text()}"
-        case Acknowledge(fuse=fuse, actions=actions, services=services):
+        case kind.Acknowledge(fuse=fuse, actions=actions, services=services):
             parts = [
                 counted(len(actions), "action") if actions else "",
                 ", ".join(sorted(services)),
             ]
             return f"acknowledge {fuse} ({'; '.join(filter(None, parts))})"
-        case Undelete():
+        case kind.Undelete():
             return f"undelete {_guest(order)}"
-        case Recreate():
+        case kind.Recreate():
             return f"recreate {_guest(order)}, empty"
-        case Restore(volume=volume):
+        case kind.Restore(volume=volume):
             return f"restore {_guest(order)} from {volume}"
-        case MakeCopy(purpose=purpose, volume=volume):
+        case kind.MakeCopy(purpose=purpose, volume=volume):
             commit = f", with commit {order.commit.id}" if order.commit is not None else ""
             return f"{purpose.value} of {_guest(order)} from {volume}{commit}"
-        case DeleteCopy():
+        case kind.DeleteCopy():
             return f"delete the test copy of {_guest(order)}"
-        case RunLoadTest():
+        case kind.RunLoadTest():
             return f"load test of {order.service}"
-        case UndoRestore(previous=previous):
+        case kind.UndoRestore(previous=previous):
             return f"return {_guest(order)} to guest {previous}"
-        case Restart(reset=is_reset):
+        case kind.Restart(reset=is_reset):
             return f"{'reset' if is_reset else 'restart'} {_guest(order)}"
-        case BackUp(storage=storage):
+        case kind.BackUp(storage=storage):
             return f"back up {_guest(order)} to {storage}"
-        case Adopt(vmid=vmid):
+        case kind.Adopt(vmid=vmid):
             return f"adopt {vmid} as {_guest(order)}"
-        case Release(vmid=vmid):
+        case kind.Release(vmid=vmid):
             return f"release {vmid}, {_guest(order)}"
-        case Claim(vmid=vmid):
+        case kind.Claim(vmid=vmid):
             return f"guest {vmid} is {_guest(order)}"
-        case NotOurs(vmid=vmid):
+        case kind.NotOurs(vmid=vmid):
             return f"guest {vmid} is not managed by qlop"
-        case Rename(old=old, new=new, guests=guests):
+        case kind.Rename(old=old, new=new, guests=guests):
             return f"rename service {old} to {new} ({counted(len(guests), 'guest')})"
-        case RenameCluster(old=old, new=new, guests=guests):
+        case kind.RenameCluster(old=old, new=new, guests=guests):
             return f"rename cluster {old} to {new} ({counted(len(guests), 'guest')})"
-        case ConfirmMissing(replicas=replicas):
+        case kind.ConfirmMissing(replicas=replicas):
             names = ", ".join(f"{service}-{index}" for service, index in sorted(replicas))
             return f"confirm the list of missing guests; create {names or 'none'}"
-        case Drain(node=node, unmanaged=unmanaged):
+        case kind.Drain(node=node, unmanaged=unmanaged):
             more = f", with {counted(len(unmanaged), 'unmanaged guest')}" if unmanaged else ""
             return f"drain node {node}{more}"
-        case Rebalance():
+        case kind.Rebalance():
             return "rebalance the nodes"
-        case CancelReturn(node=node):
+        case kind.CancelReturn(node=node):
             return f"do not return guests to node {node}"
-        case Revoke(order=revoked):
+        case kind.Revoke(order=revoked):
             return f"cancel order {revoked}"
         case _ as never:
             assert_never(never)
@@ -152,7 +135,7 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
 
 def order_text(order: Order) -> str:
     """Return an order on one line: its content, author, end and reason."""
-    is_endless = isinstance(order, Revoke) or order.until == NO_END
+    is_endless = isinstance(order, kind.Revoke) or order.until == NO_END
     until = "" if is_endless else f" until {utc_text(order.until)}"
     return f"{what_text(order)}, {_author_text(order, until)}"
 
@@ -184,12 +167,12 @@ def order_document(order: Order) -> Document:
     """Return an order for JSON."""
     document = json_value(order)
     assert isinstance(document, dict), "a dataclass becomes an object"
-    if isinstance(order, Rename | RenameCluster):
+    if isinstance(order, kind.Rename | kind.RenameCluster):
         document["guests"] = len(order.guests)
     return {"kind": kind_of(order).value, "text": what_text(order), **document}
 
 
 def _tone(order: Order) -> Tone:
-    if isinstance(order, BreakGlass):
+    if isinstance(order, kind.BreakGlass):
         return Tone.BAD
-    return Tone.WARN if isinstance(order, Freeze | Suspend) else Tone.PLAIN
+    return Tone.WARN if isinstance(order, kind.Freeze | kind.Suspend) else Tone.PLAIN

@@ -12,43 +12,8 @@ from datetime import datetime
 from typing import assert_never
 
 from qlop.features.firewall.plan.predicted_rules import with_new_guest, with_rules
-from qlop.model.action.action import (
-    AssignPool,
-    BackUpGuest,
-    CheckSoftware,
-    CloneGuest,
-    ConfigureGuest,
-    CreateGuest,
-    CreateSnapshot,
-    Creation,
-    DeleteBackup,
-    DeleteCopy,
-    DeleteSnapshot,
-    DestroyGuest,
-    GuestAction,
-    MarkForReplacement,
-    MigrateGuest,
-    ProtectBackup,
-    ProvisionGuest,
-    ReassignDisk,
-    RebootGuest,
-    RegenerateCloudInit,
-    RemoveObject,
-    ResetGuest,
-    ResizeDisk,
-    RestartGuest,
-    RestartUnit,
-    RestoreGuest,
-    ResumeGuest,
-    RollbackSnapshot,
-    RunAction,
-    SetServers,
-    ShutdownGuest,
-    StartGuest,
-    StopCopy,
-    UpdatePackages,
-    WriteFile,
-)
+from qlop.model.action import action as act
+from qlop.model.action.action import GuestAction
 from qlop.model.guest import guest_file
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, disk_text, nic_text
 from qlop.model.guest.guest import GuestKind, Power
@@ -89,7 +54,7 @@ def after(observed: Observed, planned: Planned, at: datetime) -> Observed:
     """Return the cluster after ``planned`` has succeeded at ``at``. Running guests are healthy."""
     if isinstance(planned, PlannedObject):
         return _with_object(observed, planned)
-    if isinstance(planned.action, Creation):
+    if isinstance(planned.action, act.Creation):
         observed = with_new_guest(observed, planned.service, planned.action.vmid)
         if observed.vmid_uses is not None:  # The VMIDs of later steps count as checked.
             observed = replace(observed, vmid_uses=replace(observed.vmid_uses, checked=None))
@@ -102,7 +67,7 @@ def after(observed: Observed, planned: Planned, at: datetime) -> Observed:
 def _with_run(observed: Observed, planned: PlannedAction, at: datetime) -> Observed:
     """Return the cluster with the record of a run. A new guest has no records."""
     action, runs = planned.action, {}
-    if isinstance(action, RunAction):
+    if isinstance(action, act.RunAction):
         before = observed.guest_runs.get(action.vmid)
         runs = {**before.value} if isinstance(before, Known) else {}
         runs[action.run] = GuestRun(
@@ -112,7 +77,10 @@ def _with_run(observed: Observed, planned: PlannedAction, at: datetime) -> Obser
             hardware_id=planned.hardware_id,
             basis=action.basis,
         )
-    elif not isinstance(action, CloneGuest | CreateGuest) or EXPECTS_RUN not in planned.expects:
+    elif (
+        not isinstance(action, act.CloneGuest | act.CreateGuest)
+        or EXPECTS_RUN not in planned.expects
+    ):
         return observed
     return replace(observed, guest_runs={**observed.guest_runs, action.vmid: Known(runs)})
 
@@ -125,7 +93,7 @@ def _with_object(observed: Observed, planned: PlannedObject) -> Observed:
     if known is None or not isinstance(known.found, Known):
         return observed
     found = {name: listed for name, listed in known.found.value.items() if name != action.subject}
-    if not isinstance(action, RemoveObject):
+    if not isinstance(action, act.RemoveObject):
         before = planned.found.options if planned.found is not None else {}
         options = {**before, **action.options}
         found[action.subject] = ObservedObject(subject=action.about, options=options)
@@ -137,25 +105,27 @@ def _after(
     observed: Observed, planned: PlannedAction, action: GuestAction, at: datetime
 ) -> Observed:
     match action:
-        case CloneGuest():
+        case act.CloneGuest():
             return _with(observed, _cloned(observed, action), at)
-        case CreateGuest():
+        case act.CreateGuest():
             return _with(observed, _created(action), at)
-        case RestoreGuest():
+        case act.RestoreGuest():
             return _with(observed, _restored(observed, action), at)
-        case DestroyGuest() | DeleteCopy():
+        case act.DestroyGuest() | act.DeleteCopy():
             rest = {vmid: guest for vmid, guest in observed.guests.items() if vmid != action.vmid}
             return replace(observed, guests=rest)
-        case WriteFile(vmid=vmid, node=node, file=file):
+        case act.WriteFile(vmid=vmid, node=node, file=file):
             location = guest_file.FileLocation(vmid=vmid, node=node, path=file.path)
             written = Known(guest_file.observed_file(guest_file.with_mark(file)))
             return replace(observed, guest_files={**observed.guest_files, location: written})
-        case SetServers(vmid=vmid) if isinstance(found := observed.load_balancers[vmid], Known):
+        case act.SetServers(vmid=vmid) if isinstance(
+            found := observed.load_balancers[vmid], Known
+        ):
             balancer = Known(found.value.with_servers(action.servers))
             return replace(observed, load_balancers={**observed.load_balancers, vmid: balancer})
-        case ReassignDisk():
+        case act.ReassignDisk():
             return _with_moved_disk(observed, action, at)
-        case BackUpGuest() | DeleteBackup() | ProtectBackup():
+        case act.BackUpGuest() | act.DeleteBackup() | act.ProtectBackup():
             return _with_archives(observed, action, at)
         case _:
             guest = observed.guests.get(action.vmid)
@@ -166,7 +136,9 @@ def _after(
 
 
 def _with_archives(
-    observed: Observed, action: BackUpGuest | DeleteBackup | ProtectBackup, at: datetime
+    observed: Observed,
+    action: act.BackUpGuest | act.DeleteBackup | act.ProtectBackup,
+    at: datetime,
 ) -> Observed:
     """Return the cluster after a change to the backups of a guest."""
     known = observed.archives
@@ -174,7 +146,7 @@ def _with_archives(
         return observed
     storage = (
         action.storage
-        if isinstance(action, BackUpGuest)
+        if isinstance(action, act.BackUpGuest)
         else StorageId(action.volume.partition(":")[0])
     )
     listed = known.on_storage.get(storage)
@@ -182,11 +154,11 @@ def _with_archives(
         return observed
     own = listed.value.get(action.vmid, ())
     match action:
-        case BackUpGuest():
+        case act.BackUpGuest():
             own = (*own, _new_archive(action, at))
-        case DeleteBackup():
+        case act.DeleteBackup():
             own = tuple(backup for backup in own if backup.volume != action.volume)
-        case ProtectBackup():
+        case act.ProtectBackup():
             own = tuple(
                 replace(backup, is_protected=action.protected)
                 if backup.volume == action.volume
@@ -199,7 +171,7 @@ def _with_archives(
     return replace(observed, archives=replace(known, on_storage=on_storage))
 
 
-def _new_archive(action: BackUpGuest, at: datetime) -> Archive:
+def _new_archive(action: act.BackUpGuest, at: datetime) -> Archive:
     return Archive(
         vmid=action.vmid,
         kind=action.kind,
@@ -230,54 +202,56 @@ def _changed(  # noqa: C901 - one case for each action
 ) -> ObservedGuest | None:
     settled = Known(replace(have, pending=frozenset()))
     match action:
-        case ConfigureGuest():
+        case act.ConfigureGuest():
             return _configured(guest, have, planned, action)
-        case MarkForReplacement():
+        case act.MarkForReplacement():
             raw = {**_raw(guest.kind, have), **action.writes}
             return _written(guest, raw, have.pending)
-        case ResizeDisk():
+        case act.ResizeDisk():
             return _grown(guest, have, action)
-        case CreateSnapshot() | DeleteSnapshot():
+        case act.CreateSnapshot() | act.DeleteSnapshot():
             return _with_snapshots(guest, action, at)
-        case AssignPool():
+        case act.AssignPool():
             return replace(guest, pool=None if action.leaves else action.pool)
-        case MigrateGuest():
+        case act.MigrateGuest():
             return replace(guest, node=action.target)
-        case StartGuest() | RebootGuest() | RestartGuest():
+        case act.StartGuest() | act.RebootGuest() | act.RestartGuest():
             return replace(guest, power=Power.RUNNING, lock="", config=settled)
-        case ResumeGuest():
+        case act.ResumeGuest():
             return replace(guest, power=Power.RUNNING)
-        case ShutdownGuest() | StopCopy():
+        case act.ShutdownGuest() | act.StopCopy():
             return replace(guest, power=Power.STOPPED, config=settled)
         case (
-            RegenerateCloudInit()
-            | RollbackSnapshot()
-            | RestartUnit()
-            | WriteFile()
-            | ResetGuest()
-            | ProvisionGuest()
-            | UpdatePackages()
-            | CheckSoftware()
+            act.RegenerateCloudInit()
+            | act.RollbackSnapshot()
+            | act.RestartUnit()
+            | act.WriteFile()
+            | act.ResetGuest()
+            | act.ProvisionGuest()
+            | act.UpdatePackages()
+            | act.CheckSoftware()
         ):
             return guest
         case (
-            CloneGuest()
-            | CreateGuest()
-            | DestroyGuest()
-            | ReassignDisk()
-            | BackUpGuest()
-            | DeleteBackup()
-            | ProtectBackup()
-            | RestoreGuest()
-            | SetServers()
-            | DeleteCopy()
+            act.CloneGuest()
+            | act.CreateGuest()
+            | act.DestroyGuest()
+            | act.ReassignDisk()
+            | act.BackUpGuest()
+            | act.DeleteBackup()
+            | act.ProtectBackup()
+            | act.RestoreGuest()
+            | act.SetServers()
+            | act.DeleteCopy()
         ):
             return None  # See `_after`: these do not change exactly one existing guest.
         case _ as never:
             assert_never(never)
 
 
-def _grown(guest: ObservedGuest, have: GuestConfig, action: ResizeDisk) -> ObservedGuest | None:
+def _grown(
+    guest: ObservedGuest, have: GuestConfig, action: act.ResizeDisk
+) -> ObservedGuest | None:
     disk = have.disks.get(action.slot)
     if disk is None:
         return None
@@ -286,7 +260,7 @@ def _grown(guest: ObservedGuest, have: GuestConfig, action: ResizeDisk) -> Obser
 
 
 def _configured(
-    guest: ObservedGuest, have: GuestConfig, planned: PlannedAction, action: ConfigureGuest
+    guest: ObservedGuest, have: GuestConfig, planned: PlannedAction, action: act.ConfigureGuest
 ) -> ObservedGuest | None:
     raw = _raw(guest.kind, have)
     raw.update(_allocated(guest.kind, guest.vmid, action.set, have))
@@ -299,14 +273,14 @@ def _configured(
 
 
 def _with_snapshots(
-    guest: ObservedGuest, action: CreateSnapshot | DeleteSnapshot, at: datetime
+    guest: ObservedGuest, action: act.CreateSnapshot | act.DeleteSnapshot, at: datetime
 ) -> ObservedGuest | None:
     if not isinstance(guest.snapshots, Known):
         return None
     rest = tuple(
         snapshot for snapshot in guest.snapshots.value if snapshot.name != action.snapshot
     )
-    if isinstance(action, CreateSnapshot):
+    if isinstance(action, act.CreateSnapshot):
         taken = ObservedSnapshot(
             name=action.snapshot,
             taken_at=at,
@@ -317,7 +291,7 @@ def _with_snapshots(
     return replace(guest, snapshots=Known(rest))
 
 
-def _with_moved_disk(observed: Observed, action: ReassignDisk, at: datetime) -> Observed:
+def _with_moved_disk(observed: Observed, action: act.ReassignDisk, at: datetime) -> Observed:
     old, new = observed.guests.get(action.vmid), observed.guests.get(action.successor)
     if old is None or new is None:
         return observed
@@ -332,7 +306,7 @@ def _with_moved_disk(observed: Observed, action: ReassignDisk, at: datetime) -> 
     return _with(observed, _written(new, new_raw, new.config.value.pending), at)
 
 
-def _cloned(observed: Observed, action: CloneGuest) -> ObservedGuest | None:
+def _cloned(observed: Observed, action: act.CloneGuest) -> ObservedGuest | None:
     template = observed.guests.get(action.source)
     if template is None or not isinstance(template.config, Known):
         return None
@@ -357,14 +331,14 @@ def _cloned(observed: Observed, action: CloneGuest) -> ObservedGuest | None:
     return _new_guest(action, action.target, action.pool, raw)
 
 
-def _created(action: CreateGuest) -> ObservedGuest | None:
+def _created(action: act.CreateGuest) -> ObservedGuest | None:
     options = {key: value for key, value in action.params.items() if key not in _NOT_OPTIONS}
     pool = action.params.get("pool")
     raw = _allocated(action.kind, action.vmid, options, None)
     return _new_guest(action, action.node, PoolId(pool) if pool else None, raw)
 
 
-def _restored(observed: Observed, action: RestoreGuest) -> ObservedGuest | None:
+def _restored(observed: Observed, action: act.RestoreGuest) -> ObservedGuest | None:
     content = observed.backup_contents.get(action.volume)
     if not isinstance(content, Known):
         return None
@@ -384,7 +358,7 @@ def _restored(observed: Observed, action: RestoreGuest) -> ObservedGuest | None:
 
 
 def _new_guest(
-    action: Creation, node: NodeName, pool: PoolId | None, raw: Raw
+    action: act.Creation, node: NodeName, pool: PoolId | None, raw: Raw
 ) -> ObservedGuest | None:
     guest = ObservedGuest(
         vmid=action.vmid,

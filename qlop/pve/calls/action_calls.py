@@ -5,47 +5,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import assert_never
 
-from qlop.model.action.action import (
-    Action,
-    AddObject,
-    AssignPool,
-    BackUpGuest,
-    CheckSoftware,
-    CloneGuest,
-    ConfigureGuest,
-    CreateGuest,
-    CreateSnapshot,
-    DeleteBackup,
-    DeleteCopy,
-    DeleteSnapshot,
-    DestroyGuest,
-    EditObject,
-    GuestAction,
-    MarkForReplacement,
-    MigrateGuest,
-    MigrationMode,
-    OlderBackups,
-    ProtectBackup,
-    ProvisionGuest,
-    ReassignDisk,
-    RebootGuest,
-    RegenerateCloudInit,
-    RemoveObject,
-    ResetGuest,
-    ResizeDisk,
-    RestartGuest,
-    RestartUnit,
-    RestoreGuest,
-    ResumeGuest,
-    RollbackSnapshot,
-    SetServers,
-    ShutdownGuest,
-    StartGuest,
-    StopCopy,
-    UpdatePackages,
-    WriteFile,
-    verb_of,
-)
+from qlop.model.action import action as act
+from qlop.model.action.action import Action, GuestAction, verb_of
 from qlop.model.guest.device import pve_size
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
@@ -62,18 +23,18 @@ _DISK_KEY = re.compile(r"(?:scsi|virtio|sata|ide|efidisk|tpmstate)\d+")
 def call_for(action: Action) -> PveCall:  # noqa: C901, PLR0912 - one case for each action
     """Return the call that executes ``action``."""
     match action:
-        case CreateGuest():
+        case act.CreateGuest():
             return PveCall(
                 method=Method.POST,
                 route=f"/nodes/{{node}}/{action.kind.value}",
                 at={"node": action.node},
                 params={"vmid": action.vmid, **action.params},
             )
-        case CloneGuest():
+        case act.CloneGuest():
             return _clone(action)
-        case RestoreGuest():
+        case act.RestoreGuest():
             return _restore(action)
-        case DestroyGuest():
+        case act.DestroyGuest():
             # `destroy-unreferenced-disks` would also delete volumes that only have this VMID in
             # their name: volumes that somebody kept, or, on a storage shared with another
             # cluster, those of another guest. qlop deletes only the disks in the guest's
@@ -81,70 +42,70 @@ def call_for(action: Action) -> PveCall:  # noqa: C901, PLR0912 - one case for e
             # Otherwise these would apply to the next guest with this VMID.
             params = {"purge": 1, "destroy-unreferenced-disks": 0}
             return _on_guest(action, Method.DELETE, "", params)
-        case StopCopy():
+        case act.StopCopy():
             return _on_guest(action, Method.POST, "/status/stop", {})
-        case DeleteCopy():
+        case act.DeleteCopy():
             # The VMID had no volumes before the restore. So all of them belong to the copy, also
             # those that an interrupted restore left without a configuration.
             params = {"purge": 1, "destroy-unreferenced-disks": 1}
             return _on_guest(action, Method.DELETE, "", params)
-        case ConfigureGuest():
+        case act.ConfigureGuest():
             return _configure(action)
-        case MarkForReplacement():
+        case act.MarkForReplacement():
             written = {**action.writes, **_digest(action.digest)}
             return _on_guest(action, Method.PUT, "/config", written)
-        case ReassignDisk():
+        case act.ReassignDisk():
             return _reassign(action)
-        case ResizeDisk():
+        case act.ResizeDisk():
             resized = {"disk": action.slot, "size": pve_size(action.size_bytes)}
             return _on_guest(action, Method.PUT, "/resize", resized | _digest(action.digest))
-        case RegenerateCloudInit():
+        case act.RegenerateCloudInit():
             assert action.kind is GuestKind.VM, "containers have no cloud-init drive"
             return _on_guest(action, Method.PUT, "/cloudinit", {})
-        case AssignPool():
+        case act.AssignPool():
             # If the pool is part of the path, PVE does not find nested pools (PVE/API2/Pool.pm).
             moved = {"poolid": action.pool, "vms": str(action.vmid)}
             flag = "delete" if action.leaves else "allow-move"
             return PveCall(method=Method.PUT, route="/pools", params={**moved, flag: 1})
-        case StartGuest() | ResumeGuest():
+        case act.StartGuest() | act.ResumeGuest():
             return _on_guest(action, Method.POST, f"/status/{verb_of(action).value}", {})
-        case ShutdownGuest():
+        case act.ShutdownGuest():
             shutdown = {"timeout": action.grace_s, "forceStop": int(action.force_stop)}
             return _on_guest(action, Method.POST, "/status/shutdown", shutdown)
-        case RebootGuest() | RestartGuest():
+        case act.RebootGuest() | act.RestartGuest():
             return _on_guest(action, Method.POST, "/status/reboot", {"timeout": action.grace_s})
-        case ResetGuest():
+        case act.ResetGuest():
             return _on_guest(action, Method.POST, "/status/reset", {})
-        case SetServers():
+        case act.SetServers():
             return agent_exec(action.node, action.vmid, balancer_socket.write_command(action))
-        case RestartUnit():
+        case act.RestartUnit():
             return agent_exec(action.node, action.vmid, ("systemctl", "restart", action.unit))
-        case WriteFile():
+        case act.WriteFile():
             return agent_exec(action.node, action.vmid, file_script.command_for(action))
-        case ProvisionGuest() | UpdatePackages() | CheckSoftware():
+        case act.ProvisionGuest() | act.UpdatePackages() | act.CheckSoftware():
             command = software_scripts.upload_command(is_first=True, is_last=True)
             return agent_exec(action.node, action.vmid, command)
-        case MigrateGuest():
+        case act.MigrateGuest():
             return _on_guest(action, Method.POST, "/migrate", _migration(action))
-        case CreateSnapshot():
+        case act.CreateSnapshot():
             memory = {"vmstate": 1} if action.memory and action.kind is GuestKind.VM else {}
             texts = {"snapname": action.snapshot, "description": action.description}
             return _on_guest(action, Method.POST, "/snapshot", {**texts, **memory})
-        case DeleteSnapshot():
+        case act.DeleteSnapshot():
             route, name = "/snapshot/{snapname}", action.snapshot
             force: dict[str, Scalar] = {"force": 1} if action.force else {}
             return _on_guest(action, Method.DELETE, route, force, snapname=name)
-        case RollbackSnapshot():
+        case act.RollbackSnapshot():
             route, name = "/snapshot/{snapname}/rollback", action.snapshot
             start = {"start": int(action.start)}
             return _on_guest(action, Method.POST, route, start, snapname=name)
-        case BackUpGuest():
+        case act.BackUpGuest():
             return _backup(action)
-        case DeleteBackup():
+        case act.DeleteBackup():
             return _on_backup(action, Method.DELETE, {})
-        case ProtectBackup():
+        case act.ProtectBackup():
             return _on_backup(action, Method.PUT, {"protected": int(action.protected)})
-        case AddObject() | EditObject() | RemoveObject():
+        case act.AddObject() | act.EditObject() | act.RemoveObject():
             return object_calls.call_for(action)
         case _ as never:
             assert_never(never)
@@ -166,7 +127,7 @@ def _on_guest(
     )
 
 
-def _clone(action: CloneGuest) -> PveCall:
+def _clone(action: act.CloneGuest) -> PveCall:
     name = "name" if action.kind is GuestKind.VM else "hostname"
     params: dict[str, Scalar] = {
         "newid": action.vmid,
@@ -183,7 +144,7 @@ def _clone(action: CloneGuest) -> PveCall:
     return _on_guest(action, Method.POST, "/clone", params, vmid=action.source)
 
 
-def _backup(action: BackUpGuest) -> PveCall:
+def _backup(action: act.BackUpGuest) -> PveCall:
     """Return the call that makes a backup.
 
     Without ``prune-backups`` PVE applies only the retention of the storage. To send another one
@@ -196,11 +157,11 @@ def _backup(action: BackUpGuest) -> PveCall:
         "compress": "zstd",
         "notes-template": action.notes,
     }
-    if action.older is OlderBackups.KEEP:
+    if action.older is act.OlderBackups.KEEP:
         params[backup_job.PRUNE] = backup_job.KEEP_ALL
     route = "/nodes/{node}/vzdump"
     call = PveCall(method=Method.POST, route=route, at={"node": action.node}, params=params)
-    return without_pruning(call) if action.older is OlderBackups.KEEP_OR_FAIL else call
+    return without_pruning(call) if action.older is act.OlderBackups.KEEP_OR_FAIL else call
 
 
 def without_pruning(backup: PveCall) -> PveCall:
@@ -209,7 +170,7 @@ def without_pruning(backup: PveCall) -> PveCall:
 
 
 def _on_backup(
-    action: DeleteBackup | ProtectBackup, method: Method, params: Mapping[str, Scalar]
+    action: act.DeleteBackup | act.ProtectBackup, method: Method, params: Mapping[str, Scalar]
 ) -> PveCall:
     return PveCall(
         method=method,
@@ -223,7 +184,7 @@ def _on_backup(
     )
 
 
-def _restore(action: RestoreGuest) -> PveCall:
+def _restore(action: act.RestoreGuest) -> PveCall:
     """Return the call that creates a guest from a backup.
 
     ``unique`` is never sent. For a container it would ignore the given networks
@@ -246,7 +207,7 @@ def _restore(action: RestoreGuest) -> PveCall:
     )
 
 
-def _reassign(action: ReassignDisk) -> PveCall:
+def _reassign(action: act.ReassignDisk) -> PveCall:
     """Return the call that gives a disk to another guest, in the slot with the same name.
 
     PVE renames the volume, and moves it from one configuration to the other (``move_vm_disk`` in
@@ -265,7 +226,7 @@ def _reassign(action: ReassignDisk) -> PveCall:
     return _on_guest(action, Method.POST, path, params)
 
 
-def _configure(action: ConfigureGuest) -> PveCall:
+def _configure(action: act.ConfigureGuest) -> PveCall:
     """Return the call that changes a configuration. It is synchronous unless that could be slow.
 
     PUT answers after the change, and with its errors. Containers have only PUT. For VMs, POST
@@ -288,11 +249,11 @@ def _digest(digest: str) -> dict[str, str]:
     return {"digest": digest} if digest else {}
 
 
-def _migration(action: MigrateGuest) -> Mapping[str, Scalar]:
+def _migration(action: act.MigrateGuest) -> Mapping[str, Scalar]:
     params: dict[str, Scalar] = {"target": action.target}
-    if action.mode is MigrationMode.RESTART:
+    if action.mode is act.MigrationMode.RESTART:
         params |= {"restart": 1, "timeout": action.grace_s}
-    if action.mode is MigrationMode.ONLINE:
+    if action.mode is act.MigrationMode.ONLINE:
         params["online"] = 1
         # Only running VMs need this (`scan_local_volumes`, PVE/QemuMigrate.pm). Stopped VMs and
         # containers always take their local disks along. Without `targetstorage`, each volume goes
