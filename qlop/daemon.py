@@ -439,10 +439,9 @@ class Daemon:
     def _not_listening(self) -> tuple[Finding, ...]:
         """Return a warning for the socket and for the port, if the daemon can't listen there."""
         return tuple(
-            Finding(
-                severity=Severity.WARNING,
-                code="not-listening",
-                message=f"the daemon can't listen at {listener.name}: {listener.error}",
+            Finding.warning(
+                "not-listening",
+                f"the daemon can't listen at {listener.name}: {listener.error}",
                 hint="The guests are not affected. qlop tries again until it works.",
             )
             for listener in self._listeners

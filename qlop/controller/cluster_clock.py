@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from statistics import median_low
 from typing import Final
 
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Finding
 from qlop.model.units import format_span
 from qlop.ports import Clock
 
@@ -49,10 +49,9 @@ class ClusterClock:
         size = format_span(timedelta(seconds=round(abs(ahead).total_seconds())))
         direction = "behind" if ahead > timedelta() else "ahead of"
         return (
-            Finding(
-                severity=Severity.WARNING,
-                code=CODE,
-                message=f"The clock of this machine is {size} {direction} the cluster's."
+            Finding.warning(
+                CODE,
+                f"The clock of this machine is {size} {direction} the cluster's."
                 " Nothing that loses data is done until the clocks agree.",
                 hint="Correct the wrong clock. To find it, run `timedatectl` here and on the nodes.",
             ),

@@ -23,7 +23,7 @@ from qlop.model.backup_status import BackupStatus
 from qlop.model.desired.rollout import RollbackMode
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
-from qlop.model.finding import Finding, Severity, titled_warning
+from qlop.model.finding import Finding, titled_warning
 from qlop.model.guest.health import Condition
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History, Outcome
@@ -456,11 +456,7 @@ def _warnings(observer: ObserverPort, history: History) -> tuple[Finding, ...]:
             "the journal does not have all actions of qlop on this cluster, so nothing is created,"
             " replaced or destroyed. Run `qlop confirm-missing`"
         )
-    return tuple(
-        Finding(severity=Severity.WARNING, code=code, message=message)
-        for code, message in found.items()
-        if message
-    )
+    return tuple(Finding.warning(code, message) for code, message in found.items() if message)
 
 
 def _failed_tests(source: PlanInput) -> Iterator[Finding]:
@@ -480,7 +476,7 @@ def _failed_tests(source: PlanInput) -> Iterator[Finding]:
 
 def _unusable_secrets(source: PlanInput) -> Iterator[Finding]:
     for reason in source.unusable_secrets.values():
-        yield Finding(severity=Severity.WARNING, code="secret-unusable", message=reason)
+        yield Finding.warning("secret-unusable", reason)
 
 
 def _stalled(active: ActiveManifests, observed: Observed, plan: Plan, *, leading: bool) -> str:

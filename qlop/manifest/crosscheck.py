@@ -32,10 +32,9 @@ def check_one_cluster(clusters: Sequence[Entry], *, needed: bool) -> Iterator[Fi
         hint = "a directory of manifests can have one Cluster only"
         yield error(entry.document, ("kind",), "second-cluster", message, hint)
     if needed and not clusters:
-        yield Finding(
-            severity=Severity.ERROR,
-            code="no-cluster",
-            message="the Cluster document is missing",
+        yield Finding.error(
+            "no-cluster",
+            "the Cluster document is missing",
             hint="add a document with apiVersion: qlop/v1, kind: Cluster,"
             " metadata.name and spec.nodes",
         )

@@ -150,10 +150,9 @@ def _check_files(
 
 
 def _too_much(message: str) -> Finding:
-    return Finding(
-        severity=Severity.ERROR,
-        code="manifests-too-large",
-        message=message,
+    return Finding.error(
+        "manifests-too-large",
+        message,
         hint="remove files that are not manifests; use Profiles instead of aliases",
     )
 
@@ -165,7 +164,7 @@ def _shortened(findings: list[Finding]) -> tuple[Finding, ...]:
     errors = [finding for finding in findings if finding.severity is Severity.ERROR]
     kept = (errors or findings)[:MAX_FINDINGS]
     more = f"{len(findings) - len(kept)} more findings are not shown"
-    return (*kept, Finding(severity=Severity.WARNING, code="too-many-findings", message=more))
+    return (*kept, Finding.warning("too-many-findings", more))
 
 
 def _check_file(file: SourceFile, known: CheckedFile | None) -> CheckedFile:

@@ -51,6 +51,29 @@ class Finding:
     detail: str = ""
     """Both parts of the message of a ``titled_warning``, empty for other findings."""
 
+    @staticmethod
+    def error(
+        code: str, message: str, *, origin: Origin | None = None, field: str = "", hint: str = ""
+    ) -> "Finding":
+        """Return an error."""
+        return Finding(
+            severity=Severity.ERROR,
+            code=code,
+            message=message,
+            origin=origin,
+            field=field,
+            hint=hint,
+        )
+
+    @staticmethod
+    def warning(
+        code: str, message: str, *, origin: Origin | None = None, hint: str = ""
+    ) -> "Finding":
+        """Return a warning."""
+        return Finding(
+            severity=Severity.WARNING, code=code, message=message, origin=origin, hint=hint
+        )
+
     @property
     def text(self) -> str:
         """Return the message, with the service in front."""

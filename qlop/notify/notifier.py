@@ -9,7 +9,7 @@ from typing import Final
 import structlog
 
 from qlop import atomic_file
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Finding
 from qlop.model.pauses import grown
 from qlop.model.problem import FindProblems
 from qlop.model.status import NOTIFICATION_FAILED, Status
@@ -96,7 +96,7 @@ class Notifier:
         ]
         hint = "qlop keeps the messages and tries again. To check: `qlop notify test`"
         return tuple(
-            Finding(severity=Severity.WARNING, code=NOTIFICATION_FAILED, message=text, hint=hint)
+            Finding.warning(NOTIFICATION_FAILED, text, hint=hint)
             for text in filter(None, (*texts, self._save_error))
         )
 

@@ -12,7 +12,7 @@ from qlop.guests.ownership import ownership
 from qlop.guests.placement import find_template
 from qlop.guests.placement.choose_node import is_allowed
 from qlop.model.desired.state import CloneSource, Desired, DesiredGuest
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Finding
 from qlop.model.history.records import History
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import Observed, ObservedGuest
@@ -28,19 +28,16 @@ def check(desired: Desired, observed: Observed) -> tuple[Finding, ...]:
         for message in _problems(want, owners.owned.get(want.replica), observed, capacity):
             found.setdefault(
                 (want.service, message),
-                Finding(
-                    severity=Severity.ERROR,
-                    code="not-in-cluster",
-                    message=f"{want.service}: {message}",
+                Finding.error(
+                    "not-in-cluster",
+                    f"{want.service}: {message}",
                     origin=want.origin,
                     hint="Correct the manifest, or add what is missing in PVE."
                     + (f" {VNET}" if _lacks_bridge(want, capacity) else ""),
                 ),
             )
     unread = observed.site.unread if observed.site is not None else ()
-    warnings = (
-        Finding(severity=Severity.WARNING, code="not-checked", message=text) for text in unread
-    )
+    warnings = (Finding.warning("not-checked", text) for text in unread)
     return (*found.values(), *warnings)
 
 

@@ -10,7 +10,7 @@ from typing import Final
 
 from pydantic import BaseModel, SecretStr
 
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Finding
 from qlop.secrets import local, secret_file
 from qlop.secrets.secret_file import FoundSecret, RotatingSecret
 from qlop.settings.settings import Settings
@@ -44,10 +44,9 @@ class Rotation:
     def findings(self) -> tuple[Finding, ...]:
         """Return a warning for each file that has become unusable."""
         return tuple(
-            Finding(
-                severity=Severity.WARNING,
-                code="secret-file-unusable",
-                message=f"{found.refusal}. qlop keeps the last value of {name} until it stops.",
+            Finding.warning(
+                "secret-file-unusable",
+                f"{found.refusal}. qlop keeps the last value of {name} until it stops.",
                 hint=found.remedy,
             )
             for name, found in self._refused.items()

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from pydantic import SecretStr
 
-from qlop.model.finding import Finding, Origin, Severity
+from qlop.model.finding import Finding, Origin
 
 BYTES_MAX = 16 * 1024
 """Enough for a private key with its certificates. A longer file is not a secret."""
@@ -68,10 +68,9 @@ def read(file: SecretFile) -> FoundSecret:
         return FoundSecret(refusal=f"{path}: {error.strerror}", remedy=remedy)
     if not mode & stat.S_IRWXG or found.refusal:
         return found
-    warning = Finding(
-        severity=Severity.WARNING,
-        code="secret-readable",
-        message=f"{path} has mode {mode:04o}: its group can read {file.name}",
+    warning = Finding.warning(
+        "secret-readable",
+        f"{path} has mode {mode:04o}: its group can read {file.name}",
         origin=Origin(file=str(path)),
         hint=f"chmod 600 {path}, if the file belongs to the daemon's user",
     )

@@ -19,7 +19,7 @@ from qlop.model.desired.manifest_files import (
     SourceTree,
     has_yaml_ending,
 )
-from qlop.model.finding import Finding, Origin, Severity
+from qlop.model.finding import Finding, Origin
 from qlop.model.secret import name_of_file
 from qlop.sources import git, lookalikes
 
@@ -299,12 +299,10 @@ def _signature(seen: os.stat_result) -> _Signature:
 
 def refused(root: Path | str, code: str, message: str, hint: str = "") -> SourceTree:
     """Return the result for manifests that can't be used at all."""
-    finding = Finding(severity=Severity.ERROR, code=code, message=message, hint=hint)
+    finding = Finding.error(code, message, hint=hint)
     return SourceTree(root=str(root), files=(), findings=(finding,))
 
 
 def file_error(path: str, code: str, message: str, hint: str = "") -> Finding:
     """Return an error about one file."""
-    return Finding(
-        severity=Severity.ERROR, code=code, message=message, origin=Origin(file=path), hint=hint
-    )
+    return Finding.error(code, message, origin=Origin(file=path), hint=hint)

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import PurePosixPath
 
 from qlop.model.desired.manifest_files import encoding_of
-from qlop.model.finding import Finding, Origin, Severity
+from qlop.model.finding import Finding, Origin
 
 FILES_MAX = 100
 """So many other files are looked into, and so many warnings are given."""
@@ -34,10 +34,9 @@ def warnings(sizes: Mapping[str, int], contents: Mapping[str, bytes]) -> Iterato
     ]
     for path in found[:FILES_MAX]:
         stem = PurePosixPath(path).name.partition(".")[0]
-        yield Finding(
-            severity=Severity.WARNING,
-            code="manifest-not-read",
-            message=f"{path} is not read, because its name does not end with .yaml or .yml",
+        yield Finding.warning(
+            "manifest-not-read",
+            f"{path} is not read, because its name does not end with .yaml or .yml",
             origin=Origin(file=path),
             hint=f"rename it to {stem}.yaml; if it is not a manifest, begin its name with a dot",
         )

@@ -13,7 +13,7 @@ from typing import Final
 
 from qlop import workers
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Finding
 from qlop.sources import files
 
 DEADLINE_S: Final = 30.0
@@ -45,10 +45,9 @@ def load(root: Path, deadline_s: float = DEADLINE_S) -> SourceTree:
 
 def hanging(root: str, deadline_s: float) -> Finding:
     """Return the error for manifests that could not be read in time."""
-    return Finding(
-        severity=Severity.ERROR,
-        code=HANGS,
-        message=f"Reading the manifests in {root} took more than {deadline_s:g} s.",
+    return Finding.error(
+        HANGS,
+        f"Reading the manifests in {root} took more than {deadline_s:g} s.",
         hint="Check whether a network mount is down.",
     )
 

@@ -9,7 +9,7 @@ from http import HTTPStatus
 import structlog
 
 from qlop import http_client
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Finding
 from qlop.model.view import View
 from qlop.settings.reporting import UptimeKumaSettings
 from qlop.tls import client_context
@@ -32,10 +32,9 @@ class UptimeKuma:
 
     def findings(self) -> tuple[Finding, ...]:
         """Return a warning if the last push has failed."""
-        finding = Finding(
-            severity=Severity.WARNING,
-            code="uptime-kuma",
-            message=f"The push to Uptime Kuma has failed: {self._error}",
+        finding = Finding.warning(
+            "uptime-kuma",
+            f"The push to Uptime Kuma has failed: {self._error}",
             hint="Check uptime_kuma.url, and that the monitor is not paused. qlop tries again.",
         )
         return (finding,) if self._error else ()

@@ -24,7 +24,7 @@ from qlop.cli.support import read_site
 from qlop.controller.lease import lease_setup
 from qlop.controller.manifests.active import ActiveManifests
 from qlop.model.check_result import CheckedArea, CheckResult, failure, passed, skipped, warning
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Finding
 from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import Observed
 from qlop.ports import PortError
@@ -84,7 +84,7 @@ async def _read_manifests(settings: Settings) -> ActiveManifests:
         async with manifest_sources.manifests_for_command(settings) as manifests:
             return await manifests.refresh()
     except PortError as error:
-        finding = Finding(severity=Severity.ERROR, code="git", message=str(error))
+        finding = Finding.error("git", str(error))
         return ActiveManifests(desired=None, findings=(finding,), is_current=False)
 
 

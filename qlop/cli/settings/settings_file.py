@@ -23,7 +23,7 @@ from qlop.manifest.yaml.document import Document
 from qlop.manifest.yaml.paths import put, value_at
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.manifest_files import SourceFile
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Finding
 from qlop.secrets import secret_file
 from qlop.secrets.secret_file import RotatingSecret
 from qlop.settings.connections import (
@@ -108,16 +108,7 @@ class _Inputs:
             message = f"{self.sources[path]}: {message}"
         elif self.document is not None:
             origin = self.document.key_origin(tuple(path.split(".")))
-        self.errors.append(
-            Finding(
-                severity=Severity.ERROR,
-                code=code,
-                message=message,
-                origin=origin,
-                field=path,
-                hint=hint,
-            )
-        )
+        self.errors.append(Finding.error(code, message, origin=origin, field=path, hint=hint))
 
 
 def load(
@@ -178,10 +169,9 @@ def _misspelt(environ: Mapping[str, str]) -> Iterator[Finding]:
             continue
         close = difflib.get_close_matches(name, sorted(known), n=1, cutoff=SIMILARITY_MIN)
         if close:
-            yield Finding(
-                severity=Severity.WARNING,
-                code="unknown-variable",
-                message=f"environment variable {name} is not a setting, so it has no effect",
+            yield Finding.warning(
+                "unknown-variable",
+                f"environment variable {name} is not a setting, so it has no effect",
                 hint=f"did you mean {close[0]}?",
             )
 

@@ -124,4 +124,4 @@ def _reworded(finding: Finding) -> Finding:
 
 
 def _error(code: str, message: str, origin: Origin | None = None) -> Finding:
-    return Finding(severity=Severity.ERROR, code=code, message=message, origin=origin)
+    return Finding.error(code, message, origin=origin)

@@ -7,7 +7,7 @@ from typing import Final
 
 from qlop.controller.fleet.soak import Soak
 from qlop.controller.git.git_watch import GitWatch
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Finding
 from qlop.model.fleet.report import (
     COMMIT_WAITING,
     REPORT_EVERY,
@@ -112,9 +112,7 @@ class FleetMember:
             ),
         )
         return tuple(
-            Finding(severity=Severity.WARNING, code=code, message=message, hint=hint)
-            for code, message, hint in found
-            if message
+            Finding.warning(code, message, hint=hint) for code, message, hint in found if message
         )
 
     async def run(self) -> None:

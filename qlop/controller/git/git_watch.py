@@ -109,10 +109,9 @@ class GitWatch:
         return Finding(severity=severity, code=error.code, message=message, hint=error.hint)
 
     def _rewritten(self, before: str) -> Finding:
-        return Finding(
-            severity=Severity.WARNING,
-            code="git-rewritten",
-            message=f"The {self.mirror.settings.ref_text} was rewritten: it no longer contains"
+        return Finding.warning(
+            "git-rewritten",
+            f"The {self.mirror.settings.ref_text} was rewritten: it no longer contains"
             f" commit {before[:SHORT_ID_LENGTH]}, which was in force before.",
             hint="If this was a mistake, push the old commit again",
         )

@@ -17,7 +17,7 @@ from enum import Enum
 
 from qlop.controller.background import in_background
 from qlop.controller.lease.fence import Fence
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Finding
 from qlop.model.privileges import LEASE_FREE, LEASE_HELD
 from qlop.ports import ErrorKind, LeaseStore, PortError
 
@@ -145,10 +145,9 @@ class ClusterLease:
 
     def findings(self) -> tuple[Finding, ...]:
         """Return a warning if qlop works without the lease."""
-        finding = Finding(
-            severity=Severity.WARNING,
-            code="no-lease",
-            message=f"qlop works without a lease in the cluster, because {self._error}",
+        finding = Finding.warning(
+            "no-lease",
+            f"qlop works without a lease in the cluster, because {self._error}",
             hint="A second qlop could change guests at the same time. Run `qlop doctor`.",
         )
         return (finding,) if self.state is LeaseState.UNAVAILABLE else ()

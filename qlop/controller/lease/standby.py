@@ -15,7 +15,7 @@ from typing import Final
 from qlop.controller.lease.cluster_lease import RETRY_S, ClusterLease, LeaseState
 from qlop.controller.lease.peer_link import Receipt, Update
 from qlop.journal import orderbook, replica, sqlite
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Finding
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import OrderId
 from qlop.model.orders import Freeze
@@ -78,10 +78,9 @@ class Standby:
     def findings(self) -> tuple[Finding, ...]:
         """Return a warning if the other daemon could not take over."""
         problem = self._receipt.problem or ("" if self._is_current else "its copy is not complete")
-        finding = Finding(
-            severity=Severity.WARNING,
-            code=STANDBY_NOT_READY,
-            message=f"The standby at {self._peer} can't take over: {problem}",
+        finding = Finding.warning(
+            STANDBY_NOT_READY,
+            f"The standby at {self._peer} can't take over: {problem}",
             hint="Guests are not affected. Run `qlop status` on the machine of the standby.",
         )
         return (finding,) if problem else ()

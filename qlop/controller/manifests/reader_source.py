@@ -6,7 +6,7 @@ Both processes use this module. So only the reading one has to import the schema
 from pathlib import Path
 
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Finding
 from qlop.sources.git_tree import GitSource
 
 Source = Path | GitSource | SourceTree
@@ -30,20 +30,18 @@ def name_of(source: Source) -> str:
 def too_large(root: str) -> Finding:
     """Return the finding for manifests that need too much memory."""
     limit = MEMORY_BYTES_MAX // 1024**2
-    return Finding(
-        severity=Severity.ERROR,
-        code="manifests-too-large",
-        message=f"Reading the manifests in {root} needs more than {limit} MiB of memory.",
+    return Finding.error(
+        "manifests-too-large",
+        f"Reading the manifests in {root} needs more than {limit} MiB of memory.",
         hint="Remove large files that are not manifests. Use a Profile instead of YAML aliases.",
     )
 
 
 def crashed(root: str) -> Finding:
     """Return the finding for a read that ended without a result."""
-    return Finding(
-        severity=Severity.ERROR,
-        code="manifests-reader-crashed",
-        message=f"The process that reads the manifests in {root} has ended unexpectedly.",
+    return Finding.error(
+        "manifests-reader-crashed",
+        f"The process that reads the manifests in {root} has ended unexpectedly.",
         hint=f"They may need more than {MEMORY_BYTES_MAX // 1024**2} MiB of memory: remove large"
         " files. If the log shows a traceback, please report this bug.",
     )

@@ -14,7 +14,7 @@ from qlop.manifest.yaml import scalars
 from qlop.manifest.yaml.build_tree import MAX_PROBLEMS
 from qlop.manifest.yaml.document import Document
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
-from qlop.model.finding import Finding, Origin, Severity
+from qlop.model.finding import Finding, Origin
 
 NOT_A_MANIFEST = "this is not a qlop manifest"
 FOREIGN_HINT = (
@@ -125,13 +125,8 @@ def _is_foreign(document: Document) -> bool:
 
 def error(document: Document, path: Path, code: str, message: str, hint: str = "") -> Finding:
     """Return an error about the value at ``path`` of ``document``."""
-    return Finding(
-        severity=Severity.ERROR,
-        code=code,
-        message=message,
-        origin=document.value_origin(path),
-        field=path_text(path),
-        hint=hint,
+    return Finding.error(
+        code, message, origin=document.value_origin(path), field=path_text(path), hint=hint
     )
 
 

@@ -15,7 +15,7 @@ from yaml import events
 from qlop.manifest.yaml.build_tree import DocumentRefusedError, Problem, TreeBuilder
 from qlop.manifest.yaml.positions import Marks, Path, Yaml, find_marks, origin_of, pack, path_text
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, SourceTree, encoding_of
-from qlop.model.finding import Finding, Origin, Severity
+from qlop.model.finding import Finding, Origin
 from qlop.model.units import format_size
 
 MAX_DOCUMENTS = 2_000
@@ -269,10 +269,4 @@ def _syntax_error(file: str, text: str, error: yaml.MarkedYAMLError, line: int) 
 
 def _error(file: str, code: str, message: str, hint: str, at: int = 0) -> Finding:
     """Return an error at a packed position."""
-    return Finding(
-        severity=Severity.ERROR,
-        code=code,
-        message=message,
-        origin=origin_of(file, at),
-        hint=hint,
-    )
+    return Finding.error(code, message, origin=origin_of(file, at), hint=hint)

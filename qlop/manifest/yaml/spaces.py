@@ -44,10 +44,9 @@ def cause(file: SourceFile, before: Sequence[Finding], after: Sequence[Finding])
     hint = "replace it with a normal space" if is_space else "remove it"
     if len(outside) > 1:
         hint += f"; {len(outside)} lines have such a character"
-    return Finding(
-        severity=Severity.ERROR,
-        code="odd-space",
-        message=f"the {name} (U+{ord(found[0]):04X}) {effect}",
+    return Finding.error(
+        "odd-space",
+        f"the {name} (U+{ord(found[0]):04X}) {effect}",
         origin=Origin(file=file.path, line=number, column=found.start() + 1),
         hint=hint,
     )

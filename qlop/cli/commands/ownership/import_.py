@@ -164,10 +164,9 @@ def manifest_errors(tree: SourceTree, profiles: Iterable[str]) -> tuple[Finding,
     loaded = load(tree)
     known = write_manifests.profile_names(loaded)
     unknown = [
-        Finding(
-            severity=Severity.ERROR,
-            code="unknown-profile",
-            message=f"there is no Profile {name}",
+        Finding.error(
+            "unknown-profile",
+            f"there is no Profile {name}",
             hint=f"known profiles: {', '.join(known) or 'none'}",
         )
         for name in profiles
