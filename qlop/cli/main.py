@@ -14,7 +14,6 @@ from qlop.cli.support import options, terminal
 from qlop.cli.support.find_zone import with_site_zone
 from qlop.cli.support.site_zone import SITE_ZONE
 from qlop.cli.support.terminal import CommandError
-from qlop.text.line import line
 
 DEBUG = "--debug"
 COMMANDS: Final[Mapping[str, str]] = {
@@ -118,7 +117,7 @@ def application(names: Collection[str] = COMMANDS.keys()) -> typer.Typer:
 
 def _show_version(is_given: bool) -> None:  # noqa: FBT001 - typer passes it by position
     if is_given:
-        terminal.show([line(f"qlop {__version__}")])
+        terminal.say(f"qlop {__version__}")
         raise typer.Exit
 
 

@@ -186,7 +186,7 @@ def _compare(server: Address, found: ServerCertificate, text: str, dialog: Dialo
             "Check the name of the node.",
         )
     else:
-        terminal.show([line("The certificate is that of a node of this cluster.")])
+        terminal.say("The certificate is that of a node of this cluster.")
 
 
 def _confirm(server: Address, dialog: Dialog) -> None:

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import quote
 
+from qlop.cli.support import terminal
 from qlop.text import line
 from qlop.text.json_value import Plain
 from qlop.text.line import Line
@@ -53,6 +54,21 @@ def send(
 ) -> DaemonReply | Refusal | None:
     """Return the answer to ``POST /parts…`` with ``document``; None if no daemon runs."""
     return _exchange(socket, "POST", parts, json.dumps(document).encode(), timeout_s)
+
+
+def show(reply: DaemonReply | Refusal, *, as_json: bool) -> int:
+    """Show the reply of a daemon, and return the exit code.
+
+    Raises:
+        CommandError: if the daemon refused to answer.
+    """
+    if isinstance(reply, Refusal):
+        raise terminal.CommandError(reply.message)
+    if as_json:
+        terminal.show_json(reply.document)
+    else:
+        terminal.show(reply.lines)
+    return 0
 
 
 def _exchange(

@@ -50,6 +50,11 @@ def show(lines: Iterable[Line]) -> None:
     write(console(), lines)
 
 
+def say(*parts: str | Span) -> None:
+    """Write one line to standard output."""
+    show([line(*parts)])
+
+
 def show_on_stderr(lines: Iterable[Line]) -> None:
     """Write lines to standard error: everything that is not the result of the command."""
     write(error_console(), lines)

@@ -9,7 +9,7 @@ from qlop.cli.support import options, terminal
 from qlop.cli.support.terminal import CommandError
 from qlop.notify import destination
 from qlop.notify.message import Message
-from qlop.text.line import Span, Tone, line
+from qlop.text.line import Span, Tone
 
 
 def application() -> typer.Typer:
@@ -29,8 +29,8 @@ def send_test(*, config: options.Config = None, overrides: options.Overrides = N
     message, code = Message(title="[qlop] Test message", body=body, kind="info"), 0
     for one in found:
         if failure := asyncio.run(destination.send(one, message)):
-            terminal.show([line(Span("Not sent", Tone.BAD), f" to {one.name}: {failure}")])
+            terminal.say(Span("Not sent", Tone.BAD), f" to {one.name}: {failure}")
             code = options.ERROR
         else:
-            terminal.show([line(Span("Sent", Tone.GOOD), f" to {one.name}")])
+            terminal.say(Span("Sent", Tone.GOOD), f" to {one.name}")
     return code

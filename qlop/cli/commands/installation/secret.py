@@ -71,7 +71,7 @@ def encrypt(
     recipients, file = _recipients(root), root / secret.file_of(name)
     _write(file, _entered(name), recipients)
     keys = counted(len(recipients), "key")
-    terminal.show([line(f"Wrote {file} for {keys}. In a manifest, write secret: {name}")])
+    terminal.say(f"Wrote {file} for {keys}. In a manifest, write secret: {name}")
     return 0
 
 
@@ -93,7 +93,7 @@ def reencrypt(
     for file, value in values.items():
         _write(file, value, recipients)
     text = f"Encrypted {counted(len(values), 'secret')} for {counted(len(recipients), 'key')}."
-    terminal.show([line(text)])
+    terminal.say(text)
     return 0
 
 
@@ -107,7 +107,7 @@ def reload(*, config: options.Config = None, overrides: options.Overrides = None
     }
     match daemon_client.send(options.socket_of(config, overrides), values, "secrets"):
         case None:
-            terminal.show([line("The daemon is not running. It reads the secrets at its start.")])
+            terminal.say("The daemon is not running. It reads the secrets at its start.")
         case daemon_client.Refusal(message=message):
             raise CommandError(message)
         case daemon_client.DaemonReply(document=results):

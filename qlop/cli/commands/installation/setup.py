@@ -26,7 +26,6 @@ from qlop.model.privileges import Feature, Grant
 from qlop.planner import required_privileges
 from qlop.render import pveum
 from qlop.settings.values import Fingerprint, TokenId
-from qlop.text.line import line
 
 SECRET_NAME = "api-token"  # noqa: S105 - the name of a file
 
@@ -120,7 +119,7 @@ def setup(
     if steps.starts and not connection.read_only:
         _offer_service(config, dialog)
     areas = doctor.results_of(config, None)
-    terminal.show([line("")])
+    terminal.say("")
     doctor.show(areas)
     return doctor.exit_code(areas)
 
@@ -175,10 +174,10 @@ def _write_settings(config: Path, cluster: Cluster, token_id: str) -> None:
     if not config.exists() or config.read_text(encoding="utf-8") != text:
         if config.exists() and config.stat().st_size:
             copy = files.keep_copy(config, datetime.now().astimezone())
-            terminal.show([line(f"The old settings are in {copy}.")])
+            terminal.say(f"The old settings are in {copy}.")
         files.write(config, text, files.PUBLIC_MODE)
     settings_text.desired_state(config).mkdir(mode=0o755, parents=True, exist_ok=True)
-    terminal.show([line(f"The settings are in {config}.")])
+    terminal.say(f"The settings are in {config}.")
     for node in cluster.left_out:
         terminal.show_note(
             f"{node} is not in api.endpoints: this machine can't reach it, or can't verify its"
@@ -208,10 +207,10 @@ def _offer_service(config: Path, dialog: Dialog) -> None:
         terminal.show_note(f"The service is not installed. {reason}")
         return
     root = settings_text.git_url(config) or settings_text.desired_state(config)
-    terminal.show([line(f"The service applies the manifests in {root}. It changes no imported")])
-    terminal.show([line("guest before you adopt it (`qlop adopt`).")])
+    terminal.say(f"The service applies the manifests in {root}. It changes no imported")
+    terminal.say("guest before you adopt it (`qlop adopt`).")
     if not dialog.confirm("Install and start the service?"):
         return
     copy = unit.install(installation, datetime.now().astimezone())
     if copy is not None:
-        terminal.show([line(f"The old unit is in {copy}.")])
+        terminal.say(f"The old unit is in {copy}.")

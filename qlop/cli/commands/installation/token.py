@@ -50,7 +50,7 @@ def token(
     with os.fdopen(file, "w", encoding="ascii") as stream:
         os.fchmod(file, MODE)
         stream.write(tokens.line_of(text, right))
-    terminal.show([line(text)])
+    terminal.say(text)
     terminal.show_on_stderr(
         [line(f"{name} may {right.value}. Withdraw the token: rm {directory / name}")]
     )

@@ -8,7 +8,6 @@ from typing import Annotated
 import typer
 from pydantic import BaseModel
 
-from qlop.cli.commands.state.status import show_reply
 from qlop.cli.support import daemon_client, options, order_options, terminal, typed_name
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.cli.support.order_options import EndOptions, OrderOptions
@@ -56,7 +55,7 @@ def load_test(
         (recorded,) = order_options.deliver([order], given)
         terminal.show_note(f"The test is ordered. To stop it: `qlop revoke {recorded.id}`.")
         reply, report = _follow(socket, name, recorded.id)
-    show_reply(reply, as_json=as_json)
+    daemon_client.show(reply, as_json=as_json)
     return 0 if report.after is not None and report.after.result is TestResult.PASSED else 1
 
 

@@ -16,7 +16,7 @@ from qlop.model.units import counted
 from qlop.ports import ErrorKind, PortError
 from qlop.render.finding import finding_document, findings_lines
 from qlop.settings.settings import Settings
-from qlop.text.line import Span, Tone, line
+from qlop.text.line import Span, Tone
 
 Live = Annotated[
     bool,
@@ -66,7 +66,7 @@ def validate(
     if loaded.desired is not None and is_valid:
         services, guests = loaded.desired.services, loaded.desired.guests
         count = f"{counted(len(services), 'service')}, {counted(len(guests), 'guest')}"
-        terminal.show([line(Span("valid", Tone.GOOD), f": {count} in {root}")])
+        terminal.say(Span("valid", Tone.GOOD), f": {count} in {root}")
     return code
 
 

@@ -23,7 +23,6 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.ports import ErrorKind, PortError
 from qlop.remote.node_shell import NodeShell
 from qlop.telemetry.clock import SystemClock, SystemIds
-from qlop.text.line import Span, Tone, line
 from qlop.wiring import cluster_access
 
 COMMAND_TIMEOUT_S = {"upgrade": 2 * 3600.0, "upgraded": 2 * 3600.0, "reboot": 60.0}
@@ -69,9 +68,11 @@ def maintain(
         raise CommandError("Another `qlop maintain` is running.", "Wait for it, or end it.")
     if cancel:
         file.path.unlink(missing_ok=True)
-        _say("No maintenance is left to continue. A drained node stays so until `qlop undrain`.")
+        terminal.say(
+            "No maintenance is left to continue. A drained node stays so until `qlop undrain`."
+        )
         return 0
-    _show_progress("Reading the cluster.")
+    terminal.show_note("Reading the cluster.")
     source, plan = asyncio.run(drain.read_with([], given))
     names = sorted(
         {drain.checked_node(node, given) for node in nodes or ()} or source.observed.nodes
@@ -81,8 +82,8 @@ def maintain(
         file=file,
         clock=SystemClock(),
         ids=SystemIds(),
-        say=_say,
-        show_progress=_show_progress,
+        say=terminal.say,
+        show_progress=terminal.show_note,
         by=order_options.claimed_author(),
         reason=given.reason or "qlop maintain",
         needs_spare=not no_spare,
@@ -99,14 +100,16 @@ def maintain(
     progress = asyncio.run(run.planned(names, source, command))
     steps = progress.steps
     if progress.done or progress.stage:
-        _say(f"Continuing at node {steps[0].node}. Done: {', '.join(progress.done) or 'none'}.")
+        terminal.say(
+            f"Continuing at node {steps[0].node}. Done: {', '.join(progress.done) or 'none'}."
+        )
     terminal.show(step_lines(steps))
     if any(map(run.obstacles, steps)):
         hint = "" if any(step.obstacles for step in steps) else " To accept this risk: --no-spare"
-        _say(f"The maintenance is not possible, and nothing was changed.{hint}")
+        terminal.say(f"The maintenance is not possible, and nothing was changed.{hint}")
         return options.HELD
     if 2 * (len(source.observed.nodes) - 2) <= len(source.observed.nodes):
-        _say(
+        terminal.say(
             "Note: if another node fails during a reboot, the cluster has no quorum until one is back."
         )
     if dry_run:
@@ -122,16 +125,8 @@ def maintain(
         last = file.read() or progress
         problem = f"The maintenance has stopped at {last.steps[0].node}. {error}"
         raise CommandError(problem, last.remedy()) from None
-    _say("All nodes are done.")
+    terminal.say("All nodes are done.")
     return 0
-
-
-def _say(text: str) -> None:
-    terminal.show([line(text)])
-
-
-def _show_progress(text: str) -> None:
-    terminal.show_on_stderr([line(Span(text, Tone.DIM))])
 
 
 def _hand_over(node: NodeName) -> None:

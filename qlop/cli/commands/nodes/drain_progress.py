@@ -11,7 +11,7 @@ from qlop.cli.support.terminal import CommandError
 from qlop.features.drain.show.drain import guest_lines, summary_text
 from qlop.model.ids import ActionId, NodeName, ServiceName
 from qlop.model.plan.drain import DrainState, GuestMove, NodeDrain
-from qlop.text.line import Span, Tone, line
+from qlop.text.line import Span, Tone
 
 POLL_S = 0.5
 REPEAT_S = 60.0
@@ -77,7 +77,7 @@ def follow(
         else:
             is_new = (drain.state, drain.guests) != (state, shown)
             if not is_quiet and (is_new or now - shown_at > REPEAT_S):
-                terminal.show([line(Span(summary_text(drain), Tone.STRONG))])
+                terminal.say(Span(summary_text(drain), Tone.STRONG))
                 terminal.show(
                     one
                     for guest in drain.guests

@@ -7,7 +7,6 @@ from qlop.cli.commands.nodes.drain import DryRun, read_with
 from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import EndOptions, OrderOptions
 from qlop.model.orders import Rebalance
-from qlop.text.line import line
 
 ORDERED_FOR = timedelta(hours=1)
 
@@ -26,5 +25,5 @@ def rebalance(
     if as_json:
         terminal.show_json({"balance": text})
     else:
-        terminal.show([line(text)])
+        terminal.say(text)
     return 0

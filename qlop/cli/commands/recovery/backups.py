@@ -6,7 +6,6 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.commands.state.status import show_reply
 from qlop.cli.support import daemon_client, options, terminal
 from qlop.cli.support.daemon_client import DaemonReply
 
@@ -37,7 +36,7 @@ def backups(
         reply, code = _backups_now(config, overrides)
         if not (fresh or as_json):
             terminal.show_note("no daemon answers, so the cluster was read now")
-    show_reply(reply, as_json=as_json)
+    daemon_client.show(reply, as_json=as_json)
     return code
 
 

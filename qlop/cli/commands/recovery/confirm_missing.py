@@ -50,7 +50,7 @@ def confirm_missing(
     holds = [held.reason for one in result.status.subjects if (held := held_in(one.verdict))]
     is_needed = result.source.history.gap or Hold.JOURNAL_INCOMPLETE in holds
     if not created and not is_needed:
-        terminal.show([line("Nothing to confirm: the journal is complete.")])
+        terminal.say("Nothing to confirm: the journal is complete.")
         return options.CONVERGED
     terminal.show_on_stderr(list_lines(result, created))
     if not yes and not terminal.is_confirmed(

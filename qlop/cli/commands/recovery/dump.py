@@ -7,7 +7,7 @@ import typer
 from qlop.cli.support import options, terminal
 from qlop.cli.support.recovery import dump_tasks
 from qlop.model.dump_status import TakeRequest
-from qlop.text.line import Span, Tone, line
+from qlop.text.line import Span, Tone
 
 Name = Annotated[str, typer.Argument(help="Name of a DatabaseDump.")]
 
@@ -18,7 +18,5 @@ def dump(name: Name, *, config: options.Config = None, overrides: options.Overri
     Ctrl-C ends only this command. The dump continues.
     """
     dump_tasks.do(TakeRequest(dump=name), options.socket_of(config, overrides))
-    terminal.show(
-        [line(Span("verified", Tone.GOOD), f": all rows of the dump {name} were restored")]
-    )
+    terminal.say(Span("verified", Tone.GOOD), f": all rows of the dump {name} were restored")
     return options.CONVERGED

@@ -4,7 +4,6 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.commands.state.status import show_reply
 from qlop.cli.support import daemon_client, options
 from qlop.cli.support.recovery import dump_tasks
 from qlop.cli.support.terminal import CommandError
@@ -26,4 +25,4 @@ def dumps(
     answer = daemon_client.ask(options.socket_of(config, overrides), *path)
     if answer is None:
         raise CommandError(dump_tasks.NO_DAEMON, dump_tasks.NO_DAEMON_REMEDY)
-    return show_reply(answer, as_json=as_json)
+    return daemon_client.show(answer, as_json=as_json)

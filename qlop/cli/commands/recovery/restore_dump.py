@@ -102,7 +102,7 @@ def restore_dump(
     dump_tasks.do(request, socket)
     text = f": {', '.join(new for _, new in request.databases)} in {into}, with all rows"
     text += " of this dump, which has flaws" if chosen.get("flaws") else ""
-    terminal.show([line(Span("restored", Tone.GOOD), text)])
+    terminal.say(Span("restored", Tone.GOOD), text)
     return options.CONVERGED
 
 

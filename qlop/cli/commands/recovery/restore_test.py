@@ -7,7 +7,6 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.commands.state.status import show_reply
 from qlop.cli.support import daemon_client, options, order_options
 from qlop.cli.support.daemon_client import DaemonReply
 from qlop.cli.support.order_options import OrderOptions
@@ -95,4 +94,4 @@ def _report(given: OrderOptions, svg: Path | None, *, as_json: bool) -> int:
         )
     if svg is not None and isinstance(reply, DaemonReply):
         svg.write_text(restore_report.report_svg(reply.document), encoding="utf-8")
-    return show_reply(reply, as_json=as_json)
+    return daemon_client.show(reply, as_json=as_json)

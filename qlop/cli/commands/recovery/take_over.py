@@ -1,6 +1,5 @@
 """``qlop take-over``: make a standby active although its copy is not complete."""
 
-from qlop.cli.commands.state.status import show_reply
 from qlop.cli.support import daemon_client, options
 
 
@@ -11,4 +10,4 @@ def take_over(*, config: options.Config = None, overrides: options.Overrides = N
     lost orders again. A standby with a complete copy takes over by itself.
     """
     reply = daemon_client.send(options.socket_of(config, overrides), "", "take-over")
-    return show_reply(reply or daemon_client.NO_DAEMON, as_json=False)
+    return daemon_client.show(reply or daemon_client.NO_DAEMON, as_json=False)

@@ -171,4 +171,4 @@ def _show_result(setup: DemoSetup, code: int, text: str) -> None:
     if code == options.HELD:
         reply = daemon_client.ask(setup.socket, "status")
         terminal.show(reply.lines if isinstance(reply, DaemonReply) else ())
-    terminal.show([line(Span(text, Tone.GOOD if code == options.CONVERGED else Tone.WARN))])
+    terminal.say(Span(text, Tone.GOOD if code == options.CONVERGED else Tone.WARN))

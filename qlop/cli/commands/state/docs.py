@@ -53,6 +53,6 @@ def docs(
         return options.CHANGES
     for name in names:
         directory.update(out, name, texts.get(name))
-        terminal.show([line(f"{'wrote' if name in texts else 'removed'} {out / name}")])
-    terminal.show([line(f"The handbook is up to date: {out / book.HTML}")])
+        terminal.say(f"{'wrote' if name in texts else 'removed'} {out / name}")
+    terminal.say(f"The handbook is up to date: {out / book.HTML}")
     return 0

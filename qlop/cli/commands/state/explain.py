@@ -5,7 +5,6 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.commands.state.status import show_reply
 from qlop.cli.support import daemon_client, options, terminal, typed_name
 from qlop.text.line import line
 
@@ -24,7 +23,7 @@ def explain(
     if not fresh:
         reply = daemon_client.ask(options.socket_of(config, overrides), "explain", name)
         if reply is not None:
-            return show_reply(reply, as_json=as_json)
+            return daemon_client.show(reply, as_json=as_json)
     return _explain_now(name, config, overrides, as_json=as_json)
 
 

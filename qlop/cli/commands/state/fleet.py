@@ -4,7 +4,6 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.commands.state.status import show_reply
 from qlop.cli.support import daemon_client, options
 
 
@@ -26,7 +25,7 @@ def status(
 ) -> int:
     """Show the ring, state and commit of each cluster."""
     reply = daemon_client.ask(options.socket_of(config, overrides), "fleet")
-    return show_reply(reply or daemon_client.NO_DAEMON, as_json=as_json)
+    return daemon_client.show(reply or daemon_client.NO_DAEMON, as_json=as_json)
 
 
 def promote(
@@ -40,4 +39,4 @@ def promote(
     This includes all commits before it. Signatures, approvals, windows and fuses still apply.
     """
     reply = daemon_client.send(options.socket_of(config, overrides), commit, "promote")
-    return show_reply(reply or daemon_client.NO_DAEMON, as_json=False)
+    return daemon_client.show(reply or daemon_client.NO_DAEMON, as_json=False)

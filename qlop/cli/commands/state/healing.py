@@ -2,7 +2,6 @@
 
 import typer
 
-from qlop.cli.commands.state.status import show_reply
 from qlop.cli.support import daemon_client, options, terminal
 
 
@@ -26,7 +25,7 @@ def report(
     """
     reply = daemon_client.ask(options.socket_of(config, overrides), "healing")
     if reply is not None:
-        return show_reply(reply, as_json=as_json)
+        return daemon_client.show(reply, as_json=as_json)
     from qlop.cli.support import stored_history
     from qlop.features.healing.show import healing
 

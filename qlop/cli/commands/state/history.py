@@ -5,7 +5,6 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.commands.state.status import show_reply
 from qlop.cli.support import daemon_client, options, terminal, typed_name
 
 Name = Annotated[
@@ -24,7 +23,7 @@ def history(
     socket = options.socket_of(config, overrides)
     reply = daemon_client.ask(socket, "history", *([name] if name else []))
     if reply is not None:
-        return show_reply(reply, as_json=as_json)
+        return daemon_client.show(reply, as_json=as_json)
     from qlop.cli.support import stored_history
     from qlop.journal.orderbook import SqliteOrderBook
     from qlop.render import history as rendering

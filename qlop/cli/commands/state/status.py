@@ -8,7 +8,6 @@ import typer
 
 from qlop.cli.support import daemon_client, options, status_watch, terminal
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
-from qlop.cli.support.terminal import CommandError
 from qlop.text.line import line
 
 Unmanaged = Annotated[
@@ -43,7 +42,7 @@ def status(
         reply, code = _status_now(config, overrides)
         if not (fresh or as_json):
             terminal.show_note("no daemon answers, so the cluster was read now")
-    show_reply(_unmanaged_part(reply) if unmanaged else reply, as_json=as_json)
+    daemon_client.show(_unmanaged_part(reply) if unmanaged else reply, as_json=as_json)
     return code
 
 
@@ -70,18 +69,3 @@ def _unmanaged_part(reply: DaemonReply | Refusal) -> DaemonReply | Refusal:
     found = reply.document.get("unmanaged", [])
     lines = unmanaged_lines(parse_unmanaged(found))
     return DaemonReply(document=found, lines=tuple(lines or [line("No unmanaged guests.")]))
-
-
-def show_reply(reply: DaemonReply | Refusal, *, as_json: bool) -> int:
-    """Show the reply of a daemon, and return the exit code.
-
-    Raises:
-        CommandError: if the daemon refused to answer.
-    """
-    if isinstance(reply, Refusal):
-        raise CommandError(reply.message)
-    if as_json:
-        terminal.show_json(reply.document)
-    else:
-        terminal.show(reply.lines)
-    return 0

@@ -14,7 +14,6 @@ from typing import Annotated
 import typer
 
 from qlop.cli.commands.installation import secret
-from qlop.cli.commands.state.status import show_reply
 from qlop.cli.support import daemon_client, options, terminal
 from qlop.cli.support.terminal import CommandError
 from qlop.model.desired.features.vpn import Vpn
@@ -50,7 +49,7 @@ def peers(
     reply = daemon_client.ask(options.socket_of(config, overrides), "vpn")
     if reply is None:
         raise CommandError("The daemon is not running.", "in the gateway, run `wg show`")
-    return show_reply(reply, as_json=as_json)
+    return daemon_client.show(reply, as_json=as_json)
 
 
 def new_key(

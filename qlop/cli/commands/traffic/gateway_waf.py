@@ -1,6 +1,5 @@
 """``qlop waf``: show the findings of the web application firewalls."""
 
-from qlop.cli.commands.state.status import show_reply
 from qlop.cli.support import daemon_client, options
 from qlop.cli.support.terminal import CommandError
 
@@ -17,4 +16,4 @@ def waf(
         raise CommandError(
             "The daemon is not running.", "in the balancer, run `journalctl -u qlop-waf`"
         )
-    return show_reply(reply, as_json=as_json)
+    return daemon_client.show(reply, as_json=as_json)

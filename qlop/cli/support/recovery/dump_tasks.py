@@ -12,7 +12,6 @@ from qlop.cli.support.terminal import CommandError
 from qlop.features.dumps.run import requests
 from qlop.model.dump_status import DumpRequest
 from qlop.text.json_value import Plain
-from qlop.text.line import Span, Tone, line
 
 POLL_S: Final = 0.5
 NO_DAEMON: Final = "No daemon is running. Dumps need the daemon."
@@ -34,7 +33,7 @@ def do(request: DumpRequest, socket: Path) -> None:
             break
         if task.get("doing") != shown:
             shown = str(task.get("doing"))
-            terminal.show_on_stderr([line(Span(f"{shown} …", Tone.DIM))])
+            terminal.show_note(f"{shown} …")
         time.sleep(POLL_S)
     if task.get("problem"):
         raise CommandError(str(task["problem"]))

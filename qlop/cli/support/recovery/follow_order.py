@@ -177,7 +177,7 @@ def _report(results: _Results, *, as_json: bool) -> int:
             ]
         )
     for end in () if as_json else ends:
-        terminal.show([line(Span(f"{end.stage.value}: ", _TONES[end.stage]), end.message)])
+        terminal.say(Span(f"{end.stage.value}: ", _TONES[end.stage]), end.message)
         terminal.show([line(f"  {end.remedy}")] if end.remedy else [])
     stages = {end.stage for end in ends}
     if Stage.FAILED in stages:
