@@ -19,7 +19,6 @@ class Reader(Protocol):
 
     def read(self, size: int, /) -> bytes:
         """Return up to ``size`` bytes. An empty result is the end."""
-        ...
 
 
 class Writer(Protocol):
@@ -27,11 +26,9 @@ class Writer(Protocol):
 
     def write(self, data: bytes, /) -> int:
         """Write all of ``data``, and return its length."""
-        ...
 
     def flush(self) -> None:
         """Do nothing. The caller of ``encrypt`` or ``decrypt`` writes the end."""
-        ...
 
 
 def check_recipient(text: str) -> None:

@@ -220,7 +220,6 @@ class PveApi(Protocol):
         Raises:
             PortError: if the call fails.
         """
-        ...
 
 
 class RemoteShell(Protocol):
@@ -233,7 +232,6 @@ class RemoteShell(Protocol):
             PortError: ``TRANSIENT`` if no node answers, ``DENIED`` if the key or the host key is
                 refused.
         """
-        ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -256,18 +254,15 @@ class GuestProcess(Protocol):
         Raises:
             PortError: ``AMBIGUOUS`` if the connection is lost.
         """
-        ...
 
     async def write(self, data: bytes) -> bool:
         """Send ``data`` to its standard input, and return whether it still reads that.
 
         It waits while the command reads more slowly than data arrives.
         """
-        ...
 
     def end_input(self) -> None:
         """Close its standard input. Its output can still be read."""
-        ...
 
     async def wait(self) -> CommandResult:
         """Close its standard input, discard the rest of its output, and return its result.
@@ -275,7 +270,6 @@ class GuestProcess(Protocol):
         Raises:
             PortError: ``AMBIGUOUS`` if the connection is lost.
         """
-        ...
 
 
 class GuestShell(Protocol):
@@ -292,7 +286,6 @@ class GuestShell(Protocol):
             PortError: ``TRANSIENT`` or ``DENIED`` if nothing was run. ``AMBIGUOUS`` if the
                 command may have run, or still runs.
         """
-        ...
 
     def start(
         self, command: Sequence[str], *, timeout_s: float
@@ -302,7 +295,6 @@ class GuestShell(Protocol):
         Raises:
             PortError: ``TRANSIENT`` or ``DENIED`` if it could not be started.
         """
-        ...
 
 
 GuestLogins = Callable[[RunPlace], AbstractAsyncContextManager[GuestShell]]
@@ -314,7 +306,6 @@ class FileReader(Protocol):
 
     async def read(self) -> bytes:
         """Return the next part. An empty result is the end."""
-        ...
 
 
 class FileWriter(Protocol):
@@ -322,7 +313,6 @@ class FileWriter(Protocol):
 
     async def write(self, data: bytes) -> None:
         """Append ``data``."""
-        ...
 
 
 class FileStorage(Protocol):
@@ -335,35 +325,27 @@ class FileStorage(Protocol):
     @property
     def title(self) -> str:
         """Return the name of the folder for messages."""
-        ...
 
     async def names(self, path: str) -> tuple[str, ...]:
         """Return the names in a folder, in order."""
-        ...
 
     async def free_bytes(self) -> int | None:
         """Return the free space, None if it is unknown."""
-        ...
 
     async def make_folder(self, path: str) -> None:
         """Create a folder, unless it exists."""
-        ...
 
     async def rename(self, old: str, new: str) -> None:
         """Rename a file or folder. An existing file ``new`` is replaced atomically."""
-        ...
 
     async def remove(self, path: str) -> None:
         """Delete a file, or a folder with its files."""
-        ...
 
     def create(self, path: str) -> AbstractAsyncContextManager[FileWriter]:
         """Create or replace a file. At the end of the context all data is on the disk."""
-        ...
 
     def open(self, path: str) -> AbstractAsyncContextManager[FileReader]:
         """Open a file to read it."""
-        ...
 
 
 class Prober(Protocol):
@@ -374,7 +356,6 @@ class Prober(Protocol):
 
         The caller sets the time limit.
         """
-        ...
 
 
 class PathProber(Protocol):
@@ -382,11 +363,9 @@ class PathProber(Protocol):
 
     async def probe(self, path: ProbePath) -> Answer:
         """Return whether a connection is accepted. ``NOT_SENT``: the place could not try."""
-        ...
 
     def own_address(self, target: str) -> str:
         """Return the address from which qlop connects to ``target``, empty without a route."""
-        ...
 
 
 class Clock(Protocol):
@@ -394,11 +373,9 @@ class Clock(Protocol):
 
     def now(self) -> datetime:
         """Return the current time in UTC."""
-        ...
 
     async def sleep(self, span: timedelta) -> None:
         """Wait for ``span``."""
-        ...
 
 
 class Ids(Protocol):
@@ -406,11 +383,9 @@ class Ids(Protocol):
 
     def cycle_id(self) -> str:
         """Return a short id for one cycle."""
-        ...
 
     def jitter(self) -> float:
         """Return a random number from 0 to 1, without 1."""
-        ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -426,19 +401,15 @@ class LeaseStore(Protocol):
 
     async def read(self) -> LeaseEntry:
         """Return the lease. It may be outdated."""
-        ...
 
     async def write(self, text: str, digest: str) -> bool:
         """Write a text. Return False if the digest is not the current one."""
-        ...
 
     def why_unavailable(self, error: PortError, /) -> str:
         """Return why this installation has no lease, empty if the error does not show that."""
-        ...
 
     async def choose_server(self) -> None:
         """Prepare to use another server after an error."""
-        ...
 
 
 class Journal(Protocol):
@@ -454,8 +425,6 @@ class Journal(Protocol):
         Raises:
             PortError: ``TRANSIENT`` if this fails, for example because the disk is full.
         """
-        ...
 
     def records(self) -> Sequence[JournalRecord]:
         """Return all records, oldest first."""
-        ...

@@ -59,15 +59,12 @@ class ObserverPort(Protocol):
     @property
     def remark(self) -> str:
         """Return a warning about the version of PVE, empty if there is none."""
-        ...
 
     async def observe(self, wanted: WantedReads) -> Observed:
         """Return the current state of the cluster, including what could not be read."""
-        ...
 
     def touch(self, vmid: VmId) -> None:
         """Read this guest again in the next observation."""
-        ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -8,37 +8,11 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from itertools import chain
 
+from qlop.model import orders as kind
 from qlop.model.action.action import Action
 from qlop.model.guest.restore_test_copy import Purpose
 from qlop.model.ids import ActionId, OrderId, ServiceName, VmId
-from qlop.model.orders import (
-    Acknowledge,
-    Adopt,
-    Approve,
-    BackUp,
-    BreakGlass,
-    CancelReturn,
-    Claim,
-    ConfirmMissing,
-    DeleteCopy,
-    Drain,
-    Freeze,
-    MakeCopy,
-    NotOurs,
-    Order,
-    Rebalance,
-    Recreate,
-    Release,
-    Rename,
-    RenameCluster,
-    Restart,
-    Restore,
-    Revoke,
-    RunLoadTest,
-    Suspend,
-    Undelete,
-    UndoRestore,
-)
+from qlop.model.orders import Order
 from qlop.model.renames import former_approval_keys, with_new_names
 
 
@@ -49,32 +23,34 @@ class Orders:
     Some may have ended. ``in_force`` removes those, and the planner calls it itself.
     """
 
-    approvals: Mapping[ActionId, Approve] = field(default_factory=dict)
-    suspensions: tuple[Suspend, ...] = ()
-    freezes: tuple[Freeze, ...] = ()
-    emergencies: tuple[BreakGlass, ...] = ()
-    acknowledged: tuple[Acknowledge, ...] = ()
-    undeleted: Mapping[tuple[ServiceName, int], Undelete] = field(default_factory=dict)
-    adoptions: Mapping[VmId, Adopt] = field(default_factory=dict)
-    releases: Mapping[VmId, Release] = field(default_factory=dict)
-    recreations: Mapping[tuple[ServiceName, int], Recreate] = field(default_factory=dict)
-    restores: Mapping[tuple[ServiceName, int], Restore | UndoRestore] = field(default_factory=dict)
-    test_copies: Mapping[tuple[ServiceName, int], MakeCopy | DeleteCopy] = field(
+    approvals: Mapping[ActionId, kind.Approve] = field(default_factory=dict)
+    suspensions: tuple[kind.Suspend, ...] = ()
+    freezes: tuple[kind.Freeze, ...] = ()
+    emergencies: tuple[kind.BreakGlass, ...] = ()
+    acknowledged: tuple[kind.Acknowledge, ...] = ()
+    undeleted: Mapping[tuple[ServiceName, int], kind.Undelete] = field(default_factory=dict)
+    adoptions: Mapping[VmId, kind.Adopt] = field(default_factory=dict)
+    releases: Mapping[VmId, kind.Release] = field(default_factory=dict)
+    recreations: Mapping[tuple[ServiceName, int], kind.Recreate] = field(default_factory=dict)
+    restores: Mapping[tuple[ServiceName, int], kind.Restore | kind.UndoRestore] = field(
         default_factory=dict
     )
-    restore_tests: Mapping[tuple[ServiceName, int], MakeCopy] = field(default_factory=dict)
-    load_tests: Mapping[ServiceName, RunLoadTest] = field(default_factory=dict)
-    restarts: Mapping[tuple[ServiceName, int], Restart] = field(default_factory=dict)
-    backups: Mapping[tuple[ServiceName, int], BackUp] = field(default_factory=dict)
-    claims: Mapping[VmId, Claim] = field(default_factory=dict)
+    test_copies: Mapping[tuple[ServiceName, int], kind.MakeCopy | kind.DeleteCopy] = field(
+        default_factory=dict
+    )
+    restore_tests: Mapping[tuple[ServiceName, int], kind.MakeCopy] = field(default_factory=dict)
+    load_tests: Mapping[ServiceName, kind.RunLoadTest] = field(default_factory=dict)
+    restarts: Mapping[tuple[ServiceName, int], kind.Restart] = field(default_factory=dict)
+    backups: Mapping[tuple[ServiceName, int], kind.BackUp] = field(default_factory=dict)
+    claims: Mapping[VmId, kind.Claim] = field(default_factory=dict)
     """A guest is in only one of ``adoptions``, ``releases`` and ``claims``: the latest counts."""
-    not_ours: Mapping[VmId, NotOurs] = field(default_factory=dict)
-    renames: tuple[Rename | RenameCluster, ...] = ()
+    not_ours: Mapping[VmId, kind.NotOurs] = field(default_factory=dict)
+    renames: tuple[kind.Rename | kind.RenameCluster, ...] = ()
     """Oldest first. If two are about the same guest, the later one counts."""
-    confirmed: ConfirmMissing | None = None
-    rebalances: tuple[Rebalance, ...] = ()
-    drains: tuple[Drain, ...] = ()
-    cancelled_returns: tuple[CancelReturn, ...] = ()
+    confirmed: kind.ConfirmMissing | None = None
+    rebalances: tuple[kind.Rebalance, ...] = ()
+    drains: tuple[kind.Drain, ...] = ()
+    cancelled_returns: tuple[kind.CancelReturn, ...] = ()
 
     def __iter__(self) -> Iterator[Order]:
         """Yield all orders, grouped by kind. Within a kind, the oldest comes first."""
@@ -105,7 +81,7 @@ class Orders:
         if self.confirmed is not None:
             yield self.confirmed
 
-    def approvals_before_rename(self, action: Action) -> Iterator[Approve]:
+    def approvals_before_rename(self, action: Action) -> Iterator[kind.Approve]:
         """Yield the approvals that an action got while its guest had another name."""
         for key, rename in former_approval_keys(self.renames, action):
             approval = self.approvals.get(key)
@@ -123,14 +99,16 @@ def fold(records: Iterable[Order]) -> Orders:
     active: dict[OrderId, Order] = {}
     restores: dict[tuple[ServiceName, int], OrderId] = {}
     for order in with_new_names(records):
-        if isinstance(order, Restore | UndoRestore):
+        if isinstance(order, kind.Restore | kind.UndoRestore):
             active.pop(restores.get(order.replica, order.id), None)
             restores[order.replica] = order.id
-        if isinstance(order, Claim | Adopt):
+        if isinstance(order, kind.Claim | kind.Adopt):
             last = active.get(restores.get(order.replica, order.id))
-            if isinstance(last, UndoRestore) or (isinstance(last, Restore) and last.replaces):
+            if isinstance(last, kind.UndoRestore) or (
+                isinstance(last, kind.Restore) and last.replaces
+            ):
                 del active[last.id]
-        if isinstance(order, Revoke):
+        if isinstance(order, kind.Revoke):
             active.pop(order.order, None)
         else:
             active[order.id] = order
@@ -149,57 +127,65 @@ def orders_of(orders: Iterable[Order]) -> Orders:
     given = list(orders)
     owners, not_ours = _last_about_owner(given)
     return Orders(
-        approvals={order.action: order for order in given if isinstance(order, Approve)},
-        suspensions=tuple(order for order in given if isinstance(order, Suspend)),
-        freezes=tuple(order for order in given if isinstance(order, Freeze)),
-        emergencies=tuple(order for order in given if isinstance(order, BreakGlass)),
-        acknowledged=tuple(order for order in given if isinstance(order, Acknowledge)),
-        undeleted={order.replica: order for order in given if isinstance(order, Undelete)},
-        recreations={order.replica: order for order in given if isinstance(order, Recreate)},
+        approvals={order.action: order for order in given if isinstance(order, kind.Approve)},
+        suspensions=tuple(order for order in given if isinstance(order, kind.Suspend)),
+        freezes=tuple(order for order in given if isinstance(order, kind.Freeze)),
+        emergencies=tuple(order for order in given if isinstance(order, kind.BreakGlass)),
+        acknowledged=tuple(order for order in given if isinstance(order, kind.Acknowledge)),
+        undeleted={order.replica: order for order in given if isinstance(order, kind.Undelete)},
+        recreations={order.replica: order for order in given if isinstance(order, kind.Recreate)},
         restores={
-            order.replica: order for order in given if isinstance(order, Restore | UndoRestore)
+            order.replica: order
+            for order in given
+            if isinstance(order, kind.Restore | kind.UndoRestore)
         },
         test_copies={
             order.replica: order
             for order in given
-            if isinstance(order, DeleteCopy)
-            or (isinstance(order, MakeCopy) and order.purpose is Purpose.TEST_COPY)
+            if isinstance(order, kind.DeleteCopy)
+            or (isinstance(order, kind.MakeCopy) and order.purpose is Purpose.TEST_COPY)
         },
         restore_tests={
             order.replica: order
             for order in given
-            if isinstance(order, MakeCopy) and order.purpose is Purpose.RESTORE_TEST
+            if isinstance(order, kind.MakeCopy) and order.purpose is Purpose.RESTORE_TEST
         },
-        load_tests={order.service: order for order in given if isinstance(order, RunLoadTest)},
-        restarts={order.replica: order for order in given if isinstance(order, Restart)},
-        backups={order.replica: order for order in given if isinstance(order, BackUp)},
+        load_tests={
+            order.service: order for order in given if isinstance(order, kind.RunLoadTest)
+        },
+        restarts={order.replica: order for order in given if isinstance(order, kind.Restart)},
+        backups={order.replica: order for order in given if isinstance(order, kind.BackUp)},
         confirmed=next(
-            (order for order in reversed(given) if isinstance(order, ConfirmMissing)), None
+            (order for order in reversed(given) if isinstance(order, kind.ConfirmMissing)), None
         ),
-        adoptions={vmid: order for vmid, order in owners.items() if isinstance(order, Adopt)},
-        releases={vmid: order for vmid, order in owners.items() if isinstance(order, Release)},
-        claims={vmid: order for vmid, order in owners.items() if isinstance(order, Claim)},
+        adoptions={vmid: order for vmid, order in owners.items() if isinstance(order, kind.Adopt)},
+        releases={
+            vmid: order for vmid, order in owners.items() if isinstance(order, kind.Release)
+        },
+        claims={vmid: order for vmid, order in owners.items() if isinstance(order, kind.Claim)},
         not_ours=not_ours,
-        rebalances=tuple(order for order in given if isinstance(order, Rebalance)),
-        drains=tuple(order for order in given if isinstance(order, Drain)),
-        cancelled_returns=tuple(order for order in given if isinstance(order, CancelReturn)),
-        renames=tuple(order for order in given if isinstance(order, Rename | RenameCluster)),
+        rebalances=tuple(order for order in given if isinstance(order, kind.Rebalance)),
+        drains=tuple(order for order in given if isinstance(order, kind.Drain)),
+        cancelled_returns=tuple(order for order in given if isinstance(order, kind.CancelReturn)),
+        renames=tuple(
+            order for order in given if isinstance(order, kind.Rename | kind.RenameCluster)
+        ),
     )
 
 
 def _last_about_owner(
     orders: Iterable[Order],
-) -> tuple[dict[VmId, Adopt | Release | Claim], dict[VmId, NotOurs]]:
+) -> tuple[dict[VmId, kind.Adopt | kind.Release | kind.Claim], dict[VmId, kind.NotOurs]]:
     """Return the last order about the owner of each guest, and the guests that are not ours."""
-    owners: dict[VmId, Adopt | Release | Claim] = {}
-    not_ours: dict[VmId, NotOurs] = {}
+    owners: dict[VmId, kind.Adopt | kind.Release | kind.Claim] = {}
+    not_ours: dict[VmId, kind.NotOurs] = {}
     for order in orders:
-        if isinstance(order, Adopt | Release | Claim):
+        if isinstance(order, kind.Adopt | kind.Release | kind.Claim):
             owners[order.vmid] = order
-            if not isinstance(order, Release):
+            if not isinstance(order, kind.Release):
                 not_ours.pop(order.vmid, None)
-        elif isinstance(order, NotOurs):
+        elif isinstance(order, kind.NotOurs):
             not_ours[order.vmid] = order
-            if not isinstance(owners.get(order.vmid), Release):
+            if not isinstance(owners.get(order.vmid), kind.Release):
                 owners.pop(order.vmid, None)
     return owners, not_ours

@@ -12,7 +12,7 @@ def test_only_one_process_has_the_lease(tmp_path: Path) -> None:
     one, other = FileLease(tmp_path / "lease"), FileLease(tmp_path / "lease")
 
     assert [one.acquire(), other.acquire()] == [True, False]
-    assert [one.is_held, other.is_held] == [True, False]
+    assert [other.acquire(), one.acquire()] == [False, True]
 
 
 def test_process_can_take_its_own_lease_again(tmp_path: Path) -> None:
@@ -28,7 +28,7 @@ def test_released_lease_is_free(tmp_path: Path) -> None:
     one.release()
 
     assert other.acquire()
-    assert not one.is_held
+    assert not one.acquire()
 
 
 def test_other_users_can_not_read_the_file(tmp_path: Path) -> None:

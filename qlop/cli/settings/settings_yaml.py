@@ -13,7 +13,7 @@ from qlop.manifest.yaml.build_tree import MAX_NODES
 from qlop.manifest.yaml.document import Document, parse_file
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.manifest_files import SourceFile, encoding_of
-from qlop.model.finding import Finding, Origin, Severity
+from qlop.model.finding import Finding, Severity
 
 BYTES_MAX = 256 * 1024
 """A larger file is not a settings file."""
@@ -44,9 +44,9 @@ def read(file: Path) -> SourceFile | Finding:
             content = stream.read(BYTES_MAX + 1)
     except OSError as error:
         message = f"{file}: the settings can't be read: {error.strerror}"
-        return _error("settings-unreadable", message)
+        return Finding.error("settings-unreadable", message)
     if len(content) > BYTES_MAX:
-        return _error("settings-too-large", f"{file}: the settings are larger than 256 KiB")
+        return Finding.error("settings-too-large", f"{file}: the settings are larger than 256 KiB")
     return SourceFile(path=str(file), content=content, size_bytes=len(content))
 
 
@@ -66,7 +66,7 @@ def parse(file: SourceFile) -> SettingsYaml:
             values, errors = found, []
     if document is not None and len(parsed.documents) > 1:
         message = "the settings must be one document: remove the line ---"
-        errors.append(_error("settings-shape", message, document.key_origin(())))
+        errors.append(Finding.error("settings-shape", message, origin=document.key_origin(())))
     return SettingsYaml(
         values={key: _as_text(value) for key, value in values.items() if value is not None},
         document=document,
@@ -121,7 +121,3 @@ def _reworded(finding: Finding) -> Finding:
         "merge-key": "the merge key (<<) is not valid",
     }.get(finding.code, finding.message)
     return replace(finding, message=message, hint=_HINTS.get(finding.code, finding.hint))
-
-
-def _error(code: str, message: str, origin: Origin | None = None) -> Finding:
-    return Finding.error(code, message, origin=origin)

@@ -16,11 +16,6 @@ class FileLease:
         self._path = path
         self._descriptor: int | None = None
 
-    @property
-    def is_held(self) -> bool:
-        """Return whether this process has the lease."""
-        return self._descriptor is not None
-
     def acquire(self) -> bool:
         """Take the lease if it is free, and return whether this process has it now.
 

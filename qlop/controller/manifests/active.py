@@ -33,11 +33,9 @@ class ManifestSource(Protocol):
 
     async def refresh(self) -> ActiveManifests:
         """Read the manifests again, and return the active ones."""
-        ...
 
     def in_force(self) -> ActiveManifests:
         """Return the active manifests without reading anything."""
-        ...
 
 
 @dataclass(frozen=True, slots=True)

@@ -148,10 +148,8 @@ def _hold(builder: PlanBuilder, want: DesiredGuest, node: NodeName, down: _Down)
 
 def _is_ordered(builder: PlanBuilder, want: DesiredGuest) -> bool:
     """Return whether a person has ordered to replace or restart this guest, and it is not done."""
-    guest, restart = (
-        builder.ownership.owned[want.replica],
-        builder.orders.restarts.get(want.replica),
-    )
+    guest = builder.ownership.owned[want.replica]
+    restart = builder.orders.restarts.get(want.replica)
     if restart is not None and restart.vmid == guest.vmid:
         return restart.id not in builder.source.history.restarted
     found = guest.vmid, mark_of(guest).generation

@@ -173,10 +173,8 @@ class Lookalikes:
             ids = _derived_ids(self._cluster, want, vmid, generations)
             if self._guests[vmid][1].hardware_id in ids:
                 found[vmid].append(f"hardware id of {want.name}")
-        recorded, marks = (
-            self._known.get(want.replica, ()),
-            self._owners.generations.get(want.replica),
-        )
+        recorded = self._known.get(want.replica, ())
+        marks = self._owners.generations.get(want.replica)
         last = marks.line[-1].vmid if marks is not None and not is_replaced else None
         if last in self._guests and all(known.vmid != last for known in recorded):
             found[last].append(f"last VMID of {want.name}")

@@ -32,7 +32,6 @@ class CommandRunner(Protocol):
         Raises:
             PortError: ``AMBIGUOUS`` if the command may have run, or still runs.
         """
-        ...
 
 
 def error_text(result: CommandResult) -> str:

@@ -55,19 +55,15 @@ class MaintainedSite(Protocol):
 
     async def read(self, assumed: Sequence[Order]) -> tuple[PlanInput, Plan]:
         """Read the whole cluster now, and plan with more orders."""
-        ...
 
     def view(self) -> DaemonView:
         """Return the last status of the daemon."""
-        ...
 
     def give(self, orders: Sequence[Order]) -> None:
         """Give orders to the daemon."""
-        ...
 
     async def run_on(self, node: NodeName, command: str) -> str:
         """Run ``upgrade``, ``upgraded`` or ``reboot`` on a node, and return its output."""
-        ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

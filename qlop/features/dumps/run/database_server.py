@@ -89,62 +89,48 @@ class DatabaseServer(Protocol):
     @property
     def shell(self) -> GuestShell:
         """Return the shell of its guest."""
-        ...
 
     async def version(self) -> str:
         """Return its version, ``15.18``. A server that qlop does not support is an error."""
-        ...
 
     async def survey(self) -> Survey:
         """Return what a dump needs to know first. The errors are those of ``version``."""
-        ...
 
     async def dump(self, database: str, store: Store) -> DumpedDatabase:
         """Store a compressed dump of ``database``, and return what it should contain."""
-        ...
 
     async def dump_accounts(self, survey: Survey, store: Store) -> None:
         """Store a compressed script that creates the accounts and their privileges."""
-        ...
 
     async def create_accounts(self, script: str, purpose: Purpose) -> None:
         """Create the accounts in a script of ``dump_accounts``, before the databases are loaded.
 
         A test changes no existing account, and nobody can log in with the accounts that it creates.
         """
-        ...
 
     async def grant(self, script: str, purpose: Purpose) -> None:
         """Give these accounts the privileges that need the loaded databases."""
-        ...
 
     async def drop_test_accounts(self) -> None:
         """Delete the accounts that a test has created."""
-        ...
 
     async def comments(self) -> Mapping[str, str]:
         """Return all databases, with their comments."""
-        ...
 
     async def create(self, database: str, *, properties: str, comment: str) -> None:
         """Create an empty database."""
-        ...
 
     async def drop(self, database: str) -> None:
         """Delete ``database`` with its data."""
-        ...
 
     async def load(self, load: Load) -> None:
         """Restore the tables of a dump into an empty database. No other database is changed."""
-        ...
 
     async def finish(self, load: Load) -> None:
         """Restore the rest of a database, after all databases are loaded."""
-        ...
 
     async def contents(self, database: str, *, like: Mapping[str, str]) -> Contents:
         """Return the content of each table, with checksums of the same kind as ``like``."""
-        ...
 
 
 async def store_output(
