@@ -40,7 +40,7 @@ from qlop.safety.healing import check_healing
 from qlop.safety.identity import check_duplicates, only_marks
 from qlop.safety.lines import check_lines
 from qlop.safety.managed_guests import known_config
-from qlop.safety.node_limits import check_node_limits
+from qlop.safety.node_resources import check_node_limits
 from qlop.safety.objects import check_objects
 from qlop.safety.orders import check_fuse, check_orders
 from qlop.safety.replacements import check_replacements, is_predecessor

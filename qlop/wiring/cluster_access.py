@@ -10,7 +10,7 @@ from qlop.controller.lease.file_lease import FileLease
 from qlop.controller.lease.quorate_api import QuorateApi
 from qlop.ports import ErrorKind, Method, PortError, PveApi
 from qlop.pve.http.client import ProxmoxerApi
-from qlop.remote.node_shell import NodeShell
+from qlop.remote.drain_node_shell import NodeShell
 from qlop.remote.ssh import SshShell
 from qlop.settings.settings import Settings
 from qlop.telemetry.metrics import Metrics

@@ -129,7 +129,7 @@ CASES = {
     "restore_tests/plan_copies: qlop test-copy": Case(
         "test-copy-for-an-hour", (COPY, (300, "sim", "guest 9900 delete"))
     ),
-    "creation/backup_content: qlop restore": replace(
+    "creation/restored_content: qlop restore": replace(
         web(
             BACKUP,
             (60, *BACKUP[1:]),

@@ -32,9 +32,9 @@ from tests import virtual_time
 from tests.scenarios import converged_start, orders
 from tests.scenarios.converged_start import BEGIN, Start, converged_cluster
 from tests.scenarios.daemon_run import DaemonRun, Disk, Environment, Lease, call_text
+from tests.scenarios.drain_node_shell import SimNodeShell
 from tests.scenarios.invariants import Invariants
 from tests.scenarios.maintained_site import SimSite
-from tests.scenarios.node_shell import SimNodeShell
 from tests.scenarios.story import Step, Story
 from tests.scenarios.transcript import Transcript
 from tests.simulated.api import InProcessApi

@@ -6,8 +6,8 @@ import contextlib
 from qlop.model.check_result import CheckResult, failure, passed, warning
 from qlop.model.observed.state import Observed
 from qlop.ports import ErrorKind, PortError
+from qlop.remote.drain_node_shell import NodeShell
 from qlop.remote.login import CONNECT_TIMEOUT_S
-from qlop.remote.node_shell import NodeShell
 from qlop.settings.settings import Settings
 
 _GUIDE = "See docs/drain.md, 'The SSH key'."

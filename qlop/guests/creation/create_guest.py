@@ -5,7 +5,7 @@ from dataclasses import replace
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.config import node_check
-from qlop.guests.creation import backup_content, choose_vmid, creation_actions
+from qlop.guests.creation import choose_vmid, creation_actions, restored_content
 from qlop.guests.existence import (
     interrupted_creation,
     missing_guest,
@@ -103,7 +103,7 @@ def _backup_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     """Return why a guest can't be created from a backup, None if it can, or has another source."""
     if not isinstance(want.source, BackupSource):
         return None
-    content = backup_content.content_of(builder, want.source.volume)
+    content = restored_content.content_of(builder, want.source.volume)
     if isinstance(content, Held) or content.kind is want.kind:
         return content if isinstance(content, Held) else None
     return Held(

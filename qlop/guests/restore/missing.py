@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
-from qlop.guests.creation import backup_content, creation_actions, vmid_owner
+from qlop.guests.creation import creation_actions, restored_content, vmid_owner
 from qlop.guests.existence import interrupted_creation, last_seen, possible_duplicate
 from qlop.guests.ownership import ownership
 from qlop.guests.placement import choose_node
@@ -40,7 +40,7 @@ def _plan_guest(builder: PlanBuilder, want: DesiredGuest) -> bool:
 def _restore(
     builder: PlanBuilder, want: DesiredGuest, order: Restore, known: KnownGuest
 ) -> Proposal:
-    content = backup_content.content_of(builder, order.volume)
+    content = restored_content.content_of(builder, order.volume)
     if isinstance(content, Held):
         return Proposal(held=content)
     held = _vmid_hold(builder, want, known) or _existence_hold(builder, want)
@@ -54,7 +54,7 @@ def _restore(
         identity=Identity.SAME,
         build=""
         if isinstance(want.source, ExistingSource)
-        else backup_content.kept_build(want, content),
+        else restored_content.kept_build(want, content),
     )
     found = builder.ownership.generations.get(want.replica)
     line = found.line if found is not None else ()

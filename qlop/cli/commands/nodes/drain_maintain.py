@@ -21,7 +21,7 @@ from qlop.model.ids import NodeName
 from qlop.model.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.ports import ErrorKind, PortError
-from qlop.remote.node_shell import NodeShell
+from qlop.remote.drain_node_shell import NodeShell
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.wiring import cluster_access
 
