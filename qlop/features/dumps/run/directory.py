@@ -12,7 +12,7 @@ import shutil
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import BinaryIO, Final, ParamSpec, TypeVar
+from typing import BinaryIO, Final, Literal, ParamSpec, TypeVar
 
 from typing_extensions import override
 
@@ -67,21 +67,24 @@ class Directory(FileStorage):
     @override
     @asynccontextmanager
     async def create(self, path: str) -> AsyncIterator[FileWriter]:
-        file = await self._call((self._root / path).open, "wb")
-        try:
+        async with self._opened(path, "wb") as file:
             yield _File(self, file)
             await self._call(_sync, file)
-        finally:
-            await self._call(file.close)
 
     @override
     @asynccontextmanager
     async def open(self, path: str) -> AsyncIterator[FileReader]:
-        file = await self._call((self._root / path).open, "rb")
-        try:
+        async with self._opened(path, "rb") as file:
             yield _File(self, file)
+
+    @asynccontextmanager
+    async def _opened(self, path: str, mode: Literal["rb", "wb"]) -> AsyncIterator[BinaryIO]:
+        """Close the file also after a cancellation, which does not stop the thread that opens it."""
+        opening = asyncio.create_task(self._call(lambda: (self._root / path).open(mode)))
+        try:
+            yield await asyncio.shield(opening)
         finally:
-            await self._call(file.close)
+            await self._call((await opening).close)
 
     async def _call(
         self,
