@@ -2,8 +2,11 @@
 
 import json
 from collections.abc import Iterator
+from datetime import UTC, datetime
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
 
 from pvesim.real.machine import Machine
 from pvesim.real.network import Network, closed_network
@@ -48,6 +51,19 @@ def fetch(client: Machine, address: str, trusted: str) -> str:
     )
 
 
+def as_expired(pem: str) -> str:
+    """Return a certificate and its key with dates in the past. OpenSSL 3.0 has no option for it."""
+    old = x509.load_pem_x509_certificate(pem.encode())
+    key = serialization.load_pem_private_key(pem.encode(), None)
+    dates = datetime(2020, 1, 1, tzinfo=UTC), datetime(2020, 4, 1, tzinfo=UTC)
+    builder = x509.CertificateBuilder(old.issuer, old.subject, key.public_key(), 1)
+    builder = builder.not_valid_before(dates[0]).not_valid_after(dates[1])
+    for one in old.extensions:
+        builder = builder.add_extension(one.value, one.critical)
+    signed = builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
+    return signed.decode() + pem.partition("-----END CERTIFICATE-----\n")[2]
+
+
 def test_certificate_is_replaced_only_by_a_usable_one(network: Network) -> None:
     def version(number: int) -> Desired:
         return desired(*SINGLE, (HOST, f"{HOST}, tls: {{localSecret: web, version: {number}}}"))
@@ -59,9 +75,7 @@ def test_certificate_is_replaced_only_by_a_usable_one(network: Network) -> None:
     with application(network.address) as app:
         assert balancer.equip(version(1), old) == ""
         # A renamed service has a new file, but its host is in use.
-        expired = machine.sh(
-            "cd /root; openssl x509 -in new.crt -signkey new.key -days -1; cat new.key"
-        )
+        expired = as_expired(new)
         renamed = desired(
             *SINGLE, (HOST, f"{HOST}, tls: {{localSecret: web}}"), ("name: web}", "name: shop}")
         )
