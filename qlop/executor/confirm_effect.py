@@ -126,8 +126,12 @@ async def _missing(  # noqa: C901 - one case for each effect
             return await _missing_disk(api, intended)
         case Verb.BACK_UP | Verb.DELETE_BACKUP:
             return await _missing_backup(api, intended)
+        case Verb.MAKE_TEMPLATE:
+            config = await live_guest.config_of(api, intended.kind, intended.node, intended.vmid)
+            return "" if config.options.get("template") == "1" else "the VM is no template"
         case (
             Verb.CONFIGURE
+            | Verb.CLEAN_IDENTITY
             | Verb.REPLACE
             | Verb.REGENERATE
             | Verb.ASSIGN_POOL
@@ -141,7 +145,7 @@ async def _missing(  # noqa: C901 - one case for each effect
         ):
             return ""  # PVE's answer, or the end of its task, is the only sign.
         case Verb.ADD | Verb.EDIT | Verb.REMOVE:
-            return ""  # These actions concern no guest, and have no task.
+            return ""  # These actions concern no guest.
         case _ as never:
             assert_never(never)
 

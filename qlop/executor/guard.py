@@ -82,6 +82,8 @@ async def _object_change(api: PveApi, planned: PlannedObject) -> str:
     kind, subject = planned.action.about.kind, planned.action.subject
     if kind is SubjectKind.NODE:
         return ""  # PVE HA ignores a request for the mode that a node has already.
+    if kind is SubjectKind.IMAGE:
+        return ""  # The name of such a file follows from its content.
     answer = await api.call(object_calls.listing(kind))
     found = live_guest.value_of(parse_objects.parse_objects(kind, answer))
     is_same = found.get(subject) == planned.found

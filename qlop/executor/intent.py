@@ -108,7 +108,7 @@ def _expected_effect(action: GuestAction) -> Mapping[str, str]:
             | act.StartGuest() | act.ResumeGuest() | act.ShutdownGuest() | act.RebootGuest()
             | act.RestartUnit() | act.WriteFile() | act.RestartGuest() | act.ResetGuest()
             | act.SetServers() | act.MigrateGuest() | act.DestroyGuest() | act.StopCopy()
-            | act.DeleteCopy()
+            | act.DeleteCopy() | act.CleanIdentity() | act.MakeTemplate()
         ):  # fmt: skip
             return {}
         case _ as never:

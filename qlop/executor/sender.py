@@ -17,8 +17,10 @@ from qlop.features.files.run.write_file import write_file
 from qlop.features.firewall.run.trial import AccessTrials, ShutPathError
 from qlop.features.healing.run.restart_unit import restart_unit
 from qlop.features.software.run.guest_runs import GuestRunner
+from qlop.features.templates.run.clean_identity import clean_identity
 from qlop.model.action.action import (
     Action,
+    CleanIdentity,
     EditObject,
     ObjectAction,
     RestartUnit,
@@ -60,6 +62,7 @@ _GUEST_CHANGED = frozenset({ErrorKind.CONFLICT, ErrorKind.NOT_FOUND})
 
 log = structlog.get_logger()
 
+_InGuest = RestartUnit | WriteFile | SetServers | CleanIdentity
 GuestShells = Callable[[GuestName], AbstractAsyncContextManager[GuestShell]]
 
 
@@ -215,7 +218,7 @@ class Sender:
     async def _send_to_guest(self, running: RunningAction, action: Action) -> Finished:
         if isinstance(action, RunAction) and isinstance(running.intended, Intended):
             return await self._start_run(running, running.intended, action)
-        assert isinstance(action, RestartUnit | WriteFile | SetServers), "the action has no sender"
+        assert isinstance(action, _InGuest), "the action has no sender"
         return await self._run_in_guest(running, action)
 
     async def _start_run(
@@ -236,9 +239,7 @@ class Sender:
         )
         return self.records.finished(intended, Outcome.SUCCEEDED, summary)
 
-    async def _run_in_guest(
-        self, running: RunningAction, action: RestartUnit | WriteFile | SetServers
-    ) -> Finished:
+    async def _run_in_guest(self, running: RunningAction, action: _InGuest) -> Finished:
         """Carry out an action in a guest. If the guest does not react, the action has failed."""
         intended = running.intended
         with running.sending():
@@ -249,6 +250,8 @@ class Sender:
                     )
                 elif isinstance(action, SetServers):
                     await set_servers(GuestAgent(self.api, self.clock, action), action)
+                elif isinstance(action, CleanIdentity):
+                    await clean_identity(GuestAgent(self.api, self.clock, action))
                 else:
                     async with self._commands_in(action) as runner:
                         await restart_unit(runner, self.clock, action)
@@ -271,5 +274,5 @@ class Sender:
             yield shell
 
 
-def _uses_ssh(action: RestartUnit | WriteFile | SetServers) -> bool:
+def _uses_ssh(action: _InGuest) -> bool:
     return isinstance(action, RestartUnit) and action.over_ssh

@@ -26,6 +26,7 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.ids import NodeName, Upid, VmId
+from qlop.model.observed import images
 from qlop.model.observed.balancer import digest_of
 from qlop.model.observed.firewall import FirewallReading, service_of
 from qlop.model.observed.reading import Known
@@ -137,6 +138,8 @@ def settle_object(
             return Settled(outcome=Outcome.SUCCEEDED, message=_SEEN)
         is_over = observed.complete and min(now, observed.taken_at) - lost_at >= HA_SETTLE
         return Settled(outcome=Outcome.FAILED, message=_NOT_ARRIVED) if is_over else None
+    if subject is not None and subject.kind is SubjectKind.IMAGE:
+        return _settle_image(intended, observed, lost_at)
     objects = observed.objects.get(subject.kind) if subject is not None else None
     if objects is None or not isinstance(objects.found, Known) or objects.read_at < lost_at:
         return None
@@ -150,6 +153,30 @@ def settle_object(
     if min(now, objects.read_at) - lost_at < SETTLE:
         return None
     return Settled(outcome=Outcome.FAILED, message=_NOT_ARRIVED)
+
+
+def _settle_image(
+    intended: ObjectIntended, observed: Observed, lost_at: datetime
+) -> Settled | None:
+    """Return the result of an action on a file, when no task can be writing it."""
+    node, volume = NodeName(intended.options[images.NODE]), intended.options[images.VOLUME]
+    tasks = [
+        one
+        for one in observed.tasks
+        if one.verb in images.TASKS and one.started_at >= intended.at - SKEW
+    ]
+    if observed.images is None or any(not task.exit_status for task in tasks):
+        return None
+    since, files = observed.images.read_at - lost_at, observed.images.on_node.get(node)
+    if volume.partition(":")[0] != observed.images.storage:
+        return Settled(outcome=Outcome.FAILED, message="imageStorage has changed")
+    if not isinstance(files, Known) or since < SETTLE:
+        return None
+    if (volume in files.value) is not (intended.verb is Verb.ADD):
+        return Settled(outcome=Outcome.FAILED, message=_NOT_ARRIVED)
+    if any(task.verb == "imgcopy" and task.exit_status != "OK" for task in tasks):
+        return Settled(outcome=Outcome.FAILED, message="the upload may be incomplete")
+    return Settled(outcome=Outcome.SUCCEEDED, message=_SEEN)
 
 
 def _has_servers(intended: Intended, observed: Observed) -> bool:

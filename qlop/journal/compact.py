@@ -38,6 +38,7 @@ from qlop.model.history.records import (
 from qlop.model.history.trial import TrialRole, is_visible
 from qlop.model.ids import ActionId, ServiceName, VmId
 from qlop.model.observed.firewall import service_of
+from qlop.model.observed.images import VOLUME
 
 log = structlog.get_logger()
 
@@ -195,6 +196,8 @@ def _entries(attempt: _Attempt) -> Iterator[tuple[object, ...]]:
             yield ("run", *run, attempt.was_sent, attempt.outcome)
     elif service_of(intended.subject):
         yield ("security group", intended.subject)
+    elif VOLUME in intended.options:
+        yield ("images",)
     elif HA_MODE in intended.options and attempt.was_sent:
         yield (HA_MODE, intended.subject, intended.options[HA_MODE], attempt.outcome)
 

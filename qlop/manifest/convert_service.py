@@ -24,6 +24,7 @@ from qlop.manifest.convert import (
 from qlop.manifest.convert.exporters import with_exporters
 from qlop.manifest.convert.firewall import declared_access
 from qlop.manifest.convert.load_tests import load_test
+from qlop.manifest.convert.source import Sources
 from qlop.manifest.inherit.resolve import Resolved, ValueOrigins
 from qlop.manifest.schema import maintenance_windows
 from qlop.manifest.schema.cluster.policy import PolicyPart
@@ -41,7 +42,7 @@ from qlop.model.desired.manifest_files import SourceFile
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.finding import Finding, Severity
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.ids import GuestName, NodeName, PoolId, ServiceName, StorageId, VmId
+from qlop.model.ids import GuestName, NodeName, PoolId, ServiceName, VmId
 
 DEFAULT_SHUTDOWN = timedelta(minutes=3)
 """Three times PVE's default, because a database may need time to write its data."""
@@ -84,6 +85,8 @@ def convert_service(
     inputs: tuple[object, ...],
     secret_files: Mapping[str, bytes],
     for_guests: Mapping[str, SourceFile],
+    *,
+    sources: Sources,
 ) -> Converted:
     """Return the desired service and its guests, with all findings."""
     origins, spec = resolved.origins, resolved.spec
@@ -97,9 +100,10 @@ def convert_service(
     is_valid = origins.complete and all(f.severity is not Severity.ERROR for f in findings)
     placement = _placement(spec.placement or Placement.with_defaults())
     password = secrets.password_option(spec, secret_files) if is_valid else {}
-    guests = (
-        _guests(origins, spec, cluster, placement, names, password=password) if is_valid else ()
-    )
+    guests: tuple[DesiredGuest, ...] = ()
+    if is_valid:
+        first = _first_guest(origins, spec, cluster, placement, sources.of(spec))
+        guests = _guests(origins, spec, first, names, password=password)
     if errors := (
         *check_exporters(origins, guests),
         *check_load_test(origins, spec, cluster, guests),
@@ -174,13 +178,11 @@ def _service(
 def _guests(
     origins: ValueOrigins,
     spec: ServiceSpec,
-    cluster: ClusterSpec | None,
-    placement: state.Placement,
+    first: DesiredGuest,
     names: tuple[GuestName, ...],
     *,
     password: Mapping[str, str],
 ) -> tuple[DesiredGuest, ...]:
-    first = _first_guest(origins, spec, cluster, placement, names[0])
     shared = options.shared_options(spec) | dict(password)
     disks = devices.vm_disks(spec)
     found = []
@@ -208,18 +210,18 @@ def _first_guest(
     spec: ServiceSpec,
     cluster: ClusterSpec | None,
     placement: state.Placement,
-    name: GuestName,
+    source: state.Source,
 ) -> DesiredGuest:
     """Return a guest with the settings that all guests of a service share."""
     assert spec.memory is not None, "a service without memory has a finding"
     shutdown = spec.shutdown or Shutdown.with_defaults()
     default_range = (cluster.vmid_range if cluster is not None else None) or DEFAULT_VMID_RANGE
     return DesiredGuest(
-        name=name,
+        name=GuestName(origins.entry.name),
         service=ServiceName(origins.entry.name),
         index=1,
         kind=options.kind_of(spec),
-        source=_source(spec),
+        source=source,
         vmid=None,
         vmid_range=spec.vmid_range or default_range,
         options={},
@@ -263,33 +265,6 @@ def _cluster_windows(cluster: ClusterSpec | None) -> tuple[Mapping[str, Window],
     zone = policy.timezone or maintenance_windows.DEFAULT_ZONE
     known = maintenance_windows.convert_windows(policy.windows or (), zone)
     return {window.name: window for window in known}, zone
-
-
-def _source(spec: ServiceSpec) -> state.Source:
-    source = spec.source
-    assert source is not None, "a service without a source has a finding"
-    if source.clone is not None:
-        template, storage = source.clone.template, source.clone.storage
-        assert template is not None, "a clone without a template has a finding"
-        return state.CloneSource(
-            template=template if isinstance(template, str) else VmId(template),
-            full=source.clone.full is not False,
-            storage=None if storage is None else StorageId(storage),
-        )
-    if source.image is not None:
-        return state.ImageSource(volume=source.image)
-    if source.iso is not None:
-        return state.IsoSource(volume=source.iso)
-    if source.archive is not None:
-        return state.ArchiveSource(volume=source.archive)
-    if source.backup is not None:
-        assert source.backup.volume is not None, "a backup without a volume has a finding"
-        storage = source.backup.storage
-        return state.BackupSource(
-            volume=source.backup.volume,
-            storage=None if storage is None else StorageId(storage),
-        )
-    return state.EmptySource() if source.empty is not None else state.ExistingSource()
 
 
 def _placement(part: Placement) -> state.Placement:

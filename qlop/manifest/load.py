@@ -5,11 +5,13 @@ from dataclasses import dataclass, field, replace
 from hashlib import sha256
 
 from qlop.manifest import crosscheck, firewall_sources
-from qlop.manifest.convert.cluster import check_cluster, convert_cluster
+from qlop.manifest.convert.cluster import check_cluster, convert_cluster, image_storage
 from qlop.manifest.convert.restore_tests import ConvertedTests, convert_restore_tests
 from qlop.manifest.convert.software import is_for_guests
+from qlop.manifest.convert.source import Sources
 from qlop.manifest.convert_dumps import ConvertedDumps, convert_dumps
 from qlop.manifest.convert_service import Converted, convert_service
+from qlop.manifest.convert_templates import ConvertedTemplates, convert_templates
 from qlop.manifest.generated import kinds
 from qlop.manifest.generated.balancer.checks import check_references
 from qlop.manifest.generated.service_files import Site
@@ -19,7 +21,7 @@ from qlop.manifest.schema.validate import Entry, check_document
 from qlop.manifest.yaml import spaces
 from qlop.manifest.yaml.document import digest_of, parse_file
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
-from qlop.model.desired.state import Desired, DesiredCluster
+from qlop.model.desired.state import Desired, DesiredCluster, FileSource
 from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.ids import Revision
 from qlop.model.secret import name_of_file
@@ -57,6 +59,7 @@ class Memory:
     secrets: Mapping[str, bytes] = field(default_factory=dict)
     for_guests: Mapping[str, SourceFile] = field(default_factory=dict)
     """Playbooks, scripts and their files, by path."""
+    sources: Sources = field(default_factory=Sources)
     tree_findings: tuple[Finding, ...] | None = None
     """The findings of the ``SourceTree``. None if loading stopped early."""
 
@@ -103,7 +106,7 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
         findings.extend(check_cluster(cluster, spec))
         findings.extend(crosscheck.check_pruned_services(cluster, spec, known))
     secrets = _secrets(tree, memory)
-    memory = _with_files_for_guests(tree, memory)
+    memory = _with_sources(_with_files_for_guests(tree, memory), entries, cluster, spec)
     plain = _services(entries, cluster, spec, memory, secrets)
     site = Site(cluster=spec, entries=entries, services=plain, secrets=secrets)
     services = firewall_sources.with_addresses(
@@ -120,12 +123,20 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
     findings.extend(tests.findings)
     dumps = convert_dumps(entries, services, known, zone_of(spec))
     findings.extend(dumps.findings)
+    templates = convert_templates(site, memory.sources, memory.for_guests)
+    findings.extend(templates.findings)
     ordered = _shortened(sorted(findings, key=_sort_key))
     is_valid = all(finding.severity is not Severity.ERROR for finding in ordered)
     desired = None
     if is_valid and cluster is not None and spec is not None:
         desired = _desired(
-            convert_cluster(cluster, spec), spec, services, tests, dumps, secrets=secrets
+            convert_cluster(cluster, spec),
+            spec,
+            services,
+            tests,
+            dumps,
+            templates=templates,
+            secrets=secrets,
         )
     memory = replace(
         memory, files=files, services=plain, secrets=secrets, tree_findings=tree.findings
@@ -208,6 +219,17 @@ def _with_files_for_guests(tree: SourceTree, memory: Memory) -> Memory:
     return memory if found == memory.for_guests else replace(memory, for_guests=found)
 
 
+def _with_sources(
+    memory: Memory, entries: Iterable[Entry], cluster: Entry | None, spec: ClusterSpec | None
+) -> Memory:
+    found = Sources(
+        cluster=cluster.name if cluster is not None else "",
+        storage=image_storage(spec),
+        templates=frozenset(entry.name for entry in entries if entry.kind == "Template"),
+    )
+    return memory if found == memory.sources else replace(memory, sources=found)
+
+
 def _services(
     entries: Iterable[Entry],
     cluster: Entry | None,
@@ -230,13 +252,18 @@ def _services(
         entry = candidates[name]
         if not entry.valid:
             continue
-        inputs = (*resolver.inputs(entry), secrets, memory.for_guests)
+        inputs = (*resolver.inputs(entry), secrets, memory.for_guests, memory.sources)
         known = memory.services.get(name)
         if known is not None and _are_same_objects(known.inputs, inputs):
             found[name] = known
         else:
             found[name] = convert_service(
-                resolver.resolve(entry), spec, inputs, secrets, memory.for_guests
+                resolver.resolve(entry),
+                spec,
+                inputs,
+                secrets,
+                memory.for_guests,
+                sources=memory.sources,
             )
         guests += len(found[name].guests)
         if guests > MAX_GUESTS:
@@ -260,6 +287,7 @@ def _desired(
     tests: ConvertedTests,
     dumps: ConvertedDumps,
     *,
+    templates: ConvertedTemplates,
     secrets: Mapping[str, bytes],
 ) -> Desired:
     digest = sha256(cluster.name.encode())
@@ -268,8 +296,13 @@ def _desired(
         digest.update(converted.digest)
     digest.update(tests.digest)
     digest.update(dumps.digest)
+    digest.update(templates.digest)
     for secret in sorted(secrets.items()):
         digest.update(repr(secret).encode())
+    sources = (
+        *(guest.source for converted in services.values() for guest in converted.guests[:1]),
+        *(template.guest.source for template in templates.templates.values()),
+    )
     return Desired(
         revision=Revision(digest.hexdigest()[:_REVISION_DIGITS]),
         cluster=cluster,
@@ -280,4 +313,8 @@ def _desired(
         restore_tests=tests.tests,
         dumps=dumps.dumps,
         secrets=secrets,
+        templates=templates.templates,
+        images=frozenset(
+            one.volume for one in sources if isinstance(one, FileSource) and one.image
+        ),
     )

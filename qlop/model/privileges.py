@@ -26,6 +26,7 @@ class Feature(Enum):
     SYSTEM_OPTIONS = "set startup, or create privileged containers"
     TEST_NETWORK = "check copies on the test network"
     BACKUP_JOBS = "manage backup jobs"
+    IMAGES = "fetch and delete images"
     RANDOM_NUMBERS = "use the random number generator of a node"
 
 
@@ -53,6 +54,7 @@ class Grant:
 
 RUNNER_PATH: Final = "/vms/VMID"
 STORAGE_PATH: Final = "/storage/STORAGE"
+IMAGES_PATH: Final = "/storage/IMAGES"
 """Paths of the table that contain a name of the site."""
 
 LEASE_HELD: Final = "held by"
@@ -141,7 +143,7 @@ GRANTS: Final = (
         path="/vms",
         role="QlopAgents",
         use="run commands in VMs; only for [`restartUnit`](healing.md#the-steps),"
-        " [software](software.md) and"
+        " [software](software.md), [templates](templates.md) and"
         " [`files`](files.md)",
     ),
     Grant(
@@ -232,6 +234,20 @@ GRANTS: Final = (
         path=STORAGE_PATH,
         role="QlopBackups",
         use="the same, on the storage of the backups",
+    ),
+    Grant(
+        feature=Feature.IMAGES,
+        privileges=("Datastore.AllocateTemplate", "Datastore.Allocate"),
+        path=IMAGES_PATH,
+        role="QlopImages",
+        use="put [files](templates.md#files-by-url) on `imageStorage`, and delete them",
+    ),
+    Grant(
+        feature=Feature.IMAGES,
+        privileges=("Sys.AccessNetwork",),
+        path="/nodes",
+        role="QlopDownloads",
+        use="let the nodes download them",
     ),
     Grant(
         feature=Feature.RANDOM_NUMBERS,

@@ -26,6 +26,8 @@ class SubjectKind(Enum):
     ROUTE = "route"
     PROVISION = "provision"
     OS_UPDATES = "os-updates"
+    IMAGE = "image"
+    TEMPLATE = "template"
 
 
 OBJECT_KINDS = frozenset({SubjectKind.POOL, SubjectKind.BACKUP_JOB})

@@ -95,7 +95,7 @@ def _node_problems(
     refused = node_check.file_refusal(want, node, capacity)
     if refused is not None:
         yield refused[1]
-    if isinstance(want.source, CloneSource):
+    if isinstance(want.source, CloneSource) and not want.source.is_built:
         templates = [guest for guest in observed.guests.values() if guest.template]
         template = find_template.find(want, want.source, node, observed, templates)
         if isinstance(template, str):

@@ -3,7 +3,8 @@
 1. *Quorum*: without a quorum or a complete list of guests, nothing is certain, and PVE refuses
    changes. All subjects are held.
 2. *Objects of the cluster*: pools come first, because guests are put into them. Then firewall
-   rules, so that a new guest gets them before its first start.
+   rules, so that a new guest gets them before its first start. Then *templates*, for which new
+   guests may have to wait.
 3. *Actions in flight*: a guest with a running action is not changed. Its resources are reserved.
 4. *Existing guests*: they come before new guests, so that their resources are reserved. For each
    guest: configuration, migration, power, snapshots, and the approvals that its manifest requires.
@@ -11,7 +12,8 @@
    guests, the largest first, because small ones fit where large ones do not.
 6. *Removed guests*: they come last, so that nothing is removed before its successor has a node.
    If a guest looks renamed, a person is asked.
-7. *Copies* on the test network: they only use resources that no other guest needs.
+7. *Copies* on the test network: they only use resources that no other guest needs. Then
+   *images*: the files that the steps before need.
 8. *Files in guests*, then *unhealthy guests*: only if the guests match their manifests, because
    other changes may repair them. Changes that wait for a *load test* do not delay healing.
    *Playbooks* come before files, their checks and *updates of packages* after healing.
@@ -30,10 +32,12 @@ from qlop.features.drain.plan import move_order, plan_moves, progress, rebalance
 from qlop.features.files.plan import guest_files
 from qlop.features.firewall.plan import first_start, plan_firewall
 from qlop.features.healing.plan import heal_guests, ordered_restarts
+from qlop.features.images.plan.plan_images import plan_images
 from qlop.features.load_tests.plan import gate as load_tests
 from qlop.features.objects.plan import cluster_objects
 from qlop.features.restore_tests.plan import plan_copies, restore_proof, restore_warnings
 from qlop.features.software.plan.plan_software import SoftwarePlan
+from qlop.features.templates.plan.plan_templates import plan_templates
 from qlop.guests import unmanaged_guests
 from qlop.guests.adoption import claim, cluster_rename, release, renaming
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -79,7 +83,9 @@ def plan(source: PlanInput) -> Plan:
         return _all_held(builder, held)
     cluster_objects.plan_objects(builder)
     plan_firewall.plan_access(builder)
+    templates = plan_templates(builder)
     _plan_guests(builder)
+    plan_images(builder)
     ordered_restarts.plan_restarts(builder)
     software = SoftwarePlan(builder)
     software.plan_provision()
@@ -108,6 +114,8 @@ def plan(source: PlanInput) -> Plan:
     restore_warnings.warn(builder)
     spread.warn(builder)
     software.set_verdicts()
+    for template in templates:
+        template.set_verdict()
     guest_files.set_verdicts(builder, differing_files)
     duties.hold_unprotected(builder)
     failed_start.recommend_undo(builder)

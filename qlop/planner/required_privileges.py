@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from qlop.model import privileges
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.features.healing import StepKind
+from qlop.model.desired.features.images import DEFAULT_STORAGE
 from qlop.model.desired.state import Desired, DesiredGuest, ExistingSource
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import AgentCheck, HttpCheck, TcpCheck
@@ -32,6 +33,10 @@ def required_features(desired: Desired) -> frozenset[Feature]:
     found = {Feature.READ}
     if desired.guests:
         found.add(Feature.GUESTS)
+    if desired.images:
+        found.add(Feature.IMAGES)
+    if desired.templates:
+        found |= {Feature.GUESTS, Feature.IMAGES, Feature.AGENT, Feature.AGENT_COMMANDS}
     found.update(_FEATURES_OF_OBJECTS[want.subject.kind] for want in desired.cluster.objects)
     if any(guest.pool is not None or guest.leaves_pool for guest in desired.guests.values()):
         found.add(Feature.POOLS)
@@ -124,6 +129,8 @@ def _paths(path: str, desired: Desired | None) -> list[str]:
     if path == RUNNER_PATH:
         network = desired.cluster.test_network if desired is not None else None
         return [f"/vms/{network.runner}"] if network is not None else []
+    if path == privileges.IMAGES_PATH:
+        return [f"/storage/{desired.cluster.image_storage if desired else DEFAULT_STORAGE}"]
     if path == STORAGE_PATH:
         services = desired.services.values() if desired is not None else ()
         return sorted(

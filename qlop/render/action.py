@@ -9,13 +9,16 @@ from qlop.model.action import action as act
 from qlop.model.action.action import Action, verb_of
 from qlop.model.desired.source_name import source_text
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.restore_test_copy import Purpose
 from qlop.model.history.drain import HA_MODE
 from qlop.model.history.records import AnyIntended, Finished, Intended, Outcome
+from qlop.model.observed import images
 from qlop.model.observed.firewall import service_of
 from qlop.model.units import format_size
 from qlop.text.duration import duration_text
 
 _KINDS = {GuestKind.VM: "VM", GuestKind.CONTAINER: "container"}
+_PURPOSES = frozenset(purpose.value for purpose in Purpose)
 _MODES = {
     act.MigrationMode.ONLINE: "live",
     act.MigrationMode.OFFLINE: "stopped",
@@ -30,6 +33,12 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
     if isinstance(action, act.EditObject) and (service := service_of(action.subject)):
         mode = action.options.get("mode")
         return f"set the firewall rules of {service} ({mode or 'last valid version'})"
+    if isinstance(action, act.AddObject | act.RemoveObject) and images.VOLUME in action.options:
+        file = f"{action.options[images.VOLUME]} on {action.options[images.NODE]}"
+        if isinstance(action, act.RemoveObject):
+            return f"delete {file}"
+        origin = action.options[images.ORIGIN]
+        return f"download {origin} to {file}" if origin else f"upload {file}"
     if isinstance(action, act.AddObject | act.EditObject | act.RemoveObject):
         is_edit = isinstance(action, act.EditObject)
         written = f": {', '.join(sorted(action.options))}" if is_edit else ""
@@ -93,10 +102,14 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
             return f"{verb} backup {action.volume} of {guest}"
         case act.DestroyGuest():
             return f"destroy {guest} and its disks on {action.node}"
-        case act.StopCopy():
-            return f"stop the copy {guest} on {action.node}"
-        case act.DeleteCopy():
-            return f"delete the copy {guest} on {action.node}"
+        case act.StopCopy() | act.DeleteCopy():
+            noun = "the copy " if action.subject.rpartition("@")[2] in _PURPOSES else ""
+            verb = "stop" if isinstance(action, act.StopCopy) else "delete"
+            return f"{verb} {noun}{guest} on {action.node}"
+        case act.CleanIdentity():
+            return f"remove the machine id and the host keys from {guest}"
+        case act.MakeTemplate():
+            return f"convert {guest} on {action.node} to a template"
         case _ as never:
             assert_never(never)
 

@@ -76,7 +76,7 @@ def _target(action: Action) -> tuple[str, str, str]:
             | act.CheckSoftware() | act.RestartGuest() | act.ResetGuest() | act.SetServers()
             | act.MigrateGuest() | act.RollbackSnapshot() | act.DestroyGuest() | act.BackUpGuest()
             | act.StopCopy() | act.DeleteCopy() | act.AddObject() | act.EditObject()
-            | act.RemoveObject()
+            | act.RemoveObject() | act.CleanIdentity() | act.MakeTemplate()
         ):  # fmt: skip
             part = ""
         case _:

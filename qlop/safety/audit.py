@@ -47,6 +47,7 @@ from qlop.safety.replacements import check_replacements, is_predecessor
 from qlop.safety.restore_tests import check_copies, check_load_test, removes_remains
 from qlop.safety.restores import overwrites_nothing
 from qlop.safety.software import check_runs
+from qlop.safety.templates import check_templates, is_on_template
 
 Name = TypeVar("Name", GuestName, ObjectId)
 
@@ -95,6 +96,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_node_limits(source, plan),
         *check_creations(source, plan),
         *check_copies(source, plan),
+        *check_templates(source, plan),
         *check_load_test(source, plan),
         *check_healing(source, plan),
         *check_balancers(source, plan),
@@ -311,7 +313,11 @@ def _check_removals(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         is_removal = replica not in wanted and isinstance(
             planned.action, ShutdownGuest | DestroyGuest
         )
-        if is_removal and not source.reads.is_settled(replica, settle):
+        if (
+            is_removal
+            and not is_on_template(planned)
+            and not source.reads.is_settled(replica, settle)
+        ):
             yield refused(planned, "removal", "relies on a removal that is not confirmed yet")
 
 

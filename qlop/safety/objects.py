@@ -16,6 +16,7 @@ from qlop.model.subject import Subject, SubjectKind
 from qlop.safety.backup_jobs import check_job, has_successor
 from qlop.safety.finding import broken, refused
 from qlop.safety.firewall import check_access
+from qlop.safety.images import check_images
 
 
 def check_objects(source: PlanInput, plan: Plan) -> Iterator[Finding]:
@@ -28,9 +29,9 @@ def check_objects(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         for name, service in source.desired.services.items()
         if service.backup is not None
     }
-    for planned in (
-        one for one in plan.on_objects if one.action.about.kind is not SubjectKind.NODE
-    ):
+    others = {SubjectKind.NODE, SubjectKind.IMAGE}
+    yield from check_images(source, plan, names)
+    for planned in (one for one in plan.on_objects if one.action.about.kind not in others):
         if planned.access is not None:
             yield from check_access(source, planned, planned.access, names)
             continue

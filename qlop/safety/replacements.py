@@ -66,7 +66,7 @@ def check_replacements(source: PlanInput, plan: Plan) -> Iterator[Finding]:
                 | act.RestartGuest() | act.ResetGuest() | act.SetServers() | act.MigrateGuest()
                 | act.CreateSnapshot() | act.DeleteSnapshot() | act.RollbackSnapshot()
                 | act.DestroyGuest() | act.BackUpGuest() | act.DeleteBackup() | act.ProtectBackup()
-                | act.StopCopy() | act.DeleteCopy()
+                | act.StopCopy() | act.DeleteCopy() | act.CleanIdentity() | act.MakeTemplate()
             ):  # fmt: skip
                 pass
             case _ as never:

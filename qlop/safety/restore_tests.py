@@ -16,12 +16,13 @@ from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.renames import former_names
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import known_config, managed_guests
+from qlop.safety.templates import is_on_template
 
 
 def check_copies(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield actions that would connect a copy to other guests, or delete something else."""
     network = source.desired.cluster.test_network
-    for planned in plan.on_guests:
+    for planned in (one for one in plan.on_guests if not is_on_template(one)):
         action, is_copy = planned.action, purpose_of(planned.service) is not None
         changes_copy = is_copy and not isinstance(action, RestoreGuest)
         if (changes_copy or isinstance(action, StopCopy | DeleteCopy)) and not _is_copy(

@@ -11,13 +11,14 @@ from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import refused
 from qlop.safety.orders import is_approved
+from qlop.safety.templates import is_on_template
 
 
 def check_runs(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the runs that are not declared, not based on a record, or repeated after a failure."""
     for planned in plan.on_guests:
         action = planned.action
-        if not isinstance(action, RunAction):
+        if not isinstance(action, RunAction) or is_on_template(planned):
             continue
         found = source.observed.guest_runs.get(action.vmid)
         if not isinstance(found, Known):

@@ -12,6 +12,7 @@ from datetime import datetime
 from typing import assert_never
 
 from qlop.features.firewall.plan.predicted_rules import with_new_guest, with_rules
+from qlop.features.templates.plan.predicted_boot import with_boot
 from qlop.model.action import action as act
 from qlop.model.action.action import GuestAction
 from qlop.model.guest import guest_file
@@ -25,6 +26,7 @@ from qlop.model.guest.owner_mark import derived_mac, derived_uuid, parse_mark
 from qlop.model.guest.software_run import GuestRun, RunState
 from qlop.model.history.folds.software_fold import EXPECTS_RUN
 from qlop.model.ids import ClusterName, NodeName, PoolId, ServiceName, StorageId, VmId
+from qlop.model.observed import images
 from qlop.model.observed.backups import Archive
 from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.observed.reading import Known, Unknown
@@ -59,7 +61,9 @@ def after(observed: Observed, planned: Planned, at: datetime) -> Observed:
         if observed.vmid_uses is not None:  # The VMIDs of later steps count as checked.
             observed = replace(observed, vmid_uses=replace(observed.vmid_uses, checked=None))
     try:
-        return _after(_with_run(observed, planned, at), planned, planned.action, at)
+        return _after(
+            _with_run(with_boot(observed, planned), planned, at), planned, planned.action, at
+        )
     except FormatError:
         return observed
 
@@ -89,6 +93,8 @@ def _with_object(observed: Observed, planned: PlannedObject) -> Observed:
     if planned.access is not None:
         return with_rules(observed, planned.action, planned.access)
     action = planned.action
+    if images.VOLUME in action.options:
+        return _with_image(observed, action)
     known = observed.objects.get(action.about.kind)
     if known is None or not isinstance(known.found, Known):
         return observed
@@ -99,6 +105,19 @@ def _with_object(observed: Observed, planned: PlannedObject) -> Observed:
         found[action.subject] = ObservedObject(subject=action.about, options=options)
     now = replace(known, found=Known(found))
     return replace(observed, objects={**observed.objects, action.about.kind: now})
+
+
+def _with_image(observed: Observed, action: act.ObjectAction) -> Observed:
+    listed, volume = observed.images, action.options[images.VOLUME]
+    if listed is None:
+        return observed
+    added = {volume} if isinstance(action, act.AddObject) else set()
+    changed = {
+        node: Known(files.value - {volume} | added)
+        for node, files in listed.on_node.items()
+        if isinstance(files, Known) and action.about.name.rpartition("/")[0] in {node, ""}
+    }
+    return replace(observed, images=replace(listed, on_node={**listed.on_node, **changed}))
 
 
 def _after(
@@ -193,7 +212,7 @@ def _with(observed: Observed, guest: ObservedGuest | None, at: datetime) -> Obse
     return replace(observed, guests={**observed.guests, guest.vmid: guest}, health=health)
 
 
-def _changed(  # noqa: C901 - one case for each action
+def _changed(  # noqa: C901, PLR0912 - one case for each action
     guest: ObservedGuest,
     have: GuestConfig,
     planned: PlannedAction,
@@ -217,6 +236,8 @@ def _changed(  # noqa: C901 - one case for each action
             return replace(guest, node=action.target)
         case act.StartGuest() | act.RebootGuest() | act.RestartGuest():
             return replace(guest, power=Power.RUNNING, lock="", config=settled)
+        case act.MakeTemplate():
+            return replace(guest, template=True)
         case act.ResumeGuest():
             return replace(guest, power=Power.RUNNING)
         case act.ShutdownGuest() | act.StopCopy():
@@ -230,6 +251,7 @@ def _changed(  # noqa: C901 - one case for each action
             | act.ProvisionGuest()
             | act.UpdatePackages()
             | act.CheckSoftware()
+            | act.CleanIdentity()
         ):
             return guest
         case (

@@ -34,6 +34,8 @@ def check(needed: Questions, asked: Questions, observed: Observed) -> None:
         guest_runs=frozenset(
             one for one in needed.guest_runs if one.vmid not in observed.guest_runs
         ),
+        images=needed.images if observed.images is None else "",
+        boots=frozenset(one for one in needed.boots if one.vmid not in observed.boots),
         load_balancers=frozenset(
             one for one in needed.load_balancers if one.vmid not in observed.load_balancers
         ),

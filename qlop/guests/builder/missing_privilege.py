@@ -45,7 +45,7 @@ def hold(verb: str, failure: Failure, caller: str, again: str) -> Held | None:
     elif failure.error != "denied":
         return None
     elif (found := _MISSING.search(failure.message)) is not None:
-        remedy = _grant(found[1], found[2].split("|")[0], caller or CALLER)
+        remedy = grant(found[1], found[2].split("|")[0], caller)
     else:
         remedy = (
             "Check that the API token is correct, enabled and not expired, and which"
@@ -58,8 +58,9 @@ def hold(verb: str, failure: Failure, caller: str, again: str) -> Held | None:
     )
 
 
-def _grant(path: str, privilege: str, caller: str) -> str:
+def grant(path: str, privilege: str, caller: str) -> str:
     """Return the command that grants a privilege to the user and to its token. Both need it."""
+    caller = caller or CALLER
     user = caller.partition("!")[0]
     grantees = f"--users {user}" + (f" --tokens '{caller}'" if caller != user else "")
     role_path, role = privileges.role_on(path)

@@ -12,13 +12,14 @@ from functools import cached_property
 from qlop.guests.builder import backoff, backup_index, backup_job_index, backup_prune_right
 from qlop.guests.builder.capacity import Capacity
 from qlop.guests.builder.proposal import Proposal, in_sequence
-from qlop.guests.ownership import ownership
+from qlop.guests.ownership import built_templates, ownership
 from qlop.guests.ownership.lookalike import Lookalikes
 from qlop.guests.ownership.renames import Renames
 from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.action.traits import TRAITS
 from qlop.model.active_orders import in_force
+from qlop.model.desired.features.images import DesiredImage
 from qlop.model.desired.maintenance_times import is_open, next_change
 from qlop.model.desired.maintenance_window import Window
 from qlop.model.desired.state import DesiredGuest
@@ -163,8 +164,23 @@ class PlanBuilder:
 
     @cached_property
     def templates(self) -> tuple[ObservedGuest, ...]:
-        """Return the templates of the cluster."""
-        return tuple(guest for guest in self.source.observed.guests.values() if guest.template)
+        """Return the templates for new guests. Of those that qlop builds, only the current ones."""
+        return built_templates.usable(self.source, self.built)
+
+    @cached_property
+    def built(self) -> Mapping[str, tuple[built_templates.TemplateVm, ...]]:
+        """Return the VMs of the templates that qlop builds, by the name of the template."""
+        return built_templates.by_template(self.ownership)
+
+    @cached_property
+    def awaited_templates(self) -> dict[str, Held]:
+        """Return why new guests wait for templates that qlop builds. Rules add to this."""
+        return {}
+
+    @cached_property
+    def needed_images(self) -> dict[ObjectId, tuple[DesiredImage, NodeName, Held | None]]:
+        """Return the files that the plan needs, and why one is not fetched. Rules add to this."""
+        return {}
 
     @cached_property
     def wanted(self) -> Mapping[ReplicaId, DesiredGuest]:

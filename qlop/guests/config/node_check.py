@@ -11,13 +11,7 @@ from qlop.guests.builder.capacity import Capacity, storage_on
 from qlop.guests.builder.missing_privilege import VNET
 from qlop.guests.config import drives
 from qlop.guests.config.config_diff import ConfigDiff
-from qlop.model.desired.state import (
-    ArchiveSource,
-    DesiredGuest,
-    EmptySource,
-    ImageSource,
-    IsoSource,
-)
+from qlop.model.desired.state import DesiredGuest, EmptySource, FileSource
 from qlop.model.guest.guest import GuestKind, Power, Properties
 from qlop.model.guest.hotplug import cores_of
 from qlop.model.guest.option import merged
@@ -30,8 +24,6 @@ from qlop.model.units import GIB
 
 Problem = tuple[str, Hold, str]
 """An option that does not fit a node, the reason, and the message that follows the node's name."""
-
-_FROM_FILE = IsoSource | ArchiveSource | ImageSource
 
 _ONLY_RAW = frozenset({"lvmthin", "zfspool", "zfs", "rbd"})
 """Storage types whose ``alloc_image`` refuses other formats. PVE converts an imported image."""
@@ -73,7 +65,7 @@ def file_refusal(
     want: DesiredGuest, node: NodeName, capacity: Capacity
 ) -> tuple[Hold, str] | None:
     """Return what a node lacks only for a new guest: a file, or the MTU of a bridge. Else None."""
-    if isinstance(want.source, _FROM_FILE):
+    if isinstance(want.source, FileSource) and want.source.image is None:
         files = _files(want.source.volume, node, capacity)
         if files is not None and want.source.volume not in files:
             return Hold.NO_TEMPLATE, f"lacks the file {want.source.volume}"

@@ -5,7 +5,7 @@ from dataclasses import replace
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.config import node_check
-from qlop.guests.creation import choose_vmid, creation_actions, restored_content
+from qlop.guests.creation import choose_vmid, creation_actions, restored_content, source_images
 from qlop.guests.existence import (
     interrupted_creation,
     missing_guest,
@@ -16,7 +16,7 @@ from qlop.guests.existence import (
 from qlop.guests.ownership import ownership
 from qlop.guests.placement import choose_node
 from qlop.guests.rollback import bad_revision
-from qlop.model.desired.state import BackupSource, DesiredGuest
+from qlop.model.desired.state import BackupSource, CloneSource, DesiredGuest, FileSource
 from qlop.model.guest.line import Line, extended
 from qlop.model.ids import NodeName, VmId
 from qlop.model.plan.questions import Questions
@@ -53,7 +53,7 @@ def creation(
     if held is not None:
         return Proposal(held=held)
     builder.ask(Questions(configurations=frozenset(builder.lookalikes.maybe_edited(want))))
-    held = _backup_hold(builder, want)
+    held = _backup_hold(builder, want) or _template_hold(builder, want)
     if held is not None:
         return Proposal(held=held)
     vmid = choose_vmid.choose(builder, want)
@@ -96,7 +96,17 @@ def creation(
     builder.vmids.add(vmid)
     if isinstance(node, Held):
         return Proposal(held=node)
-    return creation_actions.propose_creation(request, node)
+    proposal = creation_actions.propose_creation(request, node)
+    image = want.source.image if isinstance(want.source, FileSource) else None
+    held = source_images.wait(builder, image, node) if image is not None else None
+    return proposal if held is None else Proposal(held=held)
+
+
+def _template_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
+    source = want.source
+    if isinstance(source, CloneSource) and source.is_built:
+        return builder.awaited_templates.get(str(source.template))
+    return None
 
 
 def _backup_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:

@@ -73,6 +73,8 @@ class CreationRequest:
     """The VMID has the empty VM of an interrupted restore."""
     last_node: NodeName | None = None
     """Where a missing guest was last seen."""
+    build: str = ""
+    """For the owner mark, instead of the name of the source."""
 
 
 def propose_creation(request: CreationRequest, node: NodeName) -> Proposal:
@@ -186,7 +188,7 @@ def _description(request: CreationRequest) -> str:
         vmid=request.vmid,
         hardware_id=_hardware_id(request),
         generation=request.generation,
-        build=_build(guest.source),
+        build=request.build or _build(guest.source),
         line=request.line,
         login=_restored_login(request),
     )

@@ -15,6 +15,7 @@ from qlop.model import guest_addresses
 from qlop.model.action.action import ConfigureGuest, Creation, ResumeGuest, StartGuest
 from qlop.model.action.traits import TRAITS
 from qlop.model.guest.guest import CREATION_LOCKS, Power
+from qlop.model.guest.restore_test_copy import Purpose, purpose_of
 from qlop.model.ids import ActionId, ReplicaId, VmId
 from qlop.model.observed.last_known import AddressClaim
 from qlop.model.observed.reading import Known
@@ -86,7 +87,8 @@ def hold_conflicts(builder: PlanBuilder) -> None:
 def _first_use(builder: PlanBuilder, chain: tuple[PlannedAction, ...]) -> _Use | None:
     """Return the first action that makes a guest use addresses, None if there is none."""
     replica = (chain[0].service, chain[0].index)
-    guest = builder.ownership.owned.get(replica)
+    is_template = purpose_of(replica[0]) is Purpose.TEMPLATE
+    guest = (builder.ownership.copies if is_template else builder.ownership.owned).get(replica)
     wanted = frozenset(guest_addresses.desired_addresses(builder.wanted.get(replica)))
     present = frozenset(guest_addresses.observed_addresses(guest))
     for planned in chain:

@@ -16,7 +16,7 @@ from qlop.guests.ownership.marks import mark_of
 from qlop.guests.ownership.renames import Renames
 from qlop.model.guest.line import Turn
 from qlop.model.guest.owner_mark import OwnerMark, is_ours
-from qlop.model.guest.restore_test_copy import purpose_of
+from qlop.model.guest.restore_test_copy import Purpose, purpose_of
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, ReplicaId, VmId
 from qlop.model.observed.last_known import KnownGuest
@@ -46,7 +46,7 @@ class Ownership:
     """Guests with an unreadable configuration. Each of them may be a managed one."""
     unmanaged: tuple[ObservedGuest, ...] = ()
     copies: Mapping[ReplicaId, ObservedGuest] = field(default_factory=dict)
-    """Temporary copies of guests on the test network."""
+    """Temporary copies of guests on the test network, and the VMs of templates."""
 
 
 def identify(
@@ -113,9 +113,10 @@ def _copies(
         config = guest.config.value if isinstance(guest.config, Known) else None
         if config is None or not is_ours(config.mark, cluster, guest.vmid):
             continue
-        is_copy = purpose_of(config.mark.service) is not None
-        if is_copy and config.mark.hardware_id == config.hardware_id:
-            found.setdefault(renames.copy(config.mark, history), guest)
+        mark, purpose = config.mark, purpose_of(config.mark.service)
+        is_new_clone = purpose is Purpose.TEMPLATE and history.is_new_clone(mark)
+        if purpose is not None and (mark.hardware_id == config.hardware_id or is_new_clone):
+            found.setdefault(renames.copy(mark, history), guest)
     return found
 
 

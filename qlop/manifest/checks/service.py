@@ -9,6 +9,7 @@ from qlop.manifest.checks.each_guest import check_each_guest
 from qlop.manifest.checks.guest_files import check_files
 from qlop.manifest.checks.healing import check_healing
 from qlop.manifest.checks.health_and_updates import check_health_and_updates
+from qlop.manifest.checks.images import check_images
 from qlop.manifest.checks.network import check_networks
 from qlop.manifest.checks.replacement import check_replacement
 from qlop.manifest.checks.vm import check_vm
@@ -30,6 +31,7 @@ def check_service(
     """Yield the errors in a service. ``cluster`` is None if the Cluster document has errors."""
     yield from _check_required(origins, spec)
     yield from _check_source(origins, spec)
+    yield from check_images(origins, spec)
     yield from _check_name(origins, spec)
     if spec.type == "vm":
         yield from check_vm(origins, spec)
@@ -253,9 +255,9 @@ def _own_storages(spec: ServiceSpec) -> Iterator[tuple[Path, str | None]]:
 def _volumes(spec: ServiceSpec) -> Iterator[tuple[Path, str | None]]:
     yield ("hookScript",), spec.hook_script
     if spec.source is not None:
-        yield ("source", "image"), spec.source.image
-        yield ("source", "iso"), spec.source.iso
-        yield ("source", "archive"), spec.source.archive
+        for key, value in spec.source:
+            if isinstance(value, str) and ":" in value:
+                yield ("source", key), value
         if spec.source.backup is not None:
             yield ("source", "backup"), spec.source.backup.volume
     if spec.cloud_init is not None:

@@ -101,7 +101,7 @@ def _check_new_firmware(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Fi
 def _check_files(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
     """Yield an error for each file in a folder from which PVE does not take it."""
     image = spec.source.image if spec.source is not None else None
-    folder, _, name = (image or "").partition(":")[2].partition("/")
+    folder, _, name = (image if isinstance(image, str) else "").partition(":")[2].partition("/")
     if folder in {"iso", "vztmpl", "snippets", "backup"}:
         message = f"PVE does not import an image from {folder}/"
         hint = (

@@ -16,6 +16,7 @@ from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE, ClusterSpec
 from qlop.manifest.schema.features.restore_tests import RestoreProofPart
 from qlop.manifest.schema.validate import Entry, error
 from qlop.manifest.yaml.positions import Path
+from qlop.model.desired.features.images import DEFAULT_STORAGE
 from qlop.model.desired.inventory import NodeHardware
 from qlop.model.desired.site_policy import (
     BackupNeed,
@@ -84,11 +85,19 @@ def check_cluster(entry: Entry, spec: ClusterSpec) -> Iterator[Finding]:
         message = f"{format_span(policy.prune.settle)} is not between {shortest} and {longest}"
         path = ("spec", "policy", "prune", "settle")
         yield error(entry.document, path, "out-of-range", message, f"write {shortest}")
+    if spec.image_storage and spec.storages and spec.image_storage not in spec.storages:
+        message, hint = f"{spec.image_storage} is not in storages", "add it there, or correct it"
+        yield error(entry.document, ("spec", "imageStorage"), "unknown-storage", message, hint)
     yield from _check_windows(entry, part)
     yield from _check_maintenance(entry, spec)
     yield from firewall_networks.check_networks(entry, spec)
     yield from cluster_objects.check_objects(entry, spec)
     yield from restore_tests.check_test_network(entry, spec)
+
+
+def image_storage(spec: ClusterSpec | None) -> StorageId:
+    """Return the storage for the files that qlop fetches."""
+    return StorageId(spec.image_storage) if spec and spec.image_storage else DEFAULT_STORAGE
 
 
 def _check_maintenance(entry: Entry, spec: ClusterSpec) -> Iterator[Finding]:
@@ -133,6 +142,7 @@ def _check_windows(entry: Entry, part: PolicyPart) -> Iterator[Finding]:
 def convert_cluster(entry: Entry, spec: ClusterSpec) -> DesiredCluster:
     """Return the cluster with all defaults."""
     return DesiredCluster(
+        image_storage=image_storage(spec),
         name=ClusterName(entry.name),
         nodes=tuple(NodeName(node) for node in spec.nodes),
         storages=tuple(StorageId(storage) for storage in spec.storages or ()),

@@ -84,6 +84,8 @@ def with_long_forms(spec: Mapping[str, Yaml]) -> dict[str, Yaml]:
 
 
 def _replaces(key: str, value: Mapping[str, Yaml], below: Mapping[str, Yaml]) -> bool:
+    if key in {"image", "iso", "archive"} and "url" in value:
+        return True  # The checksum of another file is of no use.
     return key == "source" and not value.keys() & below.keys()
 
 

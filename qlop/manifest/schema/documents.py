@@ -8,7 +8,7 @@ from qlop.manifest.schema import maintenance_windows
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.cluster.inventory import NodeHardware
 from qlop.manifest.schema.cluster.policy import PolicyPart
-from qlop.manifest.schema.features import cluster_objects, dumps, restore_tests
+from qlop.manifest.schema.features import cluster_objects, dumps, restore_tests, templates
 from qlop.manifest.schema.features.balancer import BalancerSettings
 from qlop.manifest.schema.features.firewall import NamedNetwork
 from qlop.manifest.schema.features.vpn import VpnSettings
@@ -34,6 +34,11 @@ class ClusterSpec(ManifestModel):
     storages: list[field_types.StorageRef] | None = Field(
         None,
         description="Storages of the cluster. If set, manifests can't name others.",
+    )
+    image_storage: field_types.StorageRef | None = Field(
+        None,
+        description="Storage for the files that qlop fetches; `local` by default. See"
+        " [templates](templates.md#files-by-url).",
     )
     vmid_range: field_types.VmIdRange | None = Field(
         None,
@@ -149,6 +154,15 @@ class DatabaseDump(ManifestModel):
     spec: dumps.DatabaseDumpSpec = Field(description="What is dumped, when and where to.")
 
 
+class Template(ManifestModel):
+    """A VM template that qlop builds and tests. See [templates](templates.md)."""
+
+    api_version: Literal["qlop/v1"] = Field(description="Always `qlop/v1`.")
+    kind: Literal["Template"] = Field(description="`Template`.")
+    metadata: Metadata = Field(description="Name for `source.clone.template` of services.")
+    spec: templates.TemplateSpec = Field(description="The image, and what is added to it.")
+
+
 KINDS: dict[str, type[ManifestModel]] = {
     "Cluster": Cluster,
     "Profile": Profile,
@@ -157,6 +171,7 @@ KINDS: dict[str, type[ManifestModel]] = {
     "RestoreTest": RestoreTest,
     "Vpn": Vpn,
     "LoadBalancer": LoadBalancer,
+    "Template": Template,
 }
 
 

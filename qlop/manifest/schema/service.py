@@ -12,6 +12,7 @@ from qlop.manifest.schema.features.load_tests import LoadTest
 from qlop.manifest.schema.features.software import OsUpdates, Provision
 from qlop.manifest.schema.guest import hardware, health_and_updates, lifecycle
 from qlop.manifest.schema.guest.exporters import Exporter
+from qlop.manifest.schema.guest.source import Source
 from qlop.manifest.schema.maintenance_windows import WindowOrName
 from qlop.manifest.schema.values import field_types, pve_limits
 
@@ -26,7 +27,7 @@ class GuestSpec(OptionsModel):
     removable = keys("balloon dns bootOrder serialPorts rng watchdog hookScript startup pool")
 
     type: GuestType | None = Field(None, description="A virtual machine or an LXC container.")
-    source: hardware.Source | None = Field(None, description="Where a new guest comes from.")
+    source: Source | None = Field(None, description="Where a new guest comes from.")
     vmid_range: field_types.VmIdRange | None = Field(
         None, description="VMIDs for new guests; by default the cluster's `vmidRange`."
     )

@@ -50,7 +50,9 @@ class Entry:
     @property
     def spec_path(self) -> Path:
         """Return where ``spec`` is in the document."""
-        return ("spec",) if self.guest is None else ("spec", "guest")
+        return (
+            ("spec", "guest") if self.kind == "Service" and self.guest is not None else ("spec",)
+        )
 
     def text_map(self, key: str) -> dict[str, str]:
         """Return ``labels`` or ``annotations``, sorted by key."""

@@ -357,6 +357,16 @@ class DeleteCopy(_OnGuest):
     is_remains: bool = False
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CleanIdentity(_OnGuest):
+    """Remove the machine id, the host keys and the state of cloud-init from a future template."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MakeTemplate(_OnGuest):
+    """Convert a stopped VM to a template."""
+
+
 GuestAction = (
     CreateGuest
     | CloneGuest
@@ -387,6 +397,8 @@ GuestAction = (
     | ProtectBackup
     | StopCopy
     | DeleteCopy
+    | CleanIdentity
+    | MakeTemplate
 )
 
 
@@ -458,6 +470,8 @@ class Verb(Enum):
     PROTECT_BACKUP = "protect-backup"
     STOP_COPY = "stop-copy"
     DELETE_COPY = "delete-copy"
+    CLEAN_IDENTITY = "clean-identity"
+    MAKE_TEMPLATE = "make-template"
     ADD = "add"
     EDIT = "edit"
     REMOVE = "remove"
@@ -495,6 +509,8 @@ _VERBS: Mapping[type, Verb] = {
     ProtectBackup: Verb.PROTECT_BACKUP,
     StopCopy: Verb.STOP_COPY,
     DeleteCopy: Verb.DELETE_COPY,
+    CleanIdentity: Verb.CLEAN_IDENTITY,
+    MakeTemplate: Verb.MAKE_TEMPLATE,
     AddObject: Verb.ADD,
     EditObject: Verb.EDIT,
     RemoveObject: Verb.REMOVE,

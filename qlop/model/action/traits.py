@@ -255,6 +255,8 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         tasks=("qmdestroy", "vzdestroy"),
         queues=(Queue.NODE, Queue.DESTRUCTION),
     ),
+    Verb.CLEAN_IDENTITY: ActionTraits(effect=Effect.NOTHING, channel=Channel.GUEST),
+    Verb.MAKE_TEMPLATE: ActionTraits(effect=Effect.TASK, tasks=("qmtemplate",)),
     # Firewall rules count for the fuse with their guests: see `PlannedObject.disconnected`.
     Verb.ADD: ActionTraits(effect=Effect.OPTIONS, queues=()),
     Verb.EDIT: ActionTraits(effect=Effect.OPTIONS, queues=()),

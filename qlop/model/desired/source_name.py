@@ -40,10 +40,10 @@ def source_name(source: Source) -> str:
     match source:
         case CloneSource(template=template):
             return f"{_TEMPLATE}{template}"
-        case ImageSource(volume=volume):
-            return f"image:{volume}"
-        case ArchiveSource(volume=volume):
-            return f"archive:{volume}"
+        case ImageSource(volume=volume, image=image):
+            return f"image:{image.origin if image else volume}"
+        case ArchiveSource(volume=volume, image=image):
+            return f"archive:{image.origin if image else volume}"
         case BackupSource(volume=volume):
             return f"{_BACKUP}{volume}"
         case IsoSource() | EmptySource():

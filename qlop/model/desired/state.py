@@ -13,6 +13,7 @@ from qlop.model.desired.features.balancer import Balancer
 from qlop.model.desired.features.dumps import DesiredDump
 from qlop.model.desired.features.firewall import Access, Network
 from qlop.model.desired.features.healing import HealingRule
+from qlop.model.desired.features.images import DEFAULT_STORAGE, DesiredImage
 from qlop.model.desired.features.load_tests import DesiredLoadTest
 from qlop.model.desired.features.restore_tests import DesiredRestoreTest, TestNetwork
 from qlop.model.desired.features.software import DesiredProvision, OsUpdates
@@ -52,35 +53,47 @@ class CloneSource:
     template: VmId | str
     full: bool = True
     storage: StorageId | None = None
+    is_built: bool = False
+    """qlop builds the template (``DesiredTemplate``)."""
 
     def means(self, vmid: VmId | None, name: str | None) -> bool:
         """Return whether this is the template. Its name may be a number too, such as 2404."""
+        if self.is_built:
+            return name == name_in_pve(str(self.template))
         return str(self.template) in {str(vmid), name}
 
 
+def name_in_pve(template: str) -> str:
+    """Return the name of the tested versions of a template that qlop builds."""
+    return f"qlop-{template}"
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ImageSource:
+class FileSource:
+    """A file on a storage. With ``image``, qlop fetches it where it is missing."""
+
+    volume: str
+    image: DesiredImage | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ImageSource(FileSource):
     """A cloud image that PVE imports into the first disk (``import-from``).
 
     ``volume`` is its volume id: ``local:import/debian-12-generic-amd64.qcow2``.
     """
 
-    volume: str
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class IsoSource:
+class IsoSource(FileSource):
     """An installation medium in the virtual drive ``slot``."""
 
-    volume: str
     slot: str = "ide2"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ArchiveSource:
+class ArchiveSource(FileSource):
     """A container template archive (``local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst``)."""
-
-    volume: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -305,6 +318,25 @@ class DesiredService:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class DesiredTemplate:
+    """A template that qlop builds. With another ``digest``, it needs a new version."""
+
+    name: str
+    digest: str
+    guest: DesiredGuest
+    """The VM in which the template is built."""
+    service: DesiredService = field(repr=False)
+    """Its playbooks, and the checks of its clones."""
+    packages: tuple[str, ...] = ()
+    user_data: str = field(default="", repr=False)
+    renew: Schedule | None = None
+    users: tuple[DesiredGuest, ...] = field(default=(), repr=False)
+    """A guest of the services that use it, for each different source and set of nodes."""
+    lender: ReplicaId | None = None
+    """For a short name without a Template document: the guest whose network the build uses."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DesiredCluster:
     """The cluster that the manifests describe."""
 
@@ -322,6 +354,7 @@ class DesiredCluster:
     test_network: TestNetwork | None = None
     """Where copies of guests run. None: no copies are made."""
     inventory: Mapping[NodeName, NodeHardware] = field(default_factory=dict)
+    image_storage: StorageId = DEFAULT_STORAGE
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -337,3 +370,6 @@ class Desired:
     """Which databases are dumped, by name."""
     secrets: Mapping[str, bytes] = field(default_factory=dict)
     """The encrypted files, by the name of their secret."""
+    templates: Mapping[str, DesiredTemplate] = field(default_factory=dict)
+    images: frozenset[str] = frozenset()
+    """The volume ids of the files that qlop fetches and keeps."""

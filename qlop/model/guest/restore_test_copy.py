@@ -18,6 +18,8 @@ class Purpose(Enum):
     """For people, until the time in its owner mark."""
     LOAD_TEST = "load-test"
     """To measure it with k6, or because the measured copy depends on it."""
+    TEMPLATE = "template"
+    """A VM of a template that qlop builds (``template_mark``). It is not on the test network."""
 
 
 class Recovery(Enum):

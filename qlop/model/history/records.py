@@ -14,6 +14,7 @@ from typing_extensions import TypeVar
 from qlop.model.action.action import Verb
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.drain import DrainHistory, Home
@@ -392,6 +393,8 @@ class History:
     objects_in_flight: Mapping[ObjectId, Inflight[ObjectIntended]] = field(default_factory=dict)
     security_groups: frozenset[ServiceName] = frozenset()
     """The services for which qlop may have written firewall rules."""
+    has_images: bool = False
+    """qlop has put files on a storage at some time."""
     access_proofs: Mapping[ServiceName, AccessProbed] = field(default_factory=dict)
     protected_backups: Mapping[ReplicaId, frozenset[str]] = field(default_factory=dict)
     """The backups that qlop has protected against deletion."""
@@ -417,3 +420,13 @@ class History:
         """Return whether qlop has created a guest, and has not seen it run."""
         known = self.last_known.get(vmid)
         return vmid in self.interrupted_creations if known is None else not known.has_run
+
+    def made_copy(self, replica: ReplicaId, vmid: VmId) -> CopyRun | None:
+        """Return the progress of a copy or of a template's VM that qlop has created and kept."""
+        run = self.copies.get(replica)
+        return run if run and run.vmid == vmid and run.restored_at and not run.deleted_at else None
+
+    def is_new_clone(self, mark: OwnerMark) -> bool:
+        """Return whether qlop has just cloned the VM of a template that has this mark."""
+        run = self.made_copy((mark.service, mark.index), mark.vmid)
+        return run is not None and run.run == mark.build and run.started_at is None

@@ -83,7 +83,11 @@ def _of_copy(record: Intended | CopyChecked, rename: Rename) -> JournalRecord:
         if tested == rename.old:
             expects = {**record.expects, EXPECTS_RUN: f"{rename.new}/{rest}"}
             record = replace(record, expects=expects)
-    if purpose is None or original_service(record.service) != rename.old:
+    if (
+        purpose is None
+        or purpose is Purpose.TEMPLATE
+        or original_service(record.service) != rename.old
+    ):
         return record
     new = service_of_copy(purpose, rename.new)
     if isinstance(record, Intended):

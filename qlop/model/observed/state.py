@@ -9,12 +9,14 @@ from qlop.model.guest.guest_file import FileLocation, ObservedFile
 from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.software_run import GuestRuns
+from qlop.model.guest.template_boot import BootReport
 from qlop.model.ids import NodeName, PoolId, ServiceName, StorageId, Upid, VmId
 from qlop.model.observed.backup_verification import Verification
 from qlop.model.observed.backups import Archives, PruneRequest
 from qlop.model.observed.balancer import ObservedBalancer
 from qlop.model.observed.cluster_object import ObservedObjects
 from qlop.model.observed.firewall import FirewallReading, ServiceFirewall
+from qlop.model.observed.images import ObservedImages
 from qlop.model.observed.last_known import ArchivedGuest
 from qlop.model.observed.migration import MigrationCheck, NodeLimits
 from qlop.model.observed.node import ObservedNode, ObservedStorage
@@ -64,6 +66,11 @@ class GuestConfig:
         PVE then removes the pending change (``cleanup_pending``, PVE/AbstractConfig.pm).
         """
         return {key for key, value in self.running_options.items() if options.get(key) == value}
+
+    @property
+    def volumes(self) -> tuple[str, ...]:
+        """Return the volumes of all drives, and the detached ones."""
+        return (*(disk.volume for disk in self.disks.values()), *self.unused.values())
 
     @property
     def has_agent(self) -> bool:
@@ -223,6 +230,10 @@ class Observed:
     """Objects of the cluster, for the kinds that were read."""
     guest_runs: Mapping[VmId, Reading[GuestRuns]] = field(default_factory=dict)
     """The last runs in the guests that a plan has asked for."""
+    boots: Mapping[VmId, Reading[BootReport]] = field(default_factory=dict)
+    """The reports from the VMs of templates that a plan has asked for."""
+    images: ObservedImages | None = None
+    """None if not read."""
     guest_files: Mapping[FileLocation, Reading[ObservedFile]] = field(default_factory=dict)
     """The files in guests that were read."""
     migrations: Mapping[VmId, Reading[MigrationCheck]] = field(default_factory=dict)

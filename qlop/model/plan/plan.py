@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from qlop.model.action.action import GuestAction, ObjectAction
 from qlop.model.action.traits import disruption_of
 from qlop.model.active_orders import Orders
+from qlop.model.desired.features.images import DesiredImage
 from qlop.model.desired.manifest_reads import SINGLE_READ, ManifestReads
 from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import Desired
@@ -206,6 +207,8 @@ class PlannedObject:
     queues: tuple[str, ...] = ()
     shortens: frozenset[VmId] = frozenset()
     """The guests whose backups would be deleted sooner. The fuse counts them."""
+    image: DesiredImage | None = field(default=None, repr=False)
+    """The file, if the action fetches one."""
 
     def disconnected(self, observed: Observed) -> list[ObservedGuest]:
         """Return the guests whose users may be cut off by firewall rules. The fuse counts them."""

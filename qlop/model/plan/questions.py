@@ -45,6 +45,12 @@ class Questions:
     """Read the firewall rules of these services."""
     objects: frozenset[SubjectKind] = frozenset()
     """Read the objects of the cluster of these kinds."""
+    boots: frozenset[RunPlace] = frozenset()
+    """Read the boot reports of these VMs of templates."""
+    images: str = ""
+    """Read the disk images, ISO files and archives on this storage."""
+    awaits_images: bool = False
+    """Read them often, because something waits for a file."""
     guest_files: frozenset[FileLocation] = frozenset()
     """Read these files in guests."""
     guest_runs: frozenset[RunPlace] = frozenset()

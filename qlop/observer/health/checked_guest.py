@@ -20,7 +20,8 @@ from qlop.model.guest.health import (
     health_of,
 )
 from qlop.model.guest.owner_mark import is_ours
-from qlop.model.guest.restore_test_copy import original_service, purpose_of
+from qlop.model.guest.restore_test_copy import Purpose, original_service, purpose_of
+from qlop.model.guest.template_mark import Stage, template_of
 from qlop.model.ids import NodeName, ServiceName, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
@@ -116,7 +117,7 @@ def checked_guests(
     checked = {
         name: service.checks for name, service in desired.services.items() if service.checks
     }
-    copies = checked_copies(desired, observed, renames)
+    copies = checked_copies(desired, observed, renames) | _test_clones(desired, observed)
     if not checked:
         return copies
     wanted = {
@@ -163,7 +164,7 @@ def checked_copies(
         if config is None or not is_ours(config.mark, desired.cluster.name, guest.vmid):
             continue
         want = wanted.get((original_service(config.mark.service), config.mark.index))
-        if purpose_of(config.mark.service) is None or want is None:
+        if purpose_of(config.mark.service) in {None, Purpose.TEMPLATE} or want is None:
             continue
         has_agent = guest.kind is GuestKind.VM and "agent" in config.options
         basic: Check = AgentCheck() if has_agent else RunningCheck()
@@ -177,6 +178,25 @@ def checked_copies(
             runner=(runner.node, runner.vmid),
             gateway=gateway(want),
         )
+    return found
+
+
+def _test_clones(desired: Desired, observed: Observed) -> dict[VmId, CheckedGuest]:
+    """Return the clones that test a template with checks."""
+    checked = {name: one for name, one in desired.templates.items() if one.service.checks}
+    found: dict[VmId, CheckedGuest] = {}
+    for guest in observed.guests.values() if checked else ():
+        mark = guest.config.value.mark if isinstance(guest.config, Known) else None
+        parts = template_of(mark) if is_ours(mark, desired.cluster.name, guest.vmid) else None
+        if parts is not None and parts[0] in checked and parts[1].stage is Stage.TEST:
+            found[guest.vmid] = CheckedGuest(
+                vmid=guest.vmid,
+                kind=guest.kind,
+                node=guest.node,
+                checks=checked[parts[0]].service.checks,
+                address=static_address(checked[parts[0]].guest),
+                power=guest.power,
+            )
     return found
 
 

@@ -2,19 +2,23 @@
 
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 
 from qlop.features.backups.run.read_archives import ArchiveReader
 from qlop.features.backups.run.read_contents import BackupContentReader
 from qlop.features.balancer.run.read_balancers import BalancerReader
 from qlop.features.drain.run.read_node_limits import NodeLimitReader
 from qlop.features.firewall.run.read_firewalls import FirewallReader
+from qlop.features.images.run.read_images import ImageReader
 from qlop.features.objects.run.read_objects import ObjectReader
-from qlop.features.software.run.read_guest_runs import GuestRunReader
 from qlop.features.software.run.run_records import RunReader
+from qlop.features.templates.run.read_boots import read_boot
+from qlop.model.guest.software_run import RunState
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed, ObservedTask
 from qlop.observer.plan_questions.earlier_qlop import PastReader
 from qlop.observer.plan_questions.guest_tasks import GuestTaskReader
+from qlop.observer.plan_questions.in_guests import InGuestReader
 from qlop.observer.plan_questions.migrations import MigrationReader
 from qlop.observer.plan_questions.token_rights import TokenRightsReader
 from qlop.observer.plan_questions.vmid_uses import VmidUseReader
@@ -30,7 +34,12 @@ class AnswerReader:
     """Reads the answers to ``Questions``. Without a question, nothing is read."""
 
     def __init__(self, api: PveApi, clock: Clock, logins: GuestLogins | None = None) -> None:
-        self._guest_runs = GuestRunReader(RunReader(api, logins))
+        self._guest_runs = InGuestReader(
+            RunReader(api, logins).runs,
+            is_busy=lambda runs: any(run.state is RunState.RUNNING for run in runs.values()),
+        )
+        self._boots = InGuestReader(partial(read_boot, api, clock), is_busy=lambda _: True)
+        self._images = ImageReader(api)
         self._guest_tasks = GuestTaskReader(api)
         self._vmid_uses = VmidUseReader(api)
         self._past = PastReader(api)
@@ -50,11 +59,13 @@ class AnswerReader:
         """Read the files of a guest again in the next observation."""
         self._guest_files.forget(vmid)
         self._guest_runs.forget(vmid)
+        self._boots.forget(vmid)
 
     def forget_objects(self) -> None:
         """Read cluster objects again in the next observation, because qlop has changed one."""
         self._objects.forget()
         self._site.forget()
+        self._images.forget()
 
     async def close(self) -> None:
         """Cancel all reads."""
@@ -102,6 +113,8 @@ class AnswerReader:
         )
         await self._backup_contents.read_due(now, asked.backup_contents, overview)
         await self._guest_runs.read_due(now, asked.guest_runs)
+        await self._boots.read_due(now, asked.boots)
+        await self._images.read_due(now, asked, overview)
         await self._guest_files.read_due(now, asked.guest_files)
         await self._migrations.read_due(now, asked.migrations)
         await self.balancers.read_due(now, asked.load_balancers)
@@ -140,6 +153,8 @@ class AnswerReader:
             objects=self._objects.found,
             archives=self._archives.found,
             guest_runs=self._guest_runs.found,
+            boots=self._boots.found,
+            images=self._images.found,
             guest_files=self._guest_files.found,
             pruned=self._archives.pruned,
             backup_contents=self._backup_contents.found,

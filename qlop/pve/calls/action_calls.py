@@ -12,7 +12,13 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed import backup_job
 from qlop.ports import Method, PveCall, Scalar
-from qlop.pve.calls import balancer_socket, file_script, object_calls, software_scripts
+from qlop.pve.calls import (
+    balancer_socket,
+    file_script,
+    object_calls,
+    software_scripts,
+    template_scripts,
+)
 
 _ALLOCATION = re.compile(r"(?:file=)?[^/:\s]+:(?:\d+(?:\.\d+)?|cloudinit)(?:,|$)")
 """``STORAGE:GIB`` allocates a new volume (``$NEW_DISK_RE``, PVE/QemuServer/Drive.pm)."""
@@ -44,6 +50,8 @@ def call_for(action: Action) -> PveCall:  # noqa: C901, PLR0912 - one case for e
             return _on_guest(action, Method.DELETE, "", params)
         case act.StopCopy():
             return _on_guest(action, Method.POST, "/status/stop", {})
+        case act.MakeTemplate():
+            return _on_guest(action, Method.POST, "/template", {})
         case act.DeleteCopy():
             # The VMID had no volumes before the restore. So all of them belong to the copy, also
             # those that an interrupted restore left without a configuration.
@@ -76,6 +84,8 @@ def call_for(action: Action) -> PveCall:  # noqa: C901, PLR0912 - one case for e
             return _on_guest(action, Method.POST, "/status/reboot", {"timeout": action.grace_s})
         case act.ResetGuest():
             return _on_guest(action, Method.POST, "/status/reset", {})
+        case act.CleanIdentity():
+            return agent_exec(action.node, action.vmid, ("sh", "-c", template_scripts.CLEAN))
         case act.SetServers():
             return agent_exec(action.node, action.vmid, balancer_socket.write_command(action))
         case act.RestartUnit():

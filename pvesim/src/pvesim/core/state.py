@@ -66,6 +66,8 @@ class Volume:
     """For a backup: its data can't be read to the end."""
     unfinished: bool = False
     """For a backup on a Proxmox Backup Server: it is still being written, or was interrupted."""
+    data: bytes = b""
+    """For a small ISO file: its content."""
     verification: str = ""
     """For a backup on a Proxmox Backup Server: ``ok`` or ``failed``. Empty: not verified."""
     snapshots: dict[str, Software] = field(default_factory=dict)

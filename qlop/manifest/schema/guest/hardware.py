@@ -1,4 +1,4 @@
-"""The schema of a guest's source, processor, disks and networks.
+"""The schema of a guest's processor, disks and networks.
 
 Most fields are optional here, because a profile may have them. Required fields are checked after
 profiles and defaults are merged. The descriptions are the text of the manifest reference.
@@ -6,85 +6,11 @@ profiles and defaults are merged. The descriptions are the text of the manifest 
 
 from typing import Annotated, Literal
 
-from pydantic import ConfigDict, Field
+from pydantic import Field
 
 from qlop.manifest.schema.base import ManifestModel, OptionsModel, keys
 from qlop.manifest.schema.secrets import Password
 from qlop.manifest.schema.values import field_types, pve_limits
-
-
-class Clone(ManifestModel):
-    """Clone a template."""
-
-    template: field_types.TemplateRef | None = Field(
-        None,
-        description="VMID or name of the template. With a name, a template on the chosen node"
-        " is preferred; otherwise one whose disks that node can reach. Required.",
-    )
-    full: bool | None = Field(
-        None,
-        description="Copy the disks (`true`, the default) or link to the template's (`false`).",
-    )
-    storage: field_types.StorageRef | None = Field(
-        None,
-        description="Storage for the copied disks; by default that of the template. Not for a"
-        " linked clone.",
-    )
-
-
-class BackupSource(ManifestModel):
-    """Restore a backup as a new guest, with new MAC addresses."""
-
-    volume: field_types.Volume | None = Field(
-        None,
-        description="The backup (`nas:backup/vzdump-qemu-110-2026_12_01-02_00_00.vma.zst`)."
-        " Required.",
-    )
-    storage: field_types.StorageRef | None = Field(
-        None,
-        description="Storage for all disks; by default each goes to the storage on which it was.",
-    )
-
-
-class Source(ManifestModel):
-    """How the guest is created: exactly one of these keys.
-
-    If you change the source of an existing guest, it is replaced by a new one. This needs an
-    approval, unless `changes` allows it.
-    """
-
-    model_config = ConfigDict(json_schema_extra={"maxProperties": 1})
-
-    clone: Clone | None = Field(None, description="Clone a template.")
-    image: field_types.Volume | None = Field(
-        None,
-        description="VM: a disk image that becomes the first disk of `disks`"
-        " (`local:import/debian-12-genericcloud-amd64.qcow2`).",
-    )
-    iso: field_types.Volume | None = Field(
-        None,
-        description="VM: an installation medium in drive `ide2`"
-        " (`local:iso/debian-12.8.0-amd64-netinst.iso`).",
-    )
-    archive: field_types.Volume | None = Field(
-        None,
-        description="Container: a template archive"
-        " (`local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst`).",
-    )
-    backup: Annotated[BackupSource, field_types.Shorthand("volume")] | None = Field(
-        None,
-        description="A backup of a guest. `backup: VOLUME` is short for `backup: {volume:"
-        " VOLUME}`. To restore a guest that exists or existed, use `qlop restore`.",
-    )
-    empty: Literal[True] | None = Field(
-        None, description="VM: empty disks, for a boot from the network."
-    )
-    existing: Literal[True] | None = Field(
-        None,
-        description="An existing guest, to be adopted with `qlop adopt`. Requires `vmid`;"
-        " qlop never creates this guest. Its tags and its name in PVE stay"
-        " unchanged unless `tags` and `guestName` are set.",
-    )
 
 
 class Cpu(OptionsModel):

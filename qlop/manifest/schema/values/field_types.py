@@ -135,12 +135,8 @@ Tag = Annotated[
 Bridge = Annotated[str, Matching(r"^[-_.a-zA-Z0-9]+$", "name of a bridge")]
 Interface = Annotated[str, Matching(r"^[-_.a-zA-Z0-9]{1,15}$", "name of an interface (eth0)")]
 DnsName = Annotated[str, Matching(pve_limits.DNS_NAME_PATTERN, "DNS name")]
-Volume = Annotated[
-    str,
-    Matching(
-        r"^[a-zA-Z][a-zA-Z0-9_.-]*[a-zA-Z0-9]:[^\s,=]+$", "volume: storage:path (local:iso/x.iso)"
-    ),
-]
+VOLUME_PATTERN = r"^[a-zA-Z][a-zA-Z0-9_.-]*[a-zA-Z0-9]:[^\s,=]+$"
+Volume = Annotated[str, Matching(VOLUME_PATTERN, "volume: storage:path (local:iso/x.iso)")]
 HostPath = Annotated[
     str,
     Matching(r"^(/(?!\.\.?(/|$))[^\s,=/]+)+/?$", "absolute path without spaces, commas and `..`"),

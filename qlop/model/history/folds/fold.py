@@ -191,6 +191,7 @@ class HistoryFold:
                 ended=dict(self._ended),
                 objects_in_flight=dict(self._objects.in_flight),
                 security_groups=frozenset(self._objects.security_groups),
+                has_images=self._objects.has_images,
                 access_proofs=dict(self._objects.access_proofs),
                 retentions=dict(self._objects.retentions),
                 protected_backups=dict(self._protected),
@@ -297,7 +298,7 @@ class HistoryFold:
         """Note the end of an action on a copy. A copy is no guest of a manifest."""
         intended = in_flight.intended
         self._copies.finish(in_flight, record)
-        if intended.verb is Verb.RESTORE:
+        if TRAITS[intended.verb].is_creation:
             self._end_creation(in_flight, record)
         if record.outcome is Outcome.SUCCEEDED and intended.verb in _ENDS_INTERRUPTION:
             self._interrupted.pop(intended.vmid, None)
@@ -375,7 +376,7 @@ class HistoryFold:
                 | Verb.SET_SERVERS | Verb.PROVISION | Verb.UPDATE_PACKAGES | Verb.CHECK_SOFTWARE
                 | Verb.MIGRATE | Verb.SNAPSHOT | Verb.DELETE_SNAPSHOT | Verb.ROLLBACK
                 | Verb.BACK_UP | Verb.DELETE_BACKUP | Verb.STOP_COPY | Verb.DELETE_COPY | Verb.ADD
-                | Verb.EDIT | Verb.REMOVE
+                | Verb.EDIT | Verb.REMOVE | Verb.CLEAN_IDENTITY | Verb.MAKE_TEMPLATE
             ):  # fmt: skip
                 pass  # The other folds remember these, or nothing has to.
             case _ as never:

@@ -8,6 +8,7 @@ from qlop.model.history.firewall import AccessProbed
 from qlop.model.history.records import Dispatched, Finished, Inflight, ObjectIntended, Outcome
 from qlop.model.ids import ObjectId, ServiceName
 from qlop.model.observed.firewall import service_of
+from qlop.model.observed.images import VOLUME
 
 
 class ObjectFold:
@@ -16,12 +17,14 @@ class ObjectFold:
     def __init__(self) -> None:
         self.in_flight: dict[ObjectId, Inflight[ObjectIntended]] = {}
         self.security_groups: set[ServiceName] = set()
+        self.has_images = False
         self.access_proofs: dict[ServiceName, AccessProbed] = {}
         self.retentions: dict[str, RetentionApproved] = {}
 
     def intend(self, record: ObjectIntended) -> None:
         """Add an action that is about to be sent."""
         self.in_flight[record.subject] = Inflight(intended=record)
+        self.has_images |= VOLUME in record.options
         if service := service_of(record.subject):
             self.security_groups.add(service)
 

@@ -5,6 +5,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from qlop.model.action.action import Verb
+from qlop.model.action.traits import TRAITS
 from qlop.model.history.load_tests import RECORDS_MAX, LoadTested
 from qlop.model.history.records import Finished, Inflight, Intended, Outcome
 from qlop.model.history.restore_tests import (
@@ -30,8 +31,8 @@ class CopyFold:
         self.results: dict[ReplicaId, tuple[RestoreTested, ...]] = {}
 
     def intend(self, record: Intended) -> None:
-        """Note the beginning of a restore. Another attempt belongs to the same test."""
-        if record.verb is not Verb.RESTORE:
+        """Note the beginning of a creation. Another attempt belongs to the same test."""
+        if not TRAITS[record.verb].is_creation:
             return
         run = record.expects.get(EXPECTS_RUN, "")
         before = self.copies.get(record.replica)
@@ -54,7 +55,7 @@ class CopyFold:
         if copy is None or copy.vmid != intended.vmid:
             return
         is_failure = finished.outcome is Outcome.FAILED and in_flight.dispatched
-        if is_failure and intended.verb is Verb.RESTORE:
+        if is_failure and TRAITS[intended.verb].is_creation:
             copy = replace(copy, error=finished.message, failures=copy.failures + 1)
         step = intended.expects.get(EXPECTS_STEP)
         if step and (is_failure or finished.outcome is Outcome.SUCCEEDED):
@@ -62,7 +63,7 @@ class CopyFold:
             ended = MeasuredStep(begun_at=intended.at, error=error)
             copy = replace(copy, steps={**copy.steps, step: ended})
         if finished.outcome is Outcome.SUCCEEDED:
-            if intended.verb is Verb.RESTORE:
+            if TRAITS[intended.verb].is_creation:
                 copy = replace(copy, restored_at=finished.at, error="")
             elif intended.verb is Verb.START:
                 copy = replace(copy, started_at=copy.started_at or finished.at)

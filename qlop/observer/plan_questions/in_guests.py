@@ -1,12 +1,12 @@
-"""Read the records of runs in the guests that a plan asks for."""
+"""Read the state inside the guests that a plan asks for: records of runs, or boot reports."""
 
 import asyncio
 import contextlib
-from collections.abc import Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from datetime import datetime, timedelta
+from typing import Generic, TypeVar
 
-from qlop.features.software.run.run_records import RunReader
-from qlop.model.guest.software_run import GuestRuns, RunPlace, RunState
+from qlop.model.guest.software_run import RunPlace
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.pauses import grown
@@ -14,25 +14,30 @@ from qlop.ports import PortError
 from qlop.pve.reads.guest_files import DEADLINE_S, PERIOD, RETRY
 
 SOON = timedelta(seconds=5)
-"""The pause while a run is in progress. Also after the first failed read: the guest may boot."""
+"""The pause while a guest is busy. Also after the first failed read: the guest may boot."""
 
 
-class GuestRunReader:
-    """Reads the records regularly, and after each action on their guest."""
+T = TypeVar("T")
 
-    def __init__(self, reader: RunReader) -> None:
-        self._reader = reader
+
+class InGuestReader(Generic[T]):
+    """Reads regularly, and after each action on their guest."""
+
+    def __init__(
+        self, read: Callable[[RunPlace], Awaitable[T]], is_busy: Callable[[T], bool]
+    ) -> None:
+        self._read_one, self._is_busy = read, is_busy
         self._read_at: dict[VmId, tuple[datetime, timedelta]] = {}
         self._changed: set[VmId] = set()
-        self.found: Mapping[VmId, Known[GuestRuns] | Unknown] = {}
+        self.found: Mapping[VmId, Known[T] | Unknown] = {}
 
     def forget(self, vmid: VmId) -> None:
-        """Read the records of a guest again in the next observation."""
+        """Read a guest again in the next observation."""
         self._changed.add(vmid)
         self.found = {other: found for other, found in self.found.items() if other != vmid}
 
     async def read_due(self, now: datetime, wanted: Collection[RunPlace]) -> None:
-        """Read the records that are missing or old, and forget those of other guests."""
+        """Read what is missing or old, and forget all other guests."""
         if not wanted and not self.found:
             return
         places = {place.vmid: place for place in wanted}
@@ -51,17 +56,16 @@ class GuestRunReader:
         _, before = self._read_at.get(place.vmid, (now, SOON / 2))
         pause = grown(before, RETRY)
         # A slow guest must not always be read first.
-        found: Known[GuestRuns] | Unknown = Unknown(f"no answer in {DEADLINE_S:.0f} s")
+        found: Known[T] | Unknown = Unknown(f"no answer in {DEADLINE_S:.0f} s")
         if is_first:
             self._read_at[place.vmid], self.found = (now, pause), {**self.found, place.vmid: found}
         self._changed.discard(place.vmid)
         try:
-            runs = await self._reader.runs(place)
+            state = await self._read_one(place)
         except PortError as error:
             found = Unknown(str(error))
         else:
-            is_running = any(run.state is RunState.RUNNING for run in runs.values())
-            found, pause = Known(runs), SOON if is_running else PERIOD
+            found, pause = Known(state), SOON if self._is_busy(state) else PERIOD
         if place.vmid in self._changed:
             return  # An action has ended meanwhile, so the answer may be outdated.
         self._read_at[place.vmid], self.found = (now, pause), {**self.found, place.vmid: found}

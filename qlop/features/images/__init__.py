@@ -1,0 +1,1 @@
+"""Disk images, ISO files and archives that qlop puts on a storage."""

@@ -1,0 +1,1 @@
+"""Templates that qlop builds, tests and renews."""

@@ -1,0 +1,132 @@
+"""Test a new template with two clones, one after the other, so that one address is enough."""
+
+from dataclasses import replace
+from datetime import timedelta
+from hashlib import sha256
+from ipaddress import ip_interface
+
+from qlop.features.templates.plan import vm_steps
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal
+from qlop.guests.ownership.built_templates import TemplateVm
+from qlop.guests.ownership.marks import config_of
+from qlop.model.desired.state import (
+    CloneSource,
+    DesiredDisk,
+    DesiredGuest,
+    DesiredTemplate,
+    name_in_pve,
+)
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
+from qlop.model.guest.template_boot import TEST_KEY, TEST_USER, BootReport
+from qlop.model.guest.template_mark import Stage
+from qlop.model.history.restore_tests import CopyRun
+from qlop.model.units import GIB, format_span
+
+BOOT_MAX = timedelta(minutes=15)
+GROWTH = GIB
+
+NUMBERS = {Stage.CLEANED: "1", Stage.HALF_TESTED: "2"}
+"""The clone that a template needs in each stage."""
+
+
+def clone_of(template: DesiredTemplate, want: DesiredGuest, tested: TemplateVm) -> DesiredGuest:
+    """Return a clone that tests a template. ``want`` has the network."""
+    size = config_of(tested.guest).disks["scsi0"].size_bytes or 0
+    kept = {
+        key: want.options[key]
+        for key in want.options.keys() & {"ipconfig0", "nameserver", "searchdomain"}
+    }
+    login = {"ciuser": TEST_USER, "sshkeys": TEST_KEY, "ciupgrade": "0"}
+    return replace(
+        want,
+        source=CloneSource(template=tested.guest.vmid, full=False),
+        options={**kept, **login, "name": f"{name_in_pve(template.name)}-test"},
+        disks=(DesiredDisk(slot="scsi0", size_bytes=size + GROWTH),),
+    )
+
+
+def next_step(
+    builder: PlanBuilder,
+    template: DesiredTemplate,
+    want: DesiredGuest,
+    vms: tuple[TemplateVm, TemplateVm],
+    run: CopyRun,
+) -> tuple[TemplateVm, Proposal]:
+    """Return the next step of a clone, or the result for its template, with the VM of the step."""
+    clone, tested = vms
+    if clone.guest.power is Power.STOPPED and run.started_at is None:
+        step = vm_steps.configured(builder, clone, clone_of(template, want, tested))
+        return clone, step or vm_steps.start(
+            clone, "a clone must boot before the template is used"
+        )
+    if clone.guest.power is Power.STOPPED:
+        return tested, _failed(tested, "a clone has stopped")
+    report = vm_steps.boot_of(builder, clone)
+    if not isinstance(report, str) and (fault := _fault(report, clone, tested)):
+        return tested, _failed(tested, fault)
+    missing = report if isinstance(report, str) else _missing_check(builder, template, clone)
+    if missing or isinstance(report, str):
+        wait = vm_steps.waiting(
+            builder, clone, missing, (run.started_at or run.begun_at) + BOOT_MAX
+        )
+        late = f"{missing}, {format_span(BOOT_MAX)} after the start of a clone"
+        return (clone, wait) if wait is not None else (tested, _failed(tested, late))
+    if tested.build.stage is Stage.CLEANED:
+        detail = ",".join(_identity(report))
+        return tested, vm_steps.advance(
+            tested, Stage.HALF_TESTED, "the first clone has passed", detail=detail
+        )
+    name = name_in_pve(template.name)
+    return tested, vm_steps.advance(tested, Stage.TESTED, "both clones have passed", name=name)
+
+
+def _fault(report: BootReport, clone: TemplateVm, tested: TemplateVm) -> str:
+    """Return what is wrong in a clone whose cloud-init has ended, empty if nothing is."""
+    detail = tested.build.detail
+    if report.errors:
+        return f"cloud-init has failed in a clone: {'; '.join(report.errors)}"
+    if not report.has_test_key:
+        return "cloud-init has not set the user and its SSH key"
+    if address := _missing_address(report, clone):
+        return f"cloud-init has not set {address}"
+    if not report.machine_id:
+        return "a clone has no machine id"
+    if tested.build.stage is Stage.CLEANED:
+        has_grown = report.root_bytes >= (int(detail) if detail.isdecimal() else 0) + GROWTH // 2
+        return "" if has_grown else "the root file system does not grow with its disk"
+    same = [
+        what
+        for what, one, other in zip(
+            ("machine id", "SSH host key"), _identity(report), detail.split(","), strict=False
+        )
+        if one and one == other
+    ]
+    return f"two clones have the same {' and '.join(same)}" if same else ""
+
+
+def _missing_address(report: BootReport, clone: TemplateVm) -> str:
+    wanted = config_of(clone.guest).options.get("ipconfig0", "")
+    fixed = [
+        value for value in (() if isinstance(wanted, str) else wanted.values()) if "/" in value
+    ]
+    missing = (one for one in fixed if str(ip_interface(one)) not in report.addresses)
+    return next(missing, "") or ("" if report.addresses else "an address")
+
+
+def _missing_check(builder: PlanBuilder, template: DesiredTemplate, clone: TemplateVm) -> str:
+    health = builder.source.observed.health.get(clone.guest.vmid)
+    if not template.service.checks or (health and health.condition is Condition.HEALTHY):
+        return ""
+    return (health.message if health else "") or "its checks have no result"
+
+
+def _identity(report: BootReport) -> tuple[str, ...]:
+    """Return digests of the machine id and the host key. A VM without an SSH server has no key."""
+    values = (report.machine_id, report.host_key)
+    return tuple(sha256(value.encode()).hexdigest()[:12] if value else "" for value in values)
+
+
+def _failed(tested: TemplateVm, why: str) -> Proposal:
+    return vm_steps.advance(tested, Stage.FAILED, f"The test has failed: {why.rstrip('.')}.")

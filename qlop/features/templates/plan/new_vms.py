@@ -1,0 +1,245 @@
+"""Return the creation of a VM of a template: for a build, for a test, or as a copy for a node."""
+
+from dataclasses import replace
+from itertools import count
+
+from qlop.features.templates.plan import clone_test, vm_steps
+from qlop.guests.builder import missing_privilege
+from qlop.guests.builder.capacity import storage_on
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal
+from qlop.guests.config import node_check
+from qlop.guests.creation import choose_vmid, cloud_init_cd, creation_actions, source_images
+from qlop.guests.creation.creation_actions import CreationRequest
+from qlop.guests.existence import interrupted_creation, unrecorded_creation
+from qlop.guests.ownership import ownership
+from qlop.guests.ownership.built_templates import TemplateVm
+from qlop.guests.placement import choose_node, find_template
+from qlop.model.desired.state import (
+    CloneSource,
+    DesiredDisk,
+    DesiredGuest,
+    DesiredTemplate,
+    ImageSource,
+    Placement,
+    name_in_pve,
+)
+from qlop.model.guest.device import CLOUD_INIT_VOLUME
+from qlop.model.guest.guest import Power
+from qlop.model.guest.owner_mark import derived_mac
+from qlop.model.guest.restore_test_copy import Purpose, service_of_copy
+from qlop.model.guest.template_mark import Build
+from qlop.model.history.restore_tests import EXPECTS_RUN
+from qlop.model.ids import NodeName, ServiceName, VmId
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.privileges import BEFORE_9
+
+_COMMANDS = "VM.GuestAgent.Unrestricted"
+
+
+def on_network(builder: PlanBuilder, template: DesiredTemplate) -> DesiredGuest:
+    """Return the VM of a build. It borrows the address of a guest only before that guest exists."""
+    want = template.guest
+    if template.lender in builder.ownership.owned:
+        return replace(want, options={**want.options, "ipconfig0": {"ip": "dhcp"}})
+    return want
+
+
+def named(
+    builder: PlanBuilder, template: DesiredTemplate, want: DesiredGuest, build: Build
+) -> DesiredGuest:
+    """Return a new VM with its name, and with an index that no other VM of the template has."""
+    service = service_of_copy(Purpose.TEMPLATE, ServiceName(template.name))
+    used = builder.ownership.copies.keys() | builder.in_flight.keys()
+    return replace(
+        want,
+        name=vm_steps.name_for(template.name, build),
+        service=service,
+        index=next(index for index in count(1) if (service, index) not in used),
+        options={**want.options, "description": vm_steps.NOTES},
+    )
+
+
+def for_build(
+    builder: PlanBuilder, template: DesiredTemplate, want: DesiredGuest, build: Build, reason: str
+) -> Proposal:
+    """Return the creation of the VM in which a version is built, when its files are there."""
+    assert isinstance(want.source, ImageSource), "a template has an image"
+    cluster, image = builder.source.desired.cluster, want.source.image
+    mac = derived_mac(cluster.name, want.service, 0, VmId(0), "net0")
+    want = replace(
+        want,
+        options={**want.options, "name": f"{name_in_pve(template.name)}-build"},
+        nics=tuple(replace(nic, mac=nic.mac or mac) for nic in want.nics),
+    )
+    cd = cloud_init_cd.cd(
+        want, template.user_data, cloud_init_cd.install_script(template.packages)
+    )
+    drive = DesiredDisk(
+        slot="",
+        size_bytes=None,
+        volume=source_images.volume_of(builder, cd),
+        properties={"media": "cdrom"},
+    )
+    disks = (
+        replace(drive, slot=one.slot) if one.volume == CLOUD_INIT_VOLUME else one
+        for one in want.disks
+    )
+    want = replace(want, disks=tuple(disks))
+    if image is not None and not image.is_pinned:
+        image = replace(image, version=build.version)
+        want = replace(
+            want, source=ImageSource(volume=source_images.volume_of(builder, image), image=image)
+        )
+    request = _agent_hold(builder) or _request(builder, want, build, reason)
+    if isinstance(request, Held):
+        return Proposal(held=request)
+    node = choose_node.choose(
+        replace(want, placement=_placement(builder, template, want)),
+        cluster,
+        builder.source.observed,
+        builder.capacity,
+        refuses=lambda node: creation_actions.refusal(request, node),
+        memory_bytes=want.memory_bytes,
+    )
+    if isinstance(node, Held):
+        return Proposal(held=node)
+    holds = [
+        held for file in (image, cd) if file and (held := source_images.wait(builder, file, node))
+    ]
+    worst = min(holds, key=lambda held: held.reason is Hold.DEPENDENCY, default=None)
+    return Proposal(held=worst) if worst is not None else _creation(request, node)
+
+
+def for_test(
+    builder: PlanBuilder,
+    template: DesiredTemplate,
+    want: DesiredGuest,
+    build: Build,
+    tested: TemplateVm,
+) -> Proposal:
+    """Return the clone that tests a template: a linked one if its storage allows this."""
+    want, node = clone_test.clone_of(template, want, tested), tested.guest.node
+    source = CloneSource(template=tested.guest.vmid, full=False)
+    if isinstance(
+        find_template.find(want, source, node, builder.source.observed, (tested.guest,)), str
+    ):
+        want = replace(want, source=replace(source, full=True))
+    reason = f"version {build.version} is not tested yet"
+    request = _request(builder, want, build, reason, tested)
+    if isinstance(request, Held):
+        return Proposal(held=request)
+    found = choose_node.choose(
+        replace(want, placement=Placement(allowed=frozenset({node}))),
+        builder.source.desired.cluster,
+        builder.source.observed,
+        builder.capacity,
+        refuses=lambda node: creation_actions.refusal(request, node),
+        memory_bytes=want.memory_bytes,
+    )
+    return Proposal(held=found) if isinstance(found, Held) else _creation(request, node)
+
+
+def for_node(
+    builder: PlanBuilder,
+    template: DesiredTemplate,
+    want: DesiredGuest,
+    build: Build,
+    original: TemplateVm,
+) -> Proposal:
+    """Return the copy of a template for a node. On local storage it is cloned, and then moved."""
+    target = NodeName(build.detail)
+    want = replace(
+        want,
+        source=CloneSource(template=original.guest.vmid),
+        options={"name": name_in_pve(template.name), "description": vm_steps.NOTES},
+        disks=(),
+        nics=(),
+        power=Power.STOPPED,
+    )
+    request = _request(builder, want, build, f"{target} needs the template", original)
+    if isinstance(request, Held):
+        return Proposal(held=request)
+    if creation_actions.refusal(request, target) is None:
+        return _creation(request, target)
+    refused, node = creation_actions.refusal(request, original.guest.node), original.guest.node
+    for name, size in find_template.sizes(original.guest).items():
+        storage = storage_on(builder.source.observed, name, target)
+        if storage is not None and builder.capacity.storage_free(storage) < size:
+            refused, node = (Hold.NO_CAPACITY, f"has not enough space on {name}"), target
+    if refused is None:
+        return _creation(request, node)
+    message = f"The template is not copied to {target}: {node} {refused[1]}."
+    return Proposal.hold(
+        refused[0],
+        message,
+        "Free resources there, or exclude the node in spec.placement of the services.",
+    )
+
+
+def can_store(
+    builder: PlanBuilder, template: DesiredTemplate, original: TemplateVm, node: NodeName
+) -> bool:
+    """Return whether a node has the storages of a template."""
+    observed = builder.source.observed
+    return not any(
+        node_check.storage_refusal(template.guest, name, storage_on(observed, name, node))
+        for name in find_template.sizes(original.guest)
+    )
+
+
+def _placement(builder: PlanBuilder, template: DesiredTemplate, want: DesiredGuest) -> Placement:
+    """Return the nodes of the template's users. The build stays where its CD or image goes."""
+    allowed = [user.placement.allowed for user in template.users]
+    nodes = None if not allowed or None in allowed else frozenset().union(*filter(None, allowed))
+    volumes = {disk.volume for disk in want.disks}
+    volumes.add(want.source.volume if isinstance(want.source, ImageSource) else None)
+    return Placement(allowed=nodes, preferred=source_images.nodes_with(builder, volumes))
+
+
+def _agent_hold(builder: PlanBuilder) -> Held | None:
+    rights = builder.capacity.token_rights()
+    privilege = _COMMANDS if rights is None or rights.version >= (9,) else BEFORE_9[_COMMANDS]
+    if rights is None or not rights.lacks(privilege, "/vms"):
+        return None
+    return Held(
+        reason=Hold.DENIED,
+        message=f"The API token lacks {privilege}, so qlop can't build and test the template.",
+        remedy=missing_privilege.grant("/vms", privilege, builder.source.caller),
+    )
+
+
+def _request(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    build: Build,
+    reason: str,
+    source: TemplateVm | None = None,
+) -> CreationRequest | Held:
+    leftover = interrupted_creation.find(builder, want.replica)
+    vmid = (
+        (interrupted_creation.hold(leftover) if leftover is not None else None)
+        or unrecorded_creation.hold(builder, want)
+        or ownership.unread_hold(builder.ownership, "One of them may be this template.")
+        or choose_vmid.choose(builder, want)
+    )
+    if isinstance(vmid, Held):
+        return vmid
+    builder.vmids.add(vmid)
+    return CreationRequest(
+        cluster=builder.source.desired.cluster.name,
+        guest=want,
+        vmid=vmid,
+        observed=builder.source.observed,
+        templates=(source.guest,) if source is not None else (),
+        capacity=builder.capacity,
+        reason=reason,
+        build=str(build),
+    )
+
+
+def _creation(request: CreationRequest, node: NodeName) -> Proposal:
+    """Return only the creation. The next steps follow from the new VM."""
+    proposal = creation_actions.propose_creation(request, node)
+    steps = (replace(one, expects={EXPECTS_RUN: request.build}) for one in proposal.steps[:1])
+    return replace(proposal, steps=tuple(steps))

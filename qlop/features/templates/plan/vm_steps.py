@@ -1,0 +1,139 @@
+"""Return the actions that all VMs of a template have in common."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import UTC, datetime
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.guests.config import config_actions, config_diff
+from qlop.guests.ownership.built_templates import TemplateVm
+from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.model.action.action import ConfigureGuest, DeleteCopy, GuestAction, StartGuest, StopCopy
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.owner_mark import signed_description, strip_mark
+from qlop.model.guest.restore_test_copy import original_service
+from qlop.model.guest.software_run import RunPlace
+from qlop.model.guest.template_boot import BootReport
+from qlop.model.guest.template_mark import Build, Stage
+from qlop.model.history.records import EXPECTS_DIGEST
+from qlop.model.ids import GuestName
+from qlop.model.local_time import utc_text
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Held, Hold
+
+NOTES = "Built by qlop. Changes here are lost with the next version."
+
+
+def name_for(template: str, build: Build) -> GuestName:
+    """Return the name of a VM in plans and in the journal, such as ``base@v3-test-1``."""
+    ends = {Stage.TEST: f"-test-{build.detail}", Stage.COPY: f"-{build.detail}"}
+    return GuestName(f"{template}@v{build.version}{ends.get(build.stage, '')}")
+
+
+def name_of(vm: TemplateVm) -> GuestName:
+    """Return the name of an existing VM."""
+    return name_for(original_service(vm.replica[0]), vm.build)
+
+
+def notes_of(vm: TemplateVm) -> str:
+    """Return the notes of a VM. After a failure they have its reason."""
+    return strip_mark(str(config_of(vm.guest).options.get("description", "")))
+
+
+def built_at(builder: PlanBuilder, vm: TemplateVm) -> datetime:
+    """Return when the build began, by the cluster's clock. A clone keeps ``meta`` of its source."""
+    meta = config_of(vm.guest).options.get("meta", "")
+    found = dict(p.partition("=")[::2] for p in meta.split(",")) if isinstance(meta, str) else meta
+    seconds = found.get("ctime", "")
+    is_valid = seconds.isdecimal() and len(seconds) <= 10
+    return datetime.fromtimestamp(int(seconds), UTC) if is_valid else builder.source.cluster_now
+
+
+def step(vm: TemplateVm, action: GuestAction, reason: str) -> Proposal:
+    """Return an action that is sent only if the VM is unchanged."""
+    have = config_of(vm.guest)
+    proposed = ProposedAction(
+        action=action,
+        reason=reason,
+        impact=Impact.NONE,
+        precondition=precondition_of(have, vm.guest.power),
+        expects={EXPECTS_DIGEST: have.digest},
+    )
+    return Proposal(steps=(proposed,))
+
+
+def write(
+    vm: TemplateVm, options: Mapping[str, str], reason: str, delete: tuple[str, ...] = ()
+) -> Proposal:
+    """Return a change of the configuration."""
+    digest = config_of(vm.guest).digest
+    action = ConfigureGuest(
+        **on_guest(name_of(vm), vm.guest), digest=digest, set=options, delete=delete
+    )
+    return step(vm, action, reason)
+
+
+def advance(
+    vm: TemplateVm, stage: Stage, reason: str, *, detail: str = "", name: str = ""
+) -> Proposal:
+    """Return the write of the next stage into the owner mark. ``name`` renames the VM."""
+    mark = replace(mark_of(vm.guest), build=str(replace(vm.build, stage=stage, detail=detail)))
+    notes = signed_description(" ".join(reason.split()) if stage is Stage.FAILED else NOTES, mark)
+    return write(vm, {"description": notes, **({"name": name} if name else {})}, reason)
+
+
+def configured(builder: PlanBuilder, vm: TemplateVm, want: DesiredGuest) -> Proposal | None:
+    """Return the next write that a new VM needs, None if it matches ``want``."""
+    have, want = config_of(vm.guest), replace(want, name=name_of(vm))
+    diff = config_diff.config_diff(want, vm.guest, have)
+    steps = config_actions.steps_for(
+        want, vm.guest, have, diff, builder.source.history, digest=have.digest
+    )
+    return Proposal(steps=steps[:1]) if steps else None
+
+
+def start(vm: TemplateVm, reason: str) -> Proposal:
+    """Return the start of a VM."""
+    return step(vm, StartGuest(**on_guest(name_of(vm), vm.guest)), reason)
+
+
+def removal(vm: TemplateVm, reason: str) -> Proposal:
+    """Return the stop of a running VM, or the deletion of a stopped one."""
+    remove = DeleteCopy if vm.guest.power is Power.STOPPED else StopCopy
+    return step(vm, remove(**on_guest(name_of(vm), vm.guest)), reason)
+
+
+def place_of(vm: TemplateVm) -> RunPlace:
+    """Return how to reach the guest agent of a VM."""
+    guest = vm.guest
+    return RunPlace(name=name_of(vm), vmid=guest.vmid, kind=guest.kind, node=guest.node)
+
+
+def boot_of(builder: PlanBuilder, vm: TemplateVm) -> BootReport | str:
+    """Return the report of a running VM when cloud-init has ended, else what is missing."""
+    builder.ask(Questions(boots=frozenset({place_of(vm)})))
+    found = builder.source.observed.boots.get(vm.guest.vmid)
+    if not isinstance(found, Known):
+        why = f" ({found.reason})" if isinstance(found, Unknown) else ""
+        return f"the guest agent does not answer{why}"
+    report = found.value
+    return report if report.is_finished or report.is_cleaned else "cloud-init has not ended"
+
+
+def waiting(builder: PlanBuilder, vm: TemplateVm, why: str, end: datetime) -> Proposal | None:
+    """Return the wait for a running VM. None if its time is over, and it was read."""
+    if end <= builder.source.now and vm.guest.vmid in builder.source.observed.boots:
+        return None
+    builder.replan_at(builder.source.now)
+    doing = "tested" if vm.build.stage is Stage.TEST else "built"
+    held = Held(
+        reason=Hold.VERIFYING,
+        message=f"Version {vm.build.version} is being {doing} in VM {vm.guest.vmid}: {why}.",
+        remedy=f"No action needed. qlop waits until {utc_text(end)}.",
+    )
+    return Proposal(held=held)

@@ -1,0 +1,22 @@
+"""Read the boot report of a VM through its guest agent."""
+
+from itertools import repeat
+
+from qlop.model.guest.software_run import RunPlace
+from qlop.model.guest.template_boot import BootReport
+from qlop.ports import Clock, ErrorKind, PortError, PveApi
+from qlop.pve.calls import template_scripts
+from qlop.pve.parsers.parse_template_boot import parse_boot_report
+from qlop.pve.reads import guest_agent
+
+_PAUSE_S, _PAUSES = 0.2, 20
+
+
+async def read_boot(api: PveApi, clock: Clock, place: RunPlace) -> BootReport:
+    """Return the report, or raise ``PortError``."""
+    command = ("sh", "-c", template_scripts.REPORT)
+    program = await guest_agent.start(api, (place.node, place.vmid), command, only_reads=True)
+    result = await program.wait(clock, repeat(_PAUSE_S, _PAUSES))
+    if result is None:
+        raise PortError(ErrorKind.TRANSIENT, "the VM answers too slowly")
+    return parse_boot_report(result.output)

@@ -1,0 +1,81 @@
+"""Describe the files that qlop puts on a storage: disk images, ISO files and archives.
+
+PVE keeps no owner and no notes for such files. So the name of a file proves that qlop fetched it,
+and for which cluster.
+"""
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from enum import Enum
+from hashlib import sha256
+
+from qlop.model.ids import ClusterName, NodeName, StorageId
+from qlop.model.subject import Subject, SubjectKind
+
+DEFAULT_STORAGE = StorageId("local")
+CD_NAME = "cidata.iso"
+OCI = "docker://"
+COMPRESSIONS = ("xz", "gz", "zst", "bz2")
+
+_OWN = re.compile(r"[^:]+:(?:import|iso|vztmpl)/qlop-([0-9a-f]{6})-[0-9a-f]{10}-[\w.-]+", re.ASCII)
+
+
+class Content(Enum):
+    """What a file is for. The value is PVE's content type."""
+
+    DISK = "import"
+    ISO = "iso"
+    ARCHIVE = "vztmpl"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DesiredImage:
+    """A file with its origin: ``url``, ``appliance`` or ``cd_files``."""
+
+    content: Content
+    name: str
+    """The end of the file's name, with the ending that PVE requires."""
+    url: str = ""
+    """``http``, ``https``, or ``docker`` for an OCI image."""
+    checksum: str = ""
+    """``sha256:DIGITS``, ``sha512:DIGITS``, or the URL of a file with checksums."""
+    compression: str = ""
+    """One of ``COMPRESSIONS`` if qlop has to unpack the download."""
+    appliance: str = ""
+    """The package in the node's index of container archives, such as ``debian-13-standard``."""
+    cd_files: tuple[tuple[str, str], ...] = field(default=(), repr=False)
+    """The names and texts of the files on a CD for cloud-init."""
+    version: int = 0
+    """With another version, a URL whose content changes is fetched again."""
+
+    @property
+    def is_pinned(self) -> bool:
+        """Return whether the manifest has the checksum, so that the content can't change."""
+        return self.checksum.startswith(("sha256:", "sha512:"))
+
+    @property
+    def origin(self) -> str:
+        """Return what identifies the content. Another mirror of a pinned file is the same."""
+        return self.checksum if self.is_pinned else self.url or self.appliance
+
+    def volume(self, cluster: ClusterName, storage: StorageId) -> str:
+        """Return the id of the file on a storage."""
+        digest = _digest(repr((self.origin, self.cd_files, self.version)))[:10]
+        return f"{storage}:{self.content.value}/qlop-{_digest(cluster)[:6]}-{digest}-{self.name}"
+
+
+def is_own(volume: str, clusters: Iterable[ClusterName]) -> bool:
+    """Return whether qlop has fetched a file for one of these clusters."""
+    found = _OWN.fullmatch(volume)
+    return found is not None and any(found[1] == _digest(name)[:6] for name in clusters)
+
+
+def subject_of(volume: str, node: NodeName | None) -> Subject:
+    """Return the subject of a file. ``node`` is None on a shared storage."""
+    name = volume.partition("/")[2]
+    return Subject(SubjectKind.IMAGE, f"{node}/{name}" if node else name)
+
+
+def _digest(text: str) -> str:
+    return sha256(text.encode()).hexdigest()

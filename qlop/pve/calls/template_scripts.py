@@ -1,0 +1,22 @@
+"""Return the shell scripts that qlop runs in the VMs of a template. Pure."""
+
+from qlop.model.guest.template_boot import TEST_USER
+from qlop.pve.calls.software_scripts import HOME
+
+_CLEANED = "/run/qlop-cleaned"
+
+REPORT = f"""echo '== result'; cat /run/cloud-init/result.json; echo
+echo '== log'; grep -a -E '^(E|Error): ' /var/log/cloud-init-output.log | tail -n 2
+echo '== cleaned'; cat {_CLEANED}
+echo '== machine'; cat /etc/machine-id
+echo '== host'; cat /etc/ssh/ssh_host_ed25519_key.pub
+echo '== keys'; cat /home/{TEST_USER}/.ssh/authorized_keys
+echo '== addresses'; ip -o address show scope global
+echo '== root'; df -Pk /
+"""
+
+CLEAN = f"""cloud-init clean --logs || exit
+rm -rf /etc/ssh/ssh_host_* /var/lib/dbus/machine-id /var/lib/systemd/random-seed {HOME} || exit
+: > /etc/machine-id && sync && echo yes > {_CLEANED}
+"""
+"""With an empty machine id, systemd creates a new one at each first boot of a clone."""
