@@ -13,6 +13,7 @@ from pvesim.guests import drives, from_file, power, status, units
 from pvesim.ha import crm as ha_crm
 from pvesim.lxc import options as lxc_options
 from pvesim.lxc import pending as lxc_pending
+from pvesim.qemu import cloud_init
 from pvesim.qemu import disks as qemu_disks
 from pvesim.qemu import options as qemu_options
 from pvesim.storage import volumes
@@ -25,6 +26,7 @@ def build(spec: ClusterSpec, *, seed: int, now: float) -> World:
     """Return the cluster that ``spec`` describes, at ``now`` (epoch seconds)."""
     world = World(spec=spec, random=random.Random(seed), now=now, started_at=now)  # noqa: S311
     world.ha.begin = functools.partial(ha_crm.begin, world)
+    world.on_boot = cloud_init.boot
     _add_nodes(world)
     for storage in spec.storages:
         world.storages[storage.name] = Storage(

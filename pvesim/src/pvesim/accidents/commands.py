@@ -9,7 +9,14 @@
 import shlex
 from collections.abc import Callable, Mapping
 
-from pvesim.accidents import archive_commands, failures, guest_commands, isolation, root_commands
+from pvesim.accidents import (
+    archive_commands,
+    failures,
+    guest_commands,
+    image_commands,
+    isolation,
+    root_commands,
+)
 from pvesim.cluster import Cluster
 from pvesim.core import task_workers
 from pvesim.core.access import Token
@@ -24,6 +31,7 @@ _HELP = (
     guest_commands.HELP
     + archive_commands.HELP
     + root_commands.HELP
+    + image_commands.HELP
     + """\
 volume VOLID[@NODE] remove                       delete a volume from its storage
 volume VOLID[@NODE] write SIZE                   write data to a volume (900M): backups take longer
@@ -278,5 +286,7 @@ _COMMANDS: Mapping[str, Callable[[Cluster, list[str]], str]] = {
     "archive": archive_commands.archive,
     "pbs": archive_commands.backup_server,
     "root": root_commands.root,
+    "images": image_commands.images,
+    "packages": image_commands.packages,
     "wait": _wait,
 }

@@ -18,7 +18,7 @@ from pvesim.core.access import Access
 from pvesim.core.faults import Fault
 from pvesim.core.ha_state import HaState
 from pvesim.core.real_systems import RealSystem, RealSystems
-from pvesim.core.software import Software
+from pvesim.core.software import Flaw, Software
 from pvesim.core.state import (
     Guest,
     JobState,
@@ -141,6 +141,11 @@ class World:
     """Workers that died with their node. Python would close a dropped generator, and its
     ``finally`` blocks would clean up."""
     real: RealSystems | None = None
+    on_boot: Callable[["World", Guest], None] = lambda _, __: None
+    """Called when the operating system of a VM begins to boot."""
+    image_flaws: frozenset[Flaw] = frozenset()
+    """The flaws that a cloud image has if it is imported now."""
+    has_package_mirror: bool = True
     _events: list[tuple[float, int, str, Callable[[], None]]] = field(default_factory=list)
     _sequence: int = 0
     _log_uid: int = 0

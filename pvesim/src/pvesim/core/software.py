@@ -19,6 +19,16 @@ class Os(Enum):
     """An operating system with the QEMU guest agent."""
 
 
+class Flaw(Enum):
+    """What is wrong with a cloud image."""
+
+    NO_BOOT = "no-boot"
+    NO_GROWTH = "no-growth"
+    """Its root file system does not grow with the disk."""
+    KEEPS_MACHINE_ID = "keeps-machine-id"
+    KEEPS_HOST_KEYS = "keeps-host-keys"
+
+
 class App(Enum):
     """How a running service answers."""
 
@@ -86,6 +96,15 @@ class Software:
     """Files that users and programs have written, by path."""
     disk: str = ""
     """For a real guest: the name of the disk that has its files."""
+    has_cloud_init: bool = False
+    """It comes from a cloud image, so cloud-init is simulated at each boot."""
+    is_imported: bool = False
+    """It comes from a cloud image, and not through a template. Such a VM is never a real guest."""
+    flaws: frozenset[Flaw] = frozenset()
+    root_bytes: int = 0
+    """The size of the root partition. 0: the whole disk."""
+    addresses: Mapping[str, str] | None = None
+    """The fixed address of each interface, if a CD has configured the network."""
 
     @property
     def has_new_agent(self) -> bool:

@@ -154,6 +154,8 @@ class Run:
     """Services that are not active, by name."""
     load: dict[str, float] = field(default_factory=dict)
     """The used share of ``cpu``, ``memory`` and ``disk``, where a command has set it."""
+    addresses: Mapping[str, str] | None = None
+    """``Software.addresses`` at the boot. They replace those of the configuration."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

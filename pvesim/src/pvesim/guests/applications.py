@@ -69,6 +69,8 @@ def addresses(guest: Guest) -> Iterator[tuple[str, str, int]]:
         number = key[3:]
         if guest.kind is Kind.LXC:
             wanted = drives.parse(guest.config[key], "name").get("ip", "dhcp")
+        elif guest.run is not None and guest.run.addresses is not None:
+            wanted = guest.run.addresses.get(f"eth{number}", "dhcp")
         else:
             wanted = option_rules.ipconfig(guest, number).get("ip", "dhcp")
         ip, _, prefix = wanted.partition("/")

@@ -3,6 +3,8 @@
 It follows the ends of ``create_vm`` in ``PVE/API2/Qemu.pm`` and ``PVE/API2/LXC.pm``.
 """
 
+from dataclasses import replace
+
 from pvesim.core.call import Call, write
 from pvesim.core.engine import guest_lock
 from pvesim.core.state import Guest, Kind, Task
@@ -50,6 +52,7 @@ def turn_into_template(call: Call, guest: Guest, *, only: str = "") -> None:
         if volume is None or volume.vmid != guest.vmid:
             continue
         volumes.make_base(world, volume)
+        volume.software = replace(volume.software, is_imported=False)
         drive["file"] = volume.volid
         guest.config[key] = drives.show(drive)
     guest.config["template"] = "1"

@@ -83,6 +83,8 @@ def launch(world: World, guest: Guest, *, boot_s: float | None = None) -> Run:
     guest.run = process(world, guest, started_at=world.now, booted_at=world.now + wait_s)
     guest.restarting = False
     guest.cloudinit = {}
+    if boot_s is None and guest.kind is Kind.QEMU:
+        world.on_boot(world, guest)
     world.changed(guest)
     return guest.run
 
@@ -129,6 +131,8 @@ def restart_system(world: World, guest: Guest, *, boot_s: float) -> None:
     run.has_agent = installed(world, guest).os is Os.AGENT
     run.units.clear()
     run.processes.clear()
+    if guest.kind is Kind.QEMU:
+        world.on_boot(world, guest)
     go_on(world, run)
     world.changed(guest)
 

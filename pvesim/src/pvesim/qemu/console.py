@@ -89,7 +89,7 @@ def dump(call: Call) -> Json:
     kind = call.params["type"]
     config = guest.config
     if kind == "user":
-        return _user_data(guest)
+        return user_data(guest)
     if kind == "meta":
         return f"instance-id: {qemu_options.new_uuid(call.world)}\n"
     lines = ["version: 1", "config:"]
@@ -117,7 +117,8 @@ def _subnets(keys: dict[str, str]) -> list[str]:
     return lines
 
 
-def _user_data(guest: Guest) -> str:
+def user_data(guest: Guest) -> str:
+    """Return the user data on the cloud-init drive."""
     config = guest.config
     name = config.get("name", f"VM{guest.vmid}")
     lines = ["#cloud-config", f"hostname: {name}", "manage_etc_hosts: true"]

@@ -4,10 +4,11 @@ It follows ``create_disks`` and ``vmconfig_register_unused_drive`` of ``qemu-ser
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from pvesim.core.call import Call
 from pvesim.core.engine import World
+from pvesim.core.software import Flaw, Os
 from pvesim.core.state import Guest, Volume
 from pvesim.guests import drives, option_rules
 from pvesim.messages import ApiError, bad_parameters
@@ -195,7 +196,7 @@ def _create_new(place: _Place, drive: dict[str, str], created: Created) -> None:
         size = _TPM_BYTES
     source = None
     if origin := drive.pop("import-from", None):
-        source = volumes.need(world, origin, node)
+        source = _source(world, origin, node)
         size = source.size_bytes
     format_ = drive.pop("format", "")
     if source is not None and storage.has_files:
@@ -207,6 +208,8 @@ def _create_new(place: _Place, drive: dict[str, str], created: Created) -> None:
     created.lines.append(volumes.format_line(storage, volume))
     if source is not None:
         volumes.fill_copy(world, source, volume)
+        if source.content == "import" and source.software.os is Os.PLAIN:
+            _make_cloud_image(world, volume)
         gib_used = source.used_bytes / 1024**3
         created.seconds += world.spec.timing.copy_s_per_gib * gib_used
         text = f"{source.size_bytes / 1024**3:.1f} GiB"
@@ -215,6 +218,28 @@ def _create_new(place: _Place, drive: dict[str, str], created: Created) -> None:
     drive["size"] = drives.size_text(volume.size_bytes)
     created.values[option] = drives.show(drive)
     created.lines.append(f"{option}: successfully created disk '{created.values[option]}'")
+
+
+def _source(world: World, volid: str, node: str) -> Volume:
+    name, _, file = volid.partition(":")
+    storage = volumes.on_node(world, name, node)
+    if file.startswith("import/") and volumes.find(world, volid, node) is None:
+        path = storage.options.get("path", f"/mnt/pve/{name}")
+        raise ApiError(f"failed to stat '{path}/{file}'")
+    return volumes.need(world, volid, node)
+
+
+def _make_cloud_image(world: World, volume: Volume) -> None:
+    """Give an imported system without an agent its cloud-init, and the flaws of today's images."""
+    flaws = volume.software.flaws | world.image_flaws
+    volume.software = replace(
+        volume.software,
+        os=Os.NONE if Flaw.NO_BOOT in flaws else Os.PLAIN,
+        has_cloud_init=True,
+        is_imported=True,
+        flaws=flaws,
+        root_bytes=volume.size_bytes,
+    )
 
 
 def undo(world: World, created: Created) -> None:

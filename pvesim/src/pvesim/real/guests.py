@@ -145,7 +145,7 @@ class RealGuests:
 
     def _boot(self, guest: Guest, run: Run) -> None:
         volume = power.root_volume(self._world, guest)
-        if volume is None:
+        if volume is None or volume.software.is_imported:
             return
         script = "" if volume.software.disk else _files_script(volume.software)
         if volume.software.disk != self._disks.get(guest.vmid):  # New, restored or rolled back.

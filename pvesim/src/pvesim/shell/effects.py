@@ -58,6 +58,13 @@ def reboot(session: Session) -> None:
     )
 
 
+def start_agent(session: Session) -> None:
+    """Start the guest agent, if it does not run."""
+    run = session.guest.run
+    if run is not None and not run.has_agent:
+        session.later(lambda: setattr(run, "has_agent", True))
+
+
 def stop_agent(session: Session) -> None:
     """Stop the guest agent until the next boot."""
 

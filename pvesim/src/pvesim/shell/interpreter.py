@@ -4,6 +4,7 @@ It has the parts of a POSIX shell that checks and repairs need: lists, pipelines
 loops, conditions, variables and arithmetic. Programs that are not simulated are missing.
 """
 
+import fnmatch
 import itertools
 import re
 from collections.abc import Sequence
@@ -18,6 +19,8 @@ _WRONG_USAGE = 2
 _TOO_LATE = 124
 _NOT_FOUND = 127
 _DEAD = 128
+_PATTERN = re.compile(r"(/(?:[\w.-]+/)*)([\w.-]*\*[\w.*-]*)")
+"""The only patterns for file names that are simulated: a star in the last part of a plain path."""
 
 
 class _Exit(Exception):  # noqa: N818 - ``exit``, not an error
@@ -132,6 +135,9 @@ class _Shell:
         self._variables |= {"#": str(len(arguments)), "@": " ".join(arguments)}
 
     def _fields(self, word: str) -> Sequence[str]:
+        if found := _PATTERN.fullmatch(word):
+            names = files.listing(self._session.world, self._session.guest, found[1])
+            return [found[1] + name for name in fnmatch.filter(names, found[2])] or [word]
         return self._arguments if word == '"$@"' else self._expander.fields(word)
 
     def _substitute(self, text: str) -> str:

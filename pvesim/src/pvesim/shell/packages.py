@@ -1,19 +1,29 @@
 """Simulate the installation of a few Debian packages. Their programs succeed and do nothing."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 
-from pvesim.core.software import Unit
+from pvesim.core.software import Os, Unit
 from pvesim.guests import files, power, units
 from pvesim.shell.session import Session, Streams
 
 UPDATES = "/var/cache/updates"
 """The file in a guest with the packages that have newer versions."""
 
+AGENT = "qemu-guest-agent"
+"""Its service starts with the next boot, not with the installation."""
+
 _INSTALL_S = 5.0
 _APT_FAILED = 100
 
 _CONTENTS: Mapping[str, tuple[str, ...]] = {
+    AGENT: (),
+    "ca-certificates": (),
     "curl": (),
+    "git": ("git",),
+    "htop": ("htop",),
+    "jq": ("jq",),
+    "vim": ("vim",),
     "ansible-core": ("ansible-playbook",),
     "haproxy": ("haproxy", "haproxy.service"),
     "iproute2": ("ss",),
@@ -47,7 +57,8 @@ def apt_get(session: Session, words: list[str], streams: Streams) -> int:
             files.remove(session.world, session.guest, UPDATES)
     rest = words[words.index("install") + 1 :] if "install" in words else []
     names = [word for word in rest if not word.startswith("-")]
-    if unknown := [name for name in names if name not in _CONTENTS]:
+    offered = _CONTENTS if session.world.has_package_mirror else {}
+    if unknown := [name for name in names if name not in offered and not _has(session, name)]:
         streams.complain(f"E: Unable to locate package {unknown[0]}")
         return _APT_FAILED
     for name in [name for name in names if not _has(session, name)]:
@@ -55,6 +66,8 @@ def apt_get(session: Session, words: list[str], streams: Streams) -> int:
         files.make_directory(session.world, session.guest, _folder(name))
         for unit in [one for one in _CONTENTS[name] if one.endswith(".service")]:
             units.install(session.world, session.guest, Unit(name=unit))
+        if name == AGENT and (root := power.root_volume(session.world, session.guest)):
+            root.software = replace(root.software, os=Os.AGENT)
     return 0
 
 

@@ -11,6 +11,7 @@ from pvesim.shell import (
     haproxy,
     packages,
     provisioning,
+    system_programs,
     systemctl,
     text_programs,
 )
@@ -132,10 +133,12 @@ ALL: Mapping[str, Program] = {
     "base64": text_programs.base64,
     "cat": text_programs.cat,
     "chmod": _true,  # Simulated files have no permissions.
+    "cloud-init": system_programs.cloud_init,
     "cp": file_programs.cp,
     "curl": curl.curl,
     "date": _date,
     "dd": file_programs.dd,
+    "df": system_programs.df,
     "dmesg": _dmesg,
     "dpkg-query": packages.dpkg_query,
     "echo": text_programs.echo,
@@ -145,7 +148,7 @@ ALL: Mapping[str, Program] = {
     "haproxy": haproxy.haproxy,
     "head": text_programs.head,
     "hostname": _hostname,
-    "ip": _true,  # Simulated guests reach each other without addresses or routes of their own.
+    "ip": system_programs.ip,
     "kill": _kill,
     "killall": _killall,
     "ls": file_programs.ls,

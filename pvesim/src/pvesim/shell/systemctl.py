@@ -1,8 +1,8 @@
 """Simulate ``systemctl`` of Debian 12 for the services of a guest."""
 
-from pvesim.core.software import App, Unit, UnitState
-from pvesim.guests import files, units
-from pvesim.shell import effects
+from pvesim.core.software import App, Os, Unit, UnitState
+from pvesim.guests import files, power, units
+from pvesim.shell import effects, packages
 from pvesim.shell.session import Session, Streams
 
 _START_S = 1.0
@@ -127,7 +127,8 @@ def _change(session: Session, verb: str, name: str, streams: Streams) -> int:
     """Start, stop or restart a service, and wait for the end."""
     full = units.full_name(name)
     unit = units.find(session.world, session.guest, name)
-    if unit is None:
+    is_agent = full == units.full_name(packages.AGENT)
+    if unit is None or (is_agent and power.installed(session.world, session.guest).os is Os.PLAIN):
         streams.complain(f"Failed to {verb} {full}: Unit {full} not found.")
         return _NOT_FOUND
     if verb == "reload":
@@ -139,6 +140,8 @@ def _change(session: Session, verb: str, name: str, streams: Streams) -> int:
     if verb in {"stop", "kill"}:
         session.set_unit(unit.name, UnitState.INACTIVE)
         return 0
+    if is_agent and verb in {"start", "restart"}:
+        effects.start_agent(session)
     if (verb in {"start", "enable"} and is_active) or (verb == "try-restart" and not is_active):
         return 0
     session.set_unit(unit.name, UnitState.INACTIVE)

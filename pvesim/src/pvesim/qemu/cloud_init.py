@@ -1,0 +1,187 @@
+"""Simulate the boot of a cloud image: systemd's machine id, and the modules of cloud-init."""
+
+import json
+import shlex
+from base64 import b64decode, b64encode
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from hashlib import sha256
+from typing import Any
+
+import yaml
+
+from pvesim.core.engine import World
+from pvesim.core.software import Flaw
+from pvesim.core.state import Guest, Run, Volume
+from pvesim.guests import files, power
+from pvesim.qemu import cloud_init_seed
+from pvesim.shell import effects, interpreter, system_programs
+from pvesim.shell.session import EndlessLoop, Killed, Session, Streams
+
+_INSTANCE_ID = f"{system_programs.CLOUD_STATE}/data/instance-id"
+_SCRIPTS = f"{system_programs.CLOUD_STATE}/instance/scripts"
+_MACHINE_ID = "/etc/machine-id"
+_HOST_KEY = "/etc/ssh/ssh_host_ed25519_key.pub"
+_PID = 600
+
+
+def boot(world: World, guest: Guest) -> None:
+    """Let cloud-init run when a VM has booted. Other systems than cloud images need a CD for it."""
+    run, root = guest.run, power.root_volume(world, guest)
+    if run is None or root is None or run.booted_at == float("inf"):
+        return
+    seed = cloud_init_seed.find(world, guest, with_drive=root.software.has_cloud_init)
+    if seed:
+        root.software = replace(root.software, addresses=_addresses(seed.get("network-config")))
+    run.addresses, booted_at = root.software.addresses, run.booted_at
+
+    def booted() -> None:
+        is_same_boot = guest.run is run and run.booted_at == booted_at
+        if is_same_boot and not run.paused and not run.hung and not world.real_system(guest):
+            _start(Session(world=world, guest=guest, pid=_PID), run, seed)
+
+    if seed or root.software.has_cloud_init:
+        world.schedule(booted_at - world.now, booted)
+
+
+def _addresses(network_config: bytes | None) -> Mapping[str, str] | None:
+    """Return the fixed IPv4 address of each interface in a network configuration of version 1."""
+    if network_config is None:
+        return None
+    found = {}
+    with suppress(AttributeError, KeyError, TypeError):
+        for card in _mapping(network_config)["config"]:
+            for subnet in card.get("subnets", ()):
+                if subnet["type"] == "static":
+                    found[card["name"]] = str(subnet["address"])
+    return found
+
+
+def _mapping(text: bytes) -> Mapping[str, Any]:
+    with suppress(yaml.YAMLError):
+        if isinstance(found := yaml.safe_load(text), dict):
+            return found
+    return {}
+
+
+def _start(session: Session, run: Run, seed: Mapping[str, bytes]) -> None:
+    root = power.root_volume(session.world, session.guest)
+    if root is None:
+        return
+    if not root.software.files.get(_MACHINE_ID):
+        _write(
+            session, _MACHINE_ID, _secret(session, root, Flaw.KEEPS_MACHINE_ID).hex()[:32] + "\n"
+        )
+    if not seed:
+        return
+    if Flaw.NO_GROWTH not in root.software.flaws:
+        root.software = replace(root.software, root_bytes=root.size_bytes)
+    files.make_directory(session.world, session.guest, system_programs.CLOUD_RUN)
+    instance = str(_mapping(seed["meta-data"]).get("instance-id", "nocloud"))
+    errors: list[str] = []
+    if root.software.files.get(_INSTANCE_ID) != instance.encode():
+        _write(session, _INSTANCE_ID, instance)
+        key = b64encode(_secret(session, root, Flaw.KEEPS_HOST_KEYS)).decode()
+        _write(
+            session,
+            _HOST_KEY,
+            f"ssh-ed25519 {key} root@{files.hostname(session.world, session.guest)}\n",
+        )
+        try:
+            with session.ahead():
+                errors = [*_configure(session, seed)]
+        except EndlessLoop:
+            return
+    result = json.dumps({"v1": {"datasource": "DataSourceNoCloud", "errors": errors}}, indent=1)
+    booted_at = run.booted_at
+
+    def finish() -> None:
+        if run.booted_at == booted_at:
+            _write(session, system_programs.CLOUD_RESULT, result + "\n")
+
+    session.later(finish)
+
+
+def _secret(session: Session, root: Volume, flaw: Flaw) -> bytes:
+    """Return bytes that no other boot has, unless the image has the flaw."""
+    own = "" if flaw in root.software.flaws else f"{session.guest.vmid} {session.world.now}"
+    return sha256(f"{flaw.value} {own}".encode()).digest()
+
+
+def _write(session: Session, path: str, content: str | bytes, *, appends: bool = False) -> None:
+    files.make_directory(session.world, session.guest, path.rpartition("/")[0])
+    data = content.encode() if isinstance(content, str) else content
+    effects.save(session, path, data, appends=appends)
+
+
+def _configure(session: Session, seed: Mapping[str, bytes]) -> Iterator[str]:
+    """Run the modules for a new instance in cloud-init's order, and yield their errors."""
+    vendor, user = seed.get("vendor-data", b""), seed["user-data"]
+    config: dict[str, Any] = {}
+    for text in (vendor, user):
+        config |= _mapping(text) if text.startswith(b"#cloud-config") else {}
+    for name, module in (
+        ("write_files", lambda: _write_files(session, config)),
+        ("ssh", lambda: _add_keys(session, config)),
+        ("package_update_upgrade_install", lambda: _install(session, config)),
+        ("scripts_vendor", lambda: _script(session, "part-001", vendor)),
+        ("scripts_user", lambda: _script(session, "part-001", user)),
+        ("scripts_user", lambda: _script(session, "runcmd", _runcmd(config))),
+        ("power_state_change", lambda: _change_power(session, config)),
+    ):
+        try:
+            module()
+        except (AttributeError, KeyError, OSError, RuntimeError, TypeError, ValueError) as error:
+            yield str((name, error))
+
+
+def _write_files(session: Session, config: Mapping[str, Any]) -> None:
+    for one in config.get("write_files") or ():
+        content = one.get("content", "")
+        data = b64decode(content) if one.get("encoding") in {"b64", "base64"} else content
+        _write(session, one["path"], data, appends=bool(one.get("append")))
+
+
+def _add_keys(session: Session, config: Mapping[str, Any]) -> None:
+    default = {"name": config.get("user", "debian"), **config}
+    for user in [default, *(one for one in config.get("users") or () if isinstance(one, dict))]:
+        home = "/root" if user["name"] == "root" else f"/home/{user['name']}"
+        if keys := user.get("ssh_authorized_keys"):
+            _write(session, f"{home}/.ssh/authorized_keys", "\n".join([*keys, ""]), appends=True)
+
+
+def _install(session: Session, config: Mapping[str, Any]) -> None:
+    names = [one if isinstance(one, str) else one[0] for one in config.get("packages") or ()]
+    if names and _run(session, ["apt-get", "install", *names]):
+        raise RuntimeError(f"Failed to install the following packages: {names}")
+
+
+def _runcmd(config: Mapping[str, Any]) -> bytes:
+    lines = [
+        one if isinstance(one, str) else shlex.join(map(str, one))
+        for one in config.get("runcmd") or ()
+    ]
+    return "\n".join(["#!/bin/sh", *lines]).encode() if lines else b""
+
+
+def _script(session: Session, name: str, text: bytes) -> None:
+    if text.startswith(b"#!"):
+        _write(session, f"{_SCRIPTS}/{name}", text)
+        if _run(session, ["sh", f"{_SCRIPTS}/{name}"]):
+            raise RuntimeError(f"Runparts: 1 failures ({name}) in 1 attempted commands")
+
+
+def _change_power(session: Session, config: Mapping[str, Any]) -> None:
+    if state := config.get("power_state"):
+        (effects.reboot if state["mode"] == "reboot" else effects.power_off)(session)
+
+
+def _run(session: Session, words: list[str]) -> int:
+    output = bytearray()
+    try:
+        status = interpreter.run(session, words, Streams(out=output, err=output))
+    except Killed as death:
+        status = -death.signal
+    _write(session, system_programs.CLOUD_LOG, bytes(output), appends=True)
+    return status
