@@ -5,7 +5,7 @@ Ports exchange simple data. Every error is a ``PortError`` of one of six kinds.
 """
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -37,6 +37,14 @@ class Method(Enum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Upload:
+    """A file of ``size`` bytes. A thread reads its ``parts``, which may raise ``PortError``."""
+
+    size: int
+    parts: Callable[[], Iterable[bytes]]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class PveCall:
     """One call of the PVE API.
 
@@ -52,6 +60,8 @@ class PveCall:
     """Parameters that are sent once for each of their values."""
     only_reads: bool = False
     """The call runs a program in a guest that changes nothing."""
+    upload: Upload | None = None
+    """The file that is sent with the name in the parameter ``filename``."""
 
     @property
     def path(self) -> str:
@@ -346,6 +356,24 @@ class FileStorage(Protocol):
 
     def open(self, path: str) -> AbstractAsyncContextManager[FileReader]:
         """Open a file to read it."""
+
+
+class Download(FileReader, Protocol):
+    """A file that a server sends. ``size`` is None if the server does not tell it."""
+
+    size: int | None
+
+
+class Mirrors(Protocol):
+    """The servers that publish images and their checksums."""
+
+    def open(self, url: str, *, is_verified: bool) -> AbstractAsyncContextManager[Download]:
+        """Request a file. Only if its content ``is_verified``, https may redirect to http.
+
+        Raises:
+            PortError: ``NOT_FOUND`` or ``TRANSIENT``, also while the file is read. The text has no
+                query, because that may be secret.
+        """
 
 
 class Prober(Protocol):

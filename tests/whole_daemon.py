@@ -13,6 +13,7 @@ from qlop.controller.order_watch import OrderWatch
 from qlop.controller.triggers import Triggers
 from qlop.executor.executor import Executor
 from qlop.features.firewall.run import probes
+from qlop.features.images.run.transfers import Transfers
 from qlop.features.load_tests.run.runner import LoadTestRunner, Measure
 from qlop.journal.ledger import Ledger
 from qlop.model.event import Event
@@ -77,6 +78,8 @@ class WholeDaemon:
         secrets = SecretStore()
         secrets.local = {"vpn-key": FoundSecret(text="simulated guests accept any key")}
         self._paths = SimSiteProber(api=self.api, clock=self.clock, own=self.prober)
+        mirrors = getattr(self.prober, "mirrors", None)
+        transfers = mirrors and Transfers(api=self.api, clock=self.clock, mirrors=mirrors)
         self.executor = Executor(
             secrets=secrets,
             api=self.api,
@@ -85,6 +88,7 @@ class WholeDaemon:
             on_event=self.on_event,
             on_end=self._note_end,
             path_prober=self._paths,
+            transfers=transfers,
             may_dispatch=self.is_leading,
             node_shell=self.node_shell,
             confirm_lease=self.lease.confirm if self.lease is not None else None,

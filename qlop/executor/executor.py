@@ -19,6 +19,7 @@ from qlop.executor.quorum import QuorumCheck
 from qlop.executor.sender import GuestShells, RunningAction, Sender
 from qlop.executor.tasks import TaskWatch
 from qlop.features.firewall.run.trial import AccessTrials
+from qlop.features.images.run.transfers import Transfers
 from qlop.features.software.run.guest_runs import GuestRunner
 from qlop.features.software.run.run_records import RunReader
 from qlop.journal.ledger import Ledger
@@ -76,6 +77,7 @@ class Executor:
         node_shell: RemoteShell | None = None,
         logins: GuestLogins | None = None,
         run_outputs: Path | None = None,
+        transfers: Transfers | None = None,
     ) -> None:
         """Prepare. Before each request, ``may_dispatch`` returns whether qlop holds the lease.
 
@@ -115,6 +117,7 @@ class Executor:
             guest_shells=guest_shells,
             node_shell=node_shell,
             trials=trials,
+            transfers=transfers,
             runner=GuestRunner(
                 reader=RunReader(api, logins), clock=clock, secrets=secrets, outputs=run_outputs
             ),

@@ -16,6 +16,7 @@ from qlop.features.drain.run import ha_mode
 from qlop.features.files.run.write_file import write_file
 from qlop.features.firewall.run.trial import AccessTrials, ShutPathError
 from qlop.features.healing.run.restart_unit import restart_unit
+from qlop.features.images.run.transfers import Transfers
 from qlop.features.software.run.guest_runs import GuestRunner
 from qlop.features.templates.run.clean_identity import clean_identity
 from qlop.model.action.action import (
@@ -42,6 +43,7 @@ from qlop.model.history.records import (
 from qlop.model.ids import GuestName, Upid
 from qlop.model.plan.firewall import AccessChange
 from qlop.model.plan.plan import Planned, PlannedObject
+from qlop.model.subject import SubjectKind
 from qlop.ports import (
     Clock,
     ErrorKind,
@@ -109,12 +111,22 @@ class Sender:
     node_shell: RemoteShell | None
     trials: AccessTrials | None
     runner: GuestRunner
+    transfers: Transfers | None
 
     async def carry_out(self, running: RunningAction, planned: Planned) -> Finished:
         """Check the action again, send it, and return its result."""
+        self.emit(running.intended, EventKind.ACTION_STARTED, started_text(running.intended))
+        if isinstance(planned, PlannedObject) and planned.action.about.kind is SubjectKind.IMAGE:
+            assert self.transfers is not None, "actions on files need mirrors"
+            async with self.transfers.prepared(planned) as call:
+                return await self._check_and_send(running, planned, call)
+        return await self._check_and_send(running, planned)
+
+    async def _check_and_send(
+        self, running: RunningAction, planned: Planned, call: PveCall | None = None
+    ) -> Finished:
         intended = running.intended
         node = intended.node if isinstance(intended, Intended) else None
-        self.emit(intended, EventKind.ACTION_STARTED, started_text(intended))
         try:
             objection = await self.confirm_lease() if self.confirm_lease is not None else ""
             objection = objection or await guard.reason_not_to_send(self.api, planned)
@@ -135,7 +147,8 @@ class Sender:
             return await self._switch_ha_mode(running, planned.action)
         if isinstance(planned, PlannedObject) and planned.access is not None:
             return await self._change_access(running, planned.action, planned.access)
-        return await self._call_api(running, planned)
+        call = call or self.secrets.with_values(action_calls.call_for(planned.action))
+        return await self._call_api(running, planned, call)
 
     async def resume(self, left: Inflight[AnyIntended]) -> Finished:
         """Return the result of an action that was running when qlop ended. Nothing is sent."""
@@ -161,9 +174,8 @@ class Sender:
                 return self.records.failed(intended, missing.error, message, without_effect=True)
         return self.records.finished(intended, Outcome.SUCCEEDED, end.message)
 
-    async def _call_api(self, running: RunningAction, planned: Planned) -> Finished:
+    async def _call_api(self, running: RunningAction, planned: Planned, call: PveCall) -> Finished:
         intended = running.intended
-        call = self.secrets.with_values(action_calls.call_for(planned.action))
         with running.sending():
             try:
                 upid = await self._send(call)

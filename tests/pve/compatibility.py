@@ -30,9 +30,9 @@ from qlop.model.observed.firewall import GuestPlace
 from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.plan.firewall import group_rule
 from qlop.model.subject import SubjectKind
-from qlop.ports import PveCall, Scalar
+from qlop.ports import PveCall, Scalar, Upload
 from qlop.pve import migration
-from qlop.pve.calls import action_calls, lease_calls, object_calls, read_calls
+from qlop.pve.calls import action_calls, image_calls, lease_calls, object_calls, read_calls
 from qlop.pve.versions import remark_on
 from tests.pve.test_calls import ACTIONS
 
@@ -45,6 +45,14 @@ Schema = Mapping[str, Mapping[str, Any]]
 """The methods of a version, by path template and HTTP method."""
 
 UPID = Upid("UPID:pve1:00003869:0003B2E9:6B04FC3A:qmcreate:101:root@pam!test:")
+
+
+def _image_calls() -> Iterator[PveCall]:
+    yield image_calls.download(NODE, "local:import/a.qcow2", "https://a.example/a", "sha256:00")
+    yield image_calls.pull(NODE, "local:vztmpl/a.tar", "a.example/app:1")
+    yield image_calls.upload(NODE, "local:import/a.raw", Upload(size=0, parts=list))
+    yield image_calls.appliances(NODE)
+    yield image_calls.node_status(NODE)
 
 
 def every_call() -> Iterator[PveCall]:
@@ -77,6 +85,7 @@ def every_call() -> Iterator[PveCall]:
     yield read_calls.node_tasks(NODE, VMID)
     yield read_calls.guest_backups(NODE, StorageId("nas"), VMID)
     yield read_calls.storage_volumes(NODE, StorageId("nas"))
+    yield from _image_calls()
     yield read_calls.backup_jobs()
     yield read_calls.storage_backups(NODE, StorageId("nas"))
     asked = PruneRequest(

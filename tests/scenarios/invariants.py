@@ -197,10 +197,7 @@ class Invariants:
             if not ours and not any(guest.snapshots.prune for guest in desired.guests.values()):
                 self._report(f"{what}: no manifest says snapshots.prune")
         elif call.route.endswith("/content/{volume}"):
-            volumes = self._world.volumes.values()
-            notes = [one.notes for one in volumes if one.volid == call.at["volume"]]
-            if any("[qlop/v1 " not in text for text in notes):
-                self._report(f"{what}: somebody else made this backup")
+            self._check_file_removal(str(call.at["volume"]), what)
         elif call.route == "/cluster/backup/{id}" and self._has_other_job(str(call.at["id"])):
             pass  # Its service was renamed.
         elif Prune.DESTROY not in {
@@ -208,6 +205,14 @@ class Invariants:
             *prune.services.values(),
         }:
             self._report(f"{what}: the policy does not say prune: destroy")
+
+    def _check_file_removal(self, volume: str, what: str) -> None:
+        notes = [one.notes for one in self._world.volumes.values() if one.volid == volume]
+        if re.search(r":(import|iso|vztmpl)/qlop-", volume):
+            if any(volume in one.text() for one in self._world.guests.values()):
+                self._report(f"{what}: a guest uses this file")
+        elif any("[qlop/v1 " not in text for text in notes):
+            self._report(f"{what}: somebody else made this backup")
 
     def _has_other_job(self, name: str) -> bool:
         """Return whether another job backs up all guests of a job."""

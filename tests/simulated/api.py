@@ -62,6 +62,7 @@ class InProcessApi:
             },
             authorization=f"PVEAPIToken={self._token}",
             node=self._node,
+            upload=b"".join(call.upload.parts()) if call.upload else b"",
         )
         response = await self._answer(request)
         if response.lost or response.half:

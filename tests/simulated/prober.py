@@ -11,6 +11,7 @@ from pvesim.guests.applications import guest_at, is_unplugged, serves
 from qlop.features.firewall.run.path_prober import SiteProber
 from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply
 from qlop.ports import Clock, Prober, PveCall
+from tests.simulated.mirrors import SimMirrors
 
 _CONNECT_S = 0.01
 OWN_ADDRESS = "10.10.10.10"
@@ -21,6 +22,7 @@ class SimProber(Prober):
 
     def __init__(self, cluster: Cluster, clock: Clock, vmid: int | None = None) -> None:
         """Check the guest ``vmid``, by default the one with the address of each check."""
+        self.mirrors = SimMirrors(cluster.mirror)
         self._vmid = vmid
         self._cluster = cluster
         self._clock = clock

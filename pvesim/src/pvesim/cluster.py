@@ -21,6 +21,7 @@ from pvesim.core import vmlist
 from pvesim.core.access import Identity
 from pvesim.core.call import Call
 from pvesim.core.faults import Fault
+from pvesim.core.mirror import Mirror
 from pvesim.messages import ApiError, LockWait, SimRequest, SimResponse, TaskError, bad_parameters
 from pvesim.outside import Json
 from pvesim.schema import params, schema
@@ -45,11 +46,13 @@ def _not_implemented(request: SimRequest) -> ApiError:
 class Cluster:
     """A simulated cluster. The same specification, seed, times and calls give the same answers.
 
-    ``world`` is its state. Tests may read it and, between calls, change it.
+    ``world`` is its state, and ``mirror`` has the files that it can download. Tests may read them
+    and, between calls, change them.
     """
 
     def __init__(self, spec: ClusterSpec, *, seed: int = 0, now: float) -> None:
         self.world = builder.build(spec, seed=seed, now=now)
+        self.mirror = Mirror(spec.mirror)
         self._handlers = routes.handlers()
         self._table = schema.table()
         scheduler.begin(self.world, self._table.route("POST", "/nodes/node/vzdump"))
@@ -184,6 +187,7 @@ class Cluster:
             contacted=contacted,
             waited_s=request.waited_s,
             upload=request.upload,
+            mirror=self.mirror,
         )
         if "node" in call.params and route.proxy_to_node:
             call.params["node"] = node

@@ -110,6 +110,16 @@ class VolumeSpec:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class MirrorFileSpec:
+    """A file on the simulated mirror. Its checksum is that of ``text``, compressed as it is named."""
+
+    url: str
+    text: str = ""
+    size_gib: float = 0.4
+    os: str = "plain"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class GuestSpec:
     """A guest that exists from the start.
 
@@ -170,6 +180,7 @@ class ClusterSpec:
     roles: Mapping[str, Sequence[str]] = field(default_factory=dict)
     acl: Sequence[AclSpec] = ()
     timing: Timing = field(default_factory=Timing)
+    mirror: Sequence[MirrorFileSpec] = ()
 
     @property
     def is_9_2(self) -> bool:
@@ -361,6 +372,7 @@ _PARTS: Mapping[str, type[Any]] = {
     "guests": GuestSpec,
     "users": UserSpec,
     "acl": AclSpec,
+    "mirror": MirrorFileSpec,
 }
 _ADDED = {"guests", "volumes", "users"}
 

@@ -14,7 +14,7 @@ from pvesim.lxc import clone as lxc_clone
 from pvesim.lxc import config as lxc_config
 from pvesim.lxc import create as lxc_create
 from pvesim.lxc import power as lxc_power
-from pvesim.nodes import guests, nodes, rrd, tasks
+from pvesim.nodes import aplinfo, guests, nodes, rrd, tasks
 from pvesim.qemu import agent, agent_programs, console
 from pvesim.qemu import clone as qemu_clone
 from pvesim.qemu import config as qemu_config
@@ -22,18 +22,20 @@ from pvesim.qemu import create as qemu_create
 from pvesim.qemu import migrate as qemu_migrate
 from pvesim.qemu import power as qemu_power
 from pvesim.replication import calls as replication_api
-from pvesim.storage import storages, upload
+from pvesim.storage import download, storages, upload
 
 _MODULES = (
     access,
     agent,
     agent_programs,
+    aplinfo,
     backup_jobs,
     bulk,
     cluster,
     console,
     options,
     disks,
+    download,
     firewall,
     ha_api,
     ha_rule_api,

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from pvesim.core import task_workers
 from pvesim.core.access import Identity
 from pvesim.core.engine import World, guest_lock
+from pvesim.core.mirror import Mirror
 from pvesim.core.state import Guest, Kind, Task, Worker
 from pvesim.messages import ApiError, Row, SimResponse, bad_parameters
 from pvesim.outside import Json
@@ -29,6 +30,7 @@ class Call:
     contacted: str
     waited_s: float = 0.0
     upload: bytes = b""
+    mirror: Mirror = field(default_factory=Mirror)
     delay_s: float = 0.0
     extra: Row = field(default_factory=dict)
 

@@ -239,6 +239,8 @@ def _content_row(storage: Storage, volume: Volume) -> Row:
         "size": volume.size_bytes,
         "ctime": volume.ctime,
     }
+    if volume.content == "import" and volume.data:
+        row["size"] = volume.used_bytes  # The size of the file, not of the disk in it.
     if volume.content in {"images", "rootdir"}:
         row["vmid"] = volume.vmid
         row["parent"] = volume.parent if volume.parent is None else _parent(storage, volume)

@@ -1,0 +1,42 @@
+"""Parse a node's index of container archives (``PVE/APLInfo.pm``)."""
+
+import re
+from dataclasses import dataclass
+
+from qlop.ports import Json
+from qlop.pve.parsers.payload import objects_of, reading_of, row_of, text
+
+_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Appliance:
+    """An archive in the index."""
+
+    package: str
+    architecture: str
+    url: str
+    sha512: str
+
+
+@reading_of("container archives")
+def parse_appliances(payload: Json) -> tuple[Appliance, ...]:
+    """Return the archives that have a SHA-512, the newest version first."""
+    rows = [row for row in objects_of(payload)[0] if row.get("sha512sum")]
+    rows.sort(key=lambda row: [*map(int, re.findall(r"[0-9]{1,20}", text(row, "version")))])
+    return tuple(
+        Appliance(
+            package=text(row, "package"),
+            architecture=text(row, "architecture"),
+            url=text(row, "location"),
+            sha512=text(row, "sha512sum"),
+        )
+        for row in reversed(rows)
+    )
+
+
+@reading_of("node status")
+def parse_architecture(payload: Json) -> str:
+    """Return the architecture of a node, as the index names it."""
+    machine = text(row_of(row_of(payload).get("current-kernel") or {}), "machine", "x86_64")
+    return _ARCHITECTURES.get(machine, machine)
