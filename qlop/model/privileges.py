@@ -245,7 +245,7 @@ GRANTS: Final = (
     Grant(
         feature=Feature.IMAGES,
         privileges=("Sys.AccessNetwork",),
-        path="/nodes",
+        path="/",
         role="QlopDownloads",
         use="let the nodes download them",
     ),

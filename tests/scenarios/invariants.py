@@ -187,6 +187,9 @@ class Invariants:
         mark = _mark(guest) if guest is not None else None
         if mark is not None and mark["until"]:
             return
+        if mark is not None and mark[2].startswith("template/"):
+            self._check_template_removal(guest, mark[2], what, desired)
+            return
         is_empty = guest is not None and guest.config.keys() <= {"memory"}
         if is_empty and int(call.at["vmid"]) in self._made:
             return  # An interrupted restore left it.
@@ -205,6 +208,19 @@ class Invariants:
             *prune.services.values(),
         }:
             self._report(f"{what}: the policy does not say prune: destroy")
+
+    def _check_template_removal(
+        self, guest: Guest, service: str, what: str, desired: Desired
+    ) -> None:
+        """Check that a tested version of a declared template stays."""
+        name = service.removeprefix("template/")
+        usable = {
+            one.vmid
+            for one in self._world.guests.values()
+            if one.is_template and one.config.get("name") == f"qlop-{name}"
+        }
+        if usable == {guest.vmid} and name in desired.templates:
+            self._report(f"{what}: this is the last good version of {name}")
 
     def _check_file_removal(self, volume: str, what: str) -> None:
         notes = [one.notes for one in self._world.volumes.values() if one.volid == volume]

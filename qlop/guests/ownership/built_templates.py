@@ -1,7 +1,7 @@
 """Find the VMs of the templates that qlop builds, and the current version of each."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from qlop.guests.ownership.marks import mark_of
 from qlop.guests.ownership.ownership import Ownership
@@ -31,7 +31,9 @@ def by_template(ownership: Ownership) -> Mapping[str, tuple[TemplateVm, ...]]:
     found: dict[str, tuple[TemplateVm, ...]] = {}
     for replica, guest in ownership.copies.items():
         if (parts := template_of(mark_of(guest))) is not None:
-            vm = TemplateVm(replica=replica, guest=guest, build=parts[1])
+            # PVE's list shows a new name only after some seconds, and people may change it.
+            named = replace(guest, name=name_in_pve(parts[0])) if parts[1].has_passed else guest
+            vm = TemplateVm(replica=replica, guest=named, build=parts[1])
             found[parts[0]] = (*found.get(parts[0], ()), vm)
     return found
 

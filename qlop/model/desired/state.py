@@ -55,6 +55,10 @@ class CloneSource:
     storage: StorageId | None = None
     is_built: bool = False
     """qlop builds the template (``DesiredTemplate``)."""
+    follows: bool = False
+    """The guest has no data, and is replaced when the template has a new version."""
+    version: str = ""
+    """The current version of a template that qlop builds. Only the planner sets it."""
 
     def means(self, vmid: VmId | None, name: str | None) -> bool:
         """Return whether this is the template. Its name may be a number too, such as 2404."""

@@ -8,6 +8,7 @@ from qlop.model.action.action import AddObject, RemoveObject
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import TRAITS
 from qlop.model.desired.features.images import CD_NAME, DesiredImage, is_own, subject_of
+from qlop.model.desired.state import FileSource
 from qlop.model.ids import NodeName
 from qlop.model.local_time import utc_clock_text
 from qlop.model.observed import images
@@ -50,7 +51,7 @@ def plan_images(builder: PlanBuilder) -> None:
     if unused and not source.reads.is_steady(source.desired.cluster.policy.prune.settle):
         builder.awaits_manifests = True  # A manifest may be missing only for a moment.
         builder.replan_at(source.now)
-        unused = [one for one in unused if one[1].endswith(CD_NAME)]
+        unused = [one for one in unused if one[1].endswith(_of_builds(builder))]
     used = _in_drives(builder) if unused else None
     for file, volume, node in unused:
         if used is not None and volume not in used:
@@ -104,6 +105,14 @@ def _own_files(builder: PlanBuilder) -> Iterator[tuple[Subject, str, NodeName]]:
         for volume in sorted(files.value) if isinstance(files, Known) and storage else ():
             if storage is not None and is_own(volume, builder.cluster_names):
                 yield subject_of(volume, None if storage.shared else node), volume, node
+
+
+def _of_builds(builder: PlanBuilder) -> tuple[str, ...]:
+    """Return the names of the files that only a build needs."""
+    sources = (one.guest.source for one in builder.source.desired.templates.values())
+    return CD_NAME, *(
+        one.image.name for one in sources if isinstance(one, FileSource) and one.image
+    )
 
 
 def _in_drives(builder: PlanBuilder) -> set[str] | None:

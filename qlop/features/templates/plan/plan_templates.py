@@ -21,7 +21,6 @@ from qlop.model.ids import GuestName, NodeName, ServiceName
 from qlop.model.local_time import utc_text
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, held_in
 from qlop.model.subject import Subject, SubjectKind
-from qlop.model.text import sentence
 
 _GOES_ON = frozenset(
     {Hold.VERIFYING, Hold.DEPENDENCY, Hold.IN_FLIGHT, Hold.AMBIGUOUS, Hold.TASK_RUNNING}
@@ -42,6 +41,10 @@ class TemplatePlan:
     @property
     def _current(self) -> tuple[TemplateVm, ...]:
         return built_templates.current(self.vms)
+
+    @property
+    def _copying(self) -> tuple[TemplateVm, ...]:
+        return tuple(vm for vm in self.vms if vm.build.stage is Stage.COPY and not vm.is_usable)
 
     def plan(self) -> None:
         """Plan the next step of each VM, and the creation of one more."""
@@ -65,10 +68,7 @@ class TemplatePlan:
         for subject in self._work:
             verdict = builder.verdicts[subject].verdict
             if isinstance(verdict, Act):
-                reason = builder.actions[subject][0].reason
-                holds.append(
-                    Held(reason=Hold.VERIFYING, message=sentence(f"In progress: {reason}"))
-                )
+                holds.append(Held(reason=Hold.VERIFYING, message=f"qlop is working on {subject}."))
             elif isinstance(verdict, Held):
                 holds.append(verdict)
             if not isinstance(verdict, Act) and subject not in builder.source.history.inflight:
@@ -115,19 +115,13 @@ class TemplatePlan:
             want = new_vms.named(builder, template, network, build)
             is_planned = self._add(want, new_vms.for_build(builder, template, want, build, reason))
         if not is_planned:
-            self._plan_copy(template, self._current)
+            self._plan_copy(template)
 
-    def _plan_copy(self, template: DesiredTemplate, current: tuple[TemplateVm, ...]) -> None:
-        builder = self.builder
-        original = next(
-            (vm for vm in current if builder.source.observed.is_online(vm.guest.node)), None
-        )
-        for node in self._nodes_without(template) if original is not None else ():
-            if original is None or not new_vms.can_store(builder, template, original, node):
-                continue
+    def _plan_copy(self, template: DesiredTemplate) -> None:
+        for original, node in self._missing_copies(template):
             build = replace(original.build, stage=Stage.COPY, detail=node)
-            want = new_vms.named(builder, template, template.guest, build)
-            if self._add(want, new_vms.for_node(builder, template, want, build, original)):
+            want = new_vms.named(self.builder, template, template.guest, build)
+            if self._add(want, new_vms.for_node(self.builder, template, want, build, original)):
                 return
 
     def _add(self, want: DesiredGuest, proposal: Proposal) -> bool:
@@ -151,24 +145,22 @@ class TemplatePlan:
         is_due = due is not None and vm_steps.built_at(builder, current[0]) < due
         return "its renewal is due" if is_due else ""
 
-    def _nodes_without(self, template: DesiredTemplate) -> Iterator[NodeName]:
-        """Yield the nodes on which a service may need the current version, and can't clone it."""
-        builder, guests = self.builder, [vm.guest for vm in self._current]
-        observed, version = builder.source.observed, self._current[0].build.version
-        served = {vm.guest.node for vm in self._current} | {
-            vm.build.detail
-            for vm in self.vms
-            if vm.build.stage is Stage.COPY
-            and not vm.guest.template
-            and vm.build.version == version
-        }
+    def _missing_copies(self, template: DesiredTemplate) -> Iterator[tuple[TemplateVm, NodeName]]:
+        """Yield each node on which a service can't clone the current version, with one to copy."""
+        builder, observed = self.builder, self.builder.source.observed
+        guests = [vm.guest for vm in self._current]
+        original = next((vm for vm in self._current if observed.is_online(vm.guest.node)), None)
+        served = {guest.node for guest in guests} | {vm.build.detail for vm in self._copying}
         for node in sorted({*builder.source.desired.cluster.nodes} - served):
-            if not choose_node.unavailable(node, observed, builder.capacity) and any(
+            if original is None or choose_node.unavailable(node, observed, builder.capacity):
+                continue
+            is_needed = any(
                 isinstance(find_template.find(user, user.source, node, observed, guests), str)
                 for user in template.users
                 if isinstance(user.source, CloneSource) and choose_node.is_allowed(user, node)
-            ):
-                yield node
+            )
+            if is_needed and new_vms.can_store(builder, template, original, node):
+                yield original, node
 
     def _wait(self, template: DesiredTemplate) -> Held | None:
         """Return why new guests wait. With a good version they wait only for work that goes on."""
@@ -178,22 +170,23 @@ class TemplatePlan:
             or held_in(builder.verdicts[name].verdict)
             for name in self._work
         }
-        stuck = next(
-            (held for held in holds.values() if held and held.reason not in _GOES_ON), None
-        )
-        going = [name for name, held in holds.items() if held is None or held.reason in _GOES_ON]
+        stuck = {
+            name: held for name, held in holds.items() if held and held.reason not in _GOES_ON
+        }
         if current:
-            version = current[0].build
-            copies = tuple(
-                vm_steps.name_for(self.name, replace(version, stage=Stage.COPY, detail=node))
-                for node in builder.source.desired.cluster.nodes
+            nodes = (
+                *(vm.build.detail for vm in self._copying),
+                *(node for _, node in self._missing_copies(template)),
             )
-            is_outdated = version.digest != template.digest and stuck is None
-            if not any(is_outdated or name in copies for name in going):
+            copies = (replace(current[0].build, stage=Stage.COPY, detail=node) for node in nodes)
+            is_copied = any(vm_steps.name_for(self.name, one) not in stuck for one in copies)
+            is_built = current[0].build.digest != template.digest and not stuck
+            if holds.keys() <= stuck.keys() or not (is_copied or is_built):
                 return None
-        elif stuck is not None and not going:
-            message = f"Template {self.name} is not ready. {stuck.message}"
-            return Held(reason=Hold.NO_TEMPLATE, message=message, remedy=stuck.remedy)
+        elif stuck and len(stuck) == len(holds):
+            held = next(iter(stuck.values()))
+            message = f"Template {self.name} is not ready. {held.message}"
+            return Held(reason=Hold.NO_TEMPLATE, message=message, remedy=held.remedy)
         return Held(
             reason=Hold.DEPENDENCY,
             message=f"Waiting for template {self.name}, which qlop is preparing.",

@@ -1,0 +1,4 @@
+base: templated
+start: empty
+until: converged
+expect: {ready: 2}
