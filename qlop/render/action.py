@@ -9,7 +9,7 @@ from qlop.model.action import action as act
 from qlop.model.action.action import Action, verb_of
 from qlop.model.desired.source_name import source_text
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.restore_test_copy import Purpose
+from qlop.model.guest.template_mark import template_in_name
 from qlop.model.history.drain import HA_MODE
 from qlop.model.history.records import AnyIntended, Finished, Intended, Outcome
 from qlop.model.observed import images
@@ -18,7 +18,6 @@ from qlop.model.units import format_size
 from qlop.text.duration import duration_text
 
 _KINDS = {GuestKind.VM: "VM", GuestKind.CONTAINER: "container"}
-_PURPOSES = frozenset(purpose.value for purpose in Purpose)
 _MODES = {
     act.MigrationMode.ONLINE: "live",
     act.MigrationMode.OFFLINE: "stopped",
@@ -103,7 +102,7 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
         case act.DestroyGuest():
             return f"destroy {guest} and its disks on {action.node}"
         case act.StopCopy() | act.DeleteCopy():
-            noun = "the copy " if action.subject.rpartition("@")[2] in _PURPOSES else ""
+            noun = "" if template_in_name(action.subject) else "the copy "
             verb = "stop" if isinstance(action, act.StopCopy) else "delete"
             return f"{verb} {noun}{guest} on {action.node}"
         case act.CleanIdentity():

@@ -31,6 +31,7 @@ SHARED = {
     Verb.RESTART,
     Verb.RESTORE,
     Verb.DELETE_COPY,
+    Verb.CLEAN_IDENTITY,
 }
 ACTIONS = (
     *map(action_of, GUEST_VERBS),

@@ -22,10 +22,13 @@ COPIES = frozenset({Verb.RESTORE, Verb.STOP_COPY, Verb.DELETE_COPY})
 """The stories ``restore-interrupted-at-every-step`` and ``restore-test-interrupted-at-every-step``
 have these cases."""
 
+TEMPLATES = frozenset({Verb.MAKE_TEMPLATE})
+"""``tests/faults/test_template_builds.py`` has the faults of each call of a build."""
+
 
 def test_every_action_has_a_case() -> None:
     sent = {(case.kind, case.verb) for case in (*all_cases(), *ordered_cases())}
-    verbs = {*GUEST_VERBS} - IN_GUESTS - BACKUPS - COPIES
+    verbs = {*GUEST_VERBS} - IN_GUESTS - BACKUPS - COPIES - TEMPLATES
     can = {(kind, verb) for kind in GuestKind for verb in verbs}
 
     assert sent == can - {(GuestKind.CONTAINER, verb) for verb in NOT_OF_CONTAINERS}

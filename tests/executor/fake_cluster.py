@@ -271,6 +271,7 @@ class FakeCluster:
             "stop": lambda: self._power(guest, running=False),
             "reboot": lambda: self._power(guest, running=True),
             "reset": lambda: None,
+            "template": lambda: guest.config.update(template=1),
             "migrate": lambda: setattr(guest, "node", NodeName(str(call.params["target"]))),
             "snapshot": lambda: guest.snapshots.add(str(call.params["snapname"])),
             "rollback": lambda: guest.config.update(parent=str(call.at["snapname"])),

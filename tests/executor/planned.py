@@ -284,6 +284,10 @@ def _delete_copy(name: GuestName, vmid: VmId) -> GuestAction:
     return act.DeleteCopy(subject=name, vmid=vmid, kind=GuestKind.VM, node=NODE)
 
 
+def _plain(kind: type[GuestAction], name: GuestName, vmid: VmId) -> GuestAction:
+    return kind(subject=name, vmid=vmid, kind=GuestKind.VM, node=NODE)
+
+
 _MAKERS: dict[Verb, Callable[[GuestName, VmId], GuestAction]] = {
     Verb.CREATE: _create,
     Verb.CLONE: _clone,
@@ -316,6 +320,8 @@ _MAKERS: dict[Verb, Callable[[GuestName, VmId], GuestAction]] = {
     Verb.PROTECT_BACKUP: _protect_backup,
     Verb.STOP_COPY: _stop_copy,
     Verb.DELETE_COPY: _delete_copy,
+    Verb.CLEAN_IDENTITY: partial(_plain, act.CleanIdentity),
+    Verb.MAKE_TEMPLATE: partial(_plain, act.MakeTemplate),
 }
 
 RUNS = frozenset({Verb.PROVISION, Verb.UPDATE_PACKAGES, Verb.CHECK_SOFTWARE})
@@ -342,6 +348,8 @@ POWERS: Mapping[Verb, Power] = {
     Verb.DESTROY: Power.STOPPED,
     Verb.STOP_COPY: Power.RUNNING,
     Verb.DELETE_COPY: Power.STOPPED,
+    Verb.CLEAN_IDENTITY: Power.RUNNING,
+    Verb.MAKE_TEMPLATE: Power.STOPPED,
 }
 """The power state that an action expects. Other actions accept every state."""
 
@@ -359,6 +367,7 @@ WITHOUT_TASK = frozenset(
         Verb.CHECK_SOFTWARE,
         Verb.WRITE_FILE,
         Verb.PROTECT_BACKUP,
+        Verb.CLEAN_IDENTITY,
     }
 )
 """Actions for which PVE starts no task."""

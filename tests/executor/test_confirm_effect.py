@@ -31,6 +31,7 @@ MISSING = {
     " listed",
     Verb.STOP_COPY: "guest 110 is running, not stopped",
     Verb.DELETE_COPY: "guest 110 is still listed",
+    Verb.MAKE_TEMPLATE: "the VM is no template",
 }
 
 

@@ -75,6 +75,7 @@ IN_GUEST = frozenset(
         Verb.WRITE_FILE,
         Verb.RESTART,
         Verb.RESET,
+        Verb.CLEAN_IDENTITY,
     }
 )
 RUNNING = IN_GUEST | {Verb.RESUME, Verb.SHUTDOWN, Verb.REBOOT, Verb.MIGRATE, Verb.STOP_COPY}
@@ -88,6 +89,8 @@ NOT_OF_CONTAINERS = frozenset(
         Verb.CHECK_SOFTWARE,
         Verb.WRITE_FILE,
         Verb.RESET,
+        Verb.CLEAN_IDENTITY,
+        Verb.MAKE_TEMPLATE,
     }
 )
 CASES = [

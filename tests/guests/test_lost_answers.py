@@ -77,6 +77,7 @@ WITHOUT_VISIBLE_EFFECT = {
     Verb.CHECK_SOFTWARE,
     Verb.WRITE_FILE,
     Verb.SET_SERVERS,
+    Verb.CLEAN_IDENTITY,
 }
 MOVED = replace(GUEST, node=b.PVE2)
 

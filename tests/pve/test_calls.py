@@ -10,6 +10,7 @@ from qlop.model.action.action import (
     AssignPool,
     BackUpGuest,
     CheckSoftware,
+    CleanIdentity,
     CloneGuest,
     ConfigureGuest,
     CreateGuest,
@@ -19,6 +20,7 @@ from qlop.model.action.action import (
     DeleteSnapshot,
     DestroyGuest,
     EditObject,
+    MakeTemplate,
     MarkForReplacement,
     MigrateGuest,
     MigrationMode,
@@ -50,7 +52,7 @@ from qlop.model.guest.software_run import RunKind
 from qlop.model.ids import GuestName, NodeName, PoolId, StorageId, VmId
 from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import Scalar
-from qlop.pve.calls import balancer_socket, file_script
+from qlop.pve.calls import balancer_socket, file_script, template_scripts
 from qlop.pve.calls.action_calls import call_for
 from qlop.pve.calls.software_scripts import upload_command
 
@@ -297,6 +299,10 @@ ACTIONS: list[tuple[str, Action, str, str, dict[str, Scalar | tuple[str, ...]]]]
      "/nodes/pve1/qemu/110/status/stop", {}),
     ("delete-a-copy", DeleteCopy(subject=NAME, vmid=VMID, kind=CT, node=NODE), "DELETE",
      "/nodes/pve1/lxc/110", {"purge": 1, "destroy-unreferenced-disks": 1}),
+    ("clean-identity", CleanIdentity(subject=NAME, vmid=VMID, kind=VM, node=NODE), "POST",
+     "/nodes/pve1/qemu/110/agent/exec", {"command": ("sh", "-c", template_scripts.CLEAN)}),
+    ("make-a-template", MakeTemplate(subject=NAME, vmid=VMID, kind=VM, node=NODE), "POST",
+     "/nodes/pve1/qemu/110/template", {}),
     ("add-a-pool", AddObject(about=POOL, options={"comment": "x"}), "POST", "/pools",
      {"poolid": "team/web", "comment": "x"}),
     ("edit-a-pool", EditObject(about=POOL, options={"comment": "x"}), "PUT", "/pools",

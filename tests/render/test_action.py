@@ -48,6 +48,8 @@ TEXTS = {
     Verb.DESTROY: "destroy web (110) and its disks on pve1",
     Verb.STOP_COPY: "stop the copy web (110) on pve1",
     Verb.DELETE_COPY: "delete the copy web (110) on pve1",
+    Verb.CLEAN_IDENTITY: "remove the machine id and the host keys from web (110)",
+    Verb.MAKE_TEMPLATE: "convert web (110) on pve1 to a template",
     Verb.BACK_UP: "back up web (110) to nas",
     Verb.DELETE_BACKUP: f"delete backup {OLD_BACKUP} of web (110)",
     Verb.PROTECT_BACKUP: f"protect backup {OLD_BACKUP} of web (110)",

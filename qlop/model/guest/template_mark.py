@@ -12,8 +12,10 @@ from typing_extensions import override
 
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.restore_test_copy import Purpose, original_service, purpose_of
+from qlop.model.ids import GuestName
 
 _BUILD = re.compile(r"([0-9]{1,9})-([0-9a-f]{8}):([a-z-]+)(?::(\S+))?")
+_NAME = re.compile(r"([^@]+)@v[0-9]+(?:-.+)?")
 
 
 class Stage(Enum):
@@ -62,3 +64,15 @@ def template_of(mark: OwnerMark | None) -> tuple[str, Build] | None:
         version=int(found[1]), digest=found[2], stage=Stage(found[3]), detail=found[4] or ""
     )
     return original_service(mark.service), build
+
+
+def name_for(template: str, build: Build) -> GuestName:
+    """Return the name of a VM in plans and in the journal, such as ``base@v3-test-1``."""
+    ends = {Stage.TEST: f"-test-{build.detail}", Stage.COPY: f"-{build.detail}"}
+    return GuestName(f"{template}@v{build.version}{ends.get(build.stage, '')}")
+
+
+def template_in_name(name: str) -> str:
+    """Return the template to which the VM with this name belongs, empty for other names."""
+    found = _NAME.fullmatch(name)
+    return found[1] if found else ""

@@ -28,7 +28,7 @@ from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import derived_mac
 from qlop.model.guest.restore_test_copy import Purpose, service_of_copy
-from qlop.model.guest.template_mark import Build
+from qlop.model.guest.template_mark import Build, name_for
 from qlop.model.history.restore_tests import EXPECTS_RUN
 from qlop.model.ids import NodeName, ServiceName, VmId
 from qlop.model.plan.verdict import Held, Hold
@@ -53,7 +53,7 @@ def named(
     used = builder.ownership.copies.keys() | builder.in_flight.keys()
     return replace(
         want,
-        name=vm_steps.name_for(template.name, build),
+        name=name_for(template.name, build),
         service=service,
         index=next(index for index in count(1) if (service, index) not in used),
         options={**want.options, "description": vm_steps.NOTES},

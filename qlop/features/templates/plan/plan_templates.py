@@ -16,7 +16,7 @@ from qlop.guests.placement import choose_node, find_template
 from qlop.guests.preconditions import availability, in_flight, suspend
 from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredTemplate
 from qlop.model.guest.restore_test_copy import Purpose, service_of_copy
-from qlop.model.guest.template_mark import Build, Stage
+from qlop.model.guest.template_mark import Build, Stage, name_for
 from qlop.model.ids import GuestName, NodeName, ServiceName
 from qlop.model.local_time import utc_text
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, held_in
@@ -179,7 +179,7 @@ class TemplatePlan:
                 *(node for _, node in self._missing_copies(template)),
             )
             copies = (replace(current[0].build, stage=Stage.COPY, detail=node) for node in nodes)
-            is_copied = any(vm_steps.name_for(self.name, one) not in stuck for one in copies)
+            is_copied = any(name_for(self.name, one) not in stuck for one in copies)
             is_built = current[0].build.digest != template.digest and not stuck
             if holds.keys() <= stuck.keys() or not (is_copied or is_built):
                 return None

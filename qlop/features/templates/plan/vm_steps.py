@@ -17,7 +17,7 @@ from qlop.model.guest.owner_mark import signed_description, strip_mark
 from qlop.model.guest.restore_test_copy import original_service
 from qlop.model.guest.software_run import RunPlace
 from qlop.model.guest.template_boot import BootReport
-from qlop.model.guest.template_mark import Build, Stage
+from qlop.model.guest.template_mark import Stage, name_for
 from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
@@ -27,12 +27,6 @@ from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
 
 NOTES = "Built by qlop. Changes here are lost with the next version."
-
-
-def name_for(template: str, build: Build) -> GuestName:
-    """Return the name of a VM in plans and in the journal, such as ``base@v3-test-1``."""
-    ends = {Stage.TEST: f"-test-{build.detail}", Stage.COPY: f"-{build.detail}"}
-    return GuestName(f"{template}@v{build.version}{ends.get(build.stage, '')}")
 
 
 def name_of(vm: TemplateVm) -> GuestName:
