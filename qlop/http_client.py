@@ -1,13 +1,19 @@
 """Send one HTTP request to a server other than PVE, with limits of time and size.
 
-Redirects are not followed, because they could carry a credential to another server.
+Only ``stream`` follows redirects, because they could carry a credential to another server.
 """
 
 import asyncio
 import io
 import ssl
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
+
+SILENCE_S = 60.0
+"""How long a server may send nothing of a stream."""
+_REDIRECTS_MAX = 10
+_PART_BYTES = 1024**2
 
 
 class HttpError(Exception):
@@ -55,7 +61,7 @@ class Client:
         import aiohttp  # noqa: PLC0415 - its import would delay every command
 
         data, value = (io.BytesIO(body), None) if isinstance(body, bytes) else (None, body)
-        try:
+        with _own_errors(self.timeout_s):
             async with (
                 asyncio.timeout(self.timeout_s),
                 aiohttp.ClientSession(headers=headers, trust_env=self.uses_proxy) as session,
@@ -73,15 +79,66 @@ class Client:
                     read = await answer.content.readexactly(self.bytes_max + 1)
                 except asyncio.IncompleteReadError as end:
                     read = end.partial
-        except TimeoutError:
-            raise HttpError(f"no answer within {self.timeout_s:g} s") from None
-        except aiohttp.ClientConnectorCertificateError as error:
-            raise UntrustedError(str(error)) from None
-        except aiohttp.ClientConnectorError as error:  # It names only the host and the port.
-            raise HttpError(str(error)) from None
-        except (aiohttp.NonHttpUrlClientError, ValueError):
-            raise InvalidRequestError("the URL or a header is invalid") from None
-        except (aiohttp.ClientError, OSError) as error:
-            raise HttpError(f"no valid answer: {type(error).__name__}") from None
         kept = read[: self.bytes_max]
         return Answer(answer.status, answer.reason or "", answer.content_type, kept, kept != read)
+
+
+@dataclass(slots=True)
+class Stream:
+    """An answer whose body is read in parts. ``size`` is None if the server does not tell it."""
+
+    status: int
+    size: int | None
+    _read: Callable[[int], Awaitable[bytes]]
+
+    async def read(self) -> bytes:
+        """Return the next part, or raise ``HttpError``. An empty result is the end."""
+        with _own_errors(SILENCE_S):
+            return await self._read(_PART_BYTES)
+
+
+@asynccontextmanager
+async def stream(url: str, *, uses_proxy: bool, may_downgrade: bool) -> AsyncIterator[Stream]:
+    """Yield the answer to a GET. Only if it ``may_downgrade``, https may redirect to http."""
+    import aiohttp  # noqa: PLC0415 - its import would delay every command
+    from aiohttp.client import URL  # type: ignore[attr-defined] # noqa: PLC0415
+
+    async with aiohttp.ClientSession(
+        headers={"Accept-Encoding": "identity", "User-Agent": "qlop"},
+        timeout=aiohttp.ClientTimeout(connect=SILENCE_S, sock_read=SILENCE_S),
+        trust_env=uses_proxy,
+        auto_decompress=False,
+        read_bufsize=_PART_BYTES,
+    ) as session:
+        with _own_errors(SILENCE_S):
+            target = URL(url, encoded=True)  # Another encoding would break a signed URL.
+            for _ in range(_REDIRECTS_MAX):
+                answer = await session.get(target, allow_redirects=False)
+                if answer.status // 100 != 3 or "Location" not in answer.headers:
+                    break
+                answer.close()
+                before, target = target, target.join(URL(answer.headers["Location"], encoded=True))
+                if before.scheme == "https" != target.scheme and not may_downgrade:
+                    raise HttpError("the server redirects from https to http")
+            else:
+                raise HttpError("the server redirects too often")
+        async with answer:
+            yield Stream(answer.status, answer.content_length, answer.content.read)
+
+
+@contextmanager
+def _own_errors(timeout_s: float) -> Iterator[None]:
+    import aiohttp  # noqa: PLC0415 - its import would delay every command
+
+    try:
+        yield
+    except TimeoutError:
+        raise HttpError(f"no answer within {timeout_s:g} s") from None
+    except aiohttp.ClientConnectorCertificateError as error:
+        raise UntrustedError(str(error)) from None
+    except aiohttp.ClientConnectorError as error:  # It names only the host and the port.
+        raise HttpError(str(error)) from None
+    except (aiohttp.NonHttpUrlClientError, ValueError):
+        raise InvalidRequestError("the URL or a header is invalid") from None
+    except (aiohttp.ClientError, OSError) as error:
+        raise HttpError(f"no valid answer: {type(error).__name__}") from None

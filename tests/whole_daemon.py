@@ -27,6 +27,7 @@ from qlop.secrets.secret_file import FoundSecret
 from qlop.secrets.store import SecretStore
 from qlop.telemetry.clock import SystemIds
 from tests.journal.memory_order_book import MemoryOrderBook
+from tests.simulated.mirrors import unpacker
 from tests.simulated.prober import SimSiteProber
 
 
@@ -79,7 +80,7 @@ class WholeDaemon:
         secrets.local = {"vpn-key": FoundSecret(text="simulated guests accept any key")}
         self._paths = SimSiteProber(api=self.api, clock=self.clock, own=self.prober)
         mirrors = getattr(self.prober, "mirrors", None)
-        transfers = mirrors and Transfers(api=self.api, clock=self.clock, mirrors=mirrors)
+        transfers = mirrors and Transfers(self.api, self.clock, unpacker(mirrors))
         self.executor = Executor(
             secrets=secrets,
             api=self.api,

@@ -6,6 +6,7 @@ import structlog
 from typing_extensions import override
 
 from qlop.audit_trail.writer import Trail
+from qlop.model.masking import without_queries
 from qlop.ports import Json, PortError, PveApi, PveCall
 from qlop.text.json_value import Document, json_value
 
@@ -31,6 +32,8 @@ class RecordedApi(PveApi):
             "path": call.path,
         }
         params = {name: value for name, value in call.params.items() if name != _CONTENT}
+        if "url" in params:
+            params["url"] = without_queries(str(params["url"]))
         sent = json_value({**params, **call.arrays})
         self.trail.write("api-call", {**facts, "token_id": self.token_id, "params": sent})
         try:

@@ -340,7 +340,9 @@ class CycleRunner:
             zone=source.desired.cluster.policy.timezone,
             nodes=nodes,
             subjects=subjects,
-            objects=status.objects(source.history, plan),
+            objects=status.objects(
+                source.history, plan, self.executor.progress if self.executor else {}
+            ),
             unmanaged=plan.unmanaged,
             unknown=plan.unknown,
             findings=(

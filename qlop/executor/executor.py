@@ -137,6 +137,12 @@ class Executor:
         return frozenset(self._running)
 
     @property
+    def progress(self) -> dict[SubjectId, str]:
+        """Return how far the running transfers of files are."""
+        meters = self._sender.transfers.meters if self._sender.transfers is not None else {}
+        return {subject: meter.text for subject, meter in meters.items() if meter.text}
+
+    @property
     def journal_error(self) -> str:
         """Return why the journal can't be written, empty if it can. Nothing is sent then."""
         return self._write_error or self._ledger.problem()

@@ -2,8 +2,14 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
+from contextlib import (
+    AbstractAsyncContextManager,
+    asynccontextmanager,
+    contextmanager,
+    nullcontext,
+)
 from dataclasses import dataclass, replace
+from functools import partial
 
 import structlog
 
@@ -38,9 +44,11 @@ from qlop.model.history.records import (
     Inflight,
     Intended,
     JournalRecord,
+    ObjectIntended,
     Outcome,
 )
 from qlop.model.ids import GuestName, Upid
+from qlop.model.observed import images
 from qlop.model.plan.firewall import AccessChange
 from qlop.model.plan.plan import Planned, PlannedObject
 from qlop.model.subject import SubjectKind
@@ -79,9 +87,9 @@ class RunningAction:
     task: asyncio.Task[None] | None = None
 
     @contextmanager
-    def sending(self) -> Iterator[None]:
-        """Mark the time in which the request is sent. A stopping daemon waits for its end."""
-        self.was_sent = self.is_sending = True
+    def sending(self, *, is_long: bool = False) -> Iterator[None]:
+        """Mark the time in which the request is sent. A stopping daemon waits for a short one."""
+        self.was_sent, self.is_sending = True, not is_long
         try:
             yield
         finally:
@@ -118,7 +126,7 @@ class Sender:
         self.emit(running.intended, EventKind.ACTION_STARTED, started_text(running.intended))
         if isinstance(planned, PlannedObject) and planned.action.about.kind is SubjectKind.IMAGE:
             assert self.transfers is not None, "actions on files need mirrors"
-            async with self.transfers.prepared(planned) as call:
+            async with self.transfers.prepared(planned, self._progress(running.intended)) as call:
                 return await self._check_and_send(running, planned, call)
         return await self._check_and_send(running, planned)
 
@@ -164,9 +172,14 @@ class Sender:
 
     async def follow(self, intended: AnyIntended, upid: Upid) -> Finished:
         """Wait until the task has ended and its effect is visible, and return the result."""
-        end = await self.watch.end_of(upid)
+        is_file = isinstance(intended, ObjectIntended) and images.VOLUME in intended.options
+        files, report = self.transfers if is_file else None, self._progress(intended)
+        async with files.following(intended.subject, upid, report) if files else nullcontext():
+            end = await self.watch.end_of(upid)
         if end.error is not None:
             return self.records.failed(intended, end.error, end.message)
+        if files is not None and isinstance(intended, ObjectIntended):
+            await files.confirm(intended)
         if isinstance(intended, Intended):
             missing = await confirm_effect.wait_for_effect(self.api, self.clock, intended, upid)
             if missing is not None:
@@ -174,9 +187,12 @@ class Sender:
                 return self.records.failed(intended, missing.error, message, without_effect=True)
         return self.records.finished(intended, Outcome.SUCCEEDED, end.message)
 
+    def _progress(self, intended: AnyIntended) -> Callable[[str], None]:
+        return partial(self.emit, intended, EventKind.ACTION_PROGRESS)
+
     async def _call_api(self, running: RunningAction, planned: Planned, call: PveCall) -> Finished:
         intended = running.intended
-        with running.sending():
+        with running.sending(is_long=call.upload is not None):
             try:
                 upid = await self._send(call)
                 await self.write(self.records.dispatched(intended, upid))

@@ -7,6 +7,7 @@ from datetime import timedelta
 import structlog
 
 from qlop.model.ids import NodeName, Upid
+from qlop.model.masking import without_queries
 from qlop.model.observed.reading import Known
 from qlop.ports import Clock, ErrorKind, Method, PortError, PveApi, PveCall, port_error
 from qlop.pve.calls import read_calls
@@ -145,7 +146,7 @@ def _shortened(lines: list[str]) -> str:
 
     Of the command of a guest's process, which has thousands of characters, only the program remains.
     """
-    head, *tail = (_LONG_COMMAND.sub(r"\1 …'", text) for text in lines)
+    head, *tail = (_LONG_COMMAND.sub(r"\1 …'", without_queries(text)) for text in lines)
     if not tail:
         return head
     text = " | ".join(tail)

@@ -26,6 +26,7 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.ids import NodeName, Upid, VmId
+from qlop.model.masking import without_queries
 from qlop.model.observed import images
 from qlop.model.observed.balancer import digest_of
 from qlop.model.observed.firewall import FirewallReading, service_of
@@ -163,7 +164,7 @@ def _settle_image(
     tasks = [
         one
         for one in observed.tasks
-        if one.verb in images.TASKS and one.started_at >= intended.at - SKEW
+        if images.may_write(one.upid, volume) and one.started_at >= intended.at - SKEW
     ]
     if observed.images is None or any(not task.exit_status for task in tasks):
         return None
@@ -172,9 +173,11 @@ def _settle_image(
         return Settled(outcome=Outcome.FAILED, message="imageStorage has changed")
     if not isinstance(files, Known) or since < SETTLE:
         return None
+    failed = [task for task in tasks if task.exit_status != "OK" and intended.verb is Verb.ADD]
     if (volume in files.value) is not (intended.verb is Verb.ADD):
-        return Settled(outcome=Outcome.FAILED, message=_NOT_ARRIVED)
-    if any(task.verb == "imgcopy" and task.exit_status != "OK" for task in tasks):
+        errors = (without_queries(task.exit_status) for task in failed if task.verb != "imgcopy")
+        return Settled(outcome=Outcome.FAILED, message=next(errors, _NOT_ARRIVED))
+    if any(task.verb == "imgcopy" for task in failed):
         return Settled(outcome=Outcome.FAILED, message="the upload may be incomplete")
     return Settled(outcome=Outcome.SUCCEEDED, message=_SEEN)
 

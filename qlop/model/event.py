@@ -13,6 +13,8 @@ class EventKind(Enum):
     REVISION_LOADED = "revision-loaded"
     REVISION_REFUSED = "revision-refused"
     ACTION_STARTED = "action-started"
+    ACTION_PROGRESS = "action-progress"
+    """How much of a file is transferred."""
     ACTION_FINISHED = "action-finished"
     ACTION_FAILED = "action-failed"
     SUBJECT_HELD = "subject-held"

@@ -34,10 +34,17 @@ _LOOKS_SECRET = (
 )  # fmt: skip
 """Each pattern begins with fixed text. Otherwise a long word would take quadratic time."""
 
+_URL = re.compile(r"((?:https?://|Location: )[^\s?]*)(\?\S*)?")
+
 
 def is_secret_name(name: str) -> bool:
     """Return whether the value with this name is a secret (``token_secret``, not ``token_id``)."""
     return _SECRET_NAME.search(name) is not None
+
+
+def without_queries(text: str) -> str:
+    """Return ``text`` without the queries of its URLs, which may be secret."""
+    return _URL.sub(lambda url: f"{url[1]}?{MASK}" if url[2] else url[0], text)
 
 
 def spellings(secret: str) -> tuple[str, ...]:

@@ -12,6 +12,7 @@ _TONES: Mapping[EventKind, Tone] = {
     EventKind.REVISION_LOADED: Tone.GOOD,
     EventKind.REVISION_REFUSED: Tone.BAD,
     EventKind.ACTION_STARTED: Tone.CHANGE,
+    EventKind.ACTION_PROGRESS: Tone.DIM,
     EventKind.ACTION_FINISHED: Tone.GOOD,
     EventKind.ACTION_FAILED: Tone.BAD,
     EventKind.SUBJECT_HELD: Tone.WARN,

@@ -49,6 +49,8 @@ class Settings(Section):
     guest_ssh: GuestSshSettings | None = None
     dumps: DumpSettings | None = None
     simulated_network: SimulatedNetworkSettings | None = None
+    simulated_mirror: str = Field(default="", pattern=r"^(http://127\.0\.0\.1:[0-9]+)?$")
+    """Address of the simulator's mirror. qlop then reads checksums and images only from there. `qlop sim` and `qlop demo` set this."""
     desired_state: Path = paths.DESIRED_STATE
     """Directory of the manifests. Not used if `git.url` is set."""
     git: GitSettings | None = None

@@ -22,6 +22,9 @@ from qlop.controller.triggers import Triggers
 from qlop.executor.executor import Executor
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.firewall.run.path_prober import SiteProber
+from qlop.features.images.run.http_mirrors import HttpMirrors
+from qlop.features.images.run.transfers import Transfers
+from qlop.features.images.run.unpack import Unpacker
 from qlop.journal import run_output, sqlite
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
@@ -171,6 +174,9 @@ def _add_executor(
         ssh=settings.probe_ssh,
         simulated=settings.simulated_network,
     )
+    is_simulated = settings.simulated_mirror or settings.simulated_network
+    mirrors = HttpMirrors(settings.simulated_mirror if is_simulated else None)
+    unpacker = Unpacker(mirrors=mirrors, folder=settings.journal.parent)
     parts.executor = parts.cycle_runner.executor = Executor(
         api=api,
         ledger=ledger,
@@ -183,6 +189,7 @@ def _add_executor(
         node_shell=node_shell(settings),
         logins=logins_for_runs(api, settings.guest_ssh),
         run_outputs=run_output.folder_of(settings.journal),
+        transfers=Transfers(api, parts.clock, unpacker),
         may_dispatch=lambda: not lease.obstacle(),
         confirm_lease=lease.confirm,
     )

@@ -51,6 +51,8 @@ def _image_calls() -> Iterator[PveCall]:
     yield image_calls.download(NODE, "local:import/a.qcow2", "https://a.example/a", "sha256:00")
     yield image_calls.pull(NODE, "local:vztmpl/a.tar", "a.example/app:1")
     yield image_calls.upload(NODE, "local:import/a.raw", Upload(size=0, parts=list))
+    yield image_calls.head(NODE, "https://a.example/a")
+    yield image_calls.storage_status(NODE, "local:import/a.raw")
     yield image_calls.appliances(NODE)
     yield image_calls.node_status(NODE)
 

@@ -1,8 +1,20 @@
 """Read files of the simulated mirror through the port ``Mirrors``, without a socket."""
 
+import tempfile
 from contextlib import asynccontextmanager
+from pathlib import Path
 
+from qlop.features.images.run.unpack import Unpacker
 from qlop.ports import ErrorKind, PortError
+
+
+def unpacker(mirrors):
+    """Return an unpacker that does not wait for a thread, as virtual time requires."""
+
+    async def at_once(work):
+        return work()
+
+    return Unpacker(mirrors=mirrors, folder=Path(tempfile.gettempdir()), in_thread=at_once)
 
 
 class _Download:

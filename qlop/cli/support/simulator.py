@@ -42,6 +42,7 @@ def settings(connection: "Connection") -> dict[str, object]:
             "ca_file": connection.ca_file,
         },
         "log": {"audit_socket": os.devnull},  # Simulated changes must not reach a SIEM.
+        "simulated_mirror": connection.mirror,
     }
 
 
@@ -53,4 +54,5 @@ def environment(connection: "Connection") -> dict[str, str]:
         "QLOP_API_TOKEN_SECRET_FILE": connection.token_file,
         "QLOP_API_CA_FILE": connection.ca_file,
         "QLOP_LOG_AUDIT_SOCKET": os.devnull,
+        "QLOP_SIMULATED_MIRROR": connection.mirror,
     }

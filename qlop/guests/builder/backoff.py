@@ -4,7 +4,7 @@ import re
 from datetime import datetime, timedelta
 from shlex import quote
 
-from qlop.guests.builder import missing_privilege
+from qlop.guests.builder import image_failures, missing_privilege
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.site_policy import Policy
 from qlop.model.guest import agent_limits
@@ -30,7 +30,8 @@ def hold(
 
     ``caller`` is the user or token of qlop in PVE.
     """
-    _, verb = subject_and_verb(action)
+    subject, verb = subject_and_verb(action)
+    is_fetch = subject.startswith("image/") and verb == "add"
     waits: list[tuple[datetime, str]] = []
     failure, unsent = history.failures.get(action), history.unsent.get(action)
     if failure is not None:
@@ -40,6 +41,13 @@ def hold(
         )
         if refused is not None:
             return refused, at
+        if is_fetch:
+            at = max(retry_at(failure, policy), failure.at + image_failures.least_pause(failure))
+            name = subject.rpartition("/")[2].split("-", 3)[-1]
+            message = f"Fetching {name} failed {_times(failure)}. Last error: {failure.message}"
+            remedy = f"{image_failures.remedy(failure)} Next attempt: {utc_seconds_text(at)}."
+            if unsent is None or resend_at(unsent, policy) <= at:
+                return _held(sentence(message), remedy.lstrip()), at
         message = f"{verb} failed {_times(failure)}. Last error: {failure.message}"
         waits.append((retry_at(failure, policy), message))
     if unsent is not None:

@@ -2,12 +2,11 @@
 
 from collections.abc import Collection
 
-from qlop.guests.builder import missing_privilege
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import AddObject
 from qlop.model.action.action_id import action_id
-from qlop.model.desired.features.images import OCI, Content, DesiredImage, subject_of
+from qlop.model.desired.features.images import OCI, Content, DesiredImage, public, subject_of
 from qlop.model.ids import NodeName
 from qlop.model.observed import images
 from qlop.model.observed.node import ObservedStorage
@@ -16,6 +15,7 @@ from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
 
 _FOR_FILES = frozenset({"dir", "nfs", "cifs", "cephfs", "btrfs", "glusterfs"})
+_GRANT = "Run `qlop doctor`. It prints the commands that grant all privileges for files."
 
 
 def volume_of(builder: PlanBuilder, image: DesiredImage) -> str:
@@ -50,15 +50,25 @@ def fetching(builder: PlanBuilder, image: DesiredImage, node: NodeName) -> AddOb
         options={
             images.NODE: node,
             images.VOLUME: volume,
-            images.ORIGIN: image.url.partition("?")[0] or image.appliance,
+            images.ORIGIN: public(image.url) or image.appliance,
+            images.CHECKSUM: public(image.checksum),
         },
     )
 
 
-def may_be_incomplete(builder: PlanBuilder, action: AddObject) -> bool:
-    """Return whether the last attempt to fetch a file has failed, so that it can't be trusted."""
-    history = builder.source.history
-    return action_id(action) in history.failures
+def may_be_incomplete(builder: PlanBuilder, image: DesiredImage, action: AddObject) -> bool:
+    """Return whether the last upload of a file has failed. A download is listed only at its end."""
+    failed = builder.source.history.failures
+    return image.is_uploaded and any(one.startswith(f"{action.subject}/add/") for one in failed)
+
+
+def is_written(builder: PlanBuilder, image: DesiredImage) -> bool:
+    """Return whether a task of PVE may be writing a file. The task of an upload has no name."""
+    volume = volume_of(builder, image)
+    return any(
+        not task.exit_status and images.may_write(task.upid, volume, is_uploaded=image.is_uploaded)
+        for task in builder.source.observed.tasks
+    )
 
 
 def wait(builder: PlanBuilder, image: DesiredImage, node: NodeName) -> Held | None:
@@ -70,8 +80,8 @@ def wait(builder: PlanBuilder, image: DesiredImage, node: NodeName) -> Held | No
         listed.on_node.get(node) if listed and volume.startswith(f"{listed.storage}:") else None
     )
     is_listed = isinstance(files, Known) and volume in files.value
-    is_busy = action.subject in source.history.objects_in_flight or any(
-        task.verb == "imgcopy" and not task.exit_status for task in source.observed.tasks
+    is_busy = action.subject in source.history.objects_in_flight or (
+        image.is_uploaded and is_written(builder, image)
     )
     held = None if is_listed else _refusal(builder, image, node)
     if held is None and not isinstance(files, Known):
@@ -82,7 +92,7 @@ def wait(builder: PlanBuilder, image: DesiredImage, node: NodeName) -> Held | No
             remedy="Check that the storage answers. qlop tries again.",
         )
     builder.needed_images.setdefault(action.subject, (image, node, held))
-    if is_listed and not is_busy and not may_be_incomplete(builder, action):
+    if is_listed and not is_busy and not may_be_incomplete(builder, image, action):
         return None
     builder.replan_at(source.now)
     return (
@@ -131,13 +141,13 @@ def _refusal(builder: PlanBuilder, image: DesiredImage, node: NodeName) -> Held 
             remedy=f"Free space there, or {other}.",
         )
     needed = [("Datastore.AllocateTemplate", f"/storage/{name}")]
-    if not image.cd_files and not image.compression:
+    if not image.is_uploaded:
         needed.append(("Sys.AccessNetwork", f"/nodes/{node}"))
-    for privilege, path in needed if rights is not None else ():
+    for privilege, path in needed:
         if rights is not None and rights.lacks(privilege, path, since=(8, 2)):
             return Held(
                 reason=Hold.DENIED,
                 message=f"The API token may not fetch {image.name}: it lacks {privilege}.",
-                remedy=missing_privilege.grant(path, privilege, builder.source.caller),
+                remedy=_GRANT,
             )
     return None

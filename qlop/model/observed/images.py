@@ -7,8 +7,9 @@ from datetime import datetime
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.reading import Known, Unknown
 
-NODE, VOLUME, ORIGIN = "node", "volume", "origin"
-"""The options of an action on a file. ``ORIGIN`` is for people, and empty for a CD."""
+NODE, VOLUME, ORIGIN, CHECKSUM = "node", "volume", "origin", "checksum"
+"""The options of an action on a file. ``ORIGIN`` is empty for a CD. The last two have no secrets.
+They are part of the action's id, so that a corrected manifest does not wait for a backoff."""
 
 TASKS = frozenset({"download", "imgcopy", "ociregistrypull"})
 """The tasks of PVE that write such files. ``imgcopy`` writes under the final name."""
@@ -21,3 +22,8 @@ class ObservedImages:
     storage: StorageId
     read_at: datetime = field(compare=False)
     on_node: Mapping[NodeName, Known[frozenset[str]] | Unknown]
+
+
+def may_write(upid: str, volume: str, *, is_uploaded: bool = True) -> bool:
+    """Return whether a task may write a file. Only the id of a download has the file's name."""
+    return f":{volume.rpartition('/')[2]}:" in upid or (is_uploaded and ":imgcopy:" in upid)

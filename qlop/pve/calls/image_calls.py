@@ -37,6 +37,17 @@ def delete(node: NodeName, volume: str) -> PveCall:
     return PveCall(method=Method.DELETE, route=f"{_STORAGE}/content/{{volume}}", at=at)
 
 
+def head(node: NodeName, url: str) -> PveCall:
+    """Let a node ask a server for the size of a file."""
+    route = "/nodes/{node}/query-url-metadata"
+    return PveCall(method=Method.GET, route=route, at={"node": node}, params={"url": url})
+
+
+def storage_status(node: NodeName, volume: str) -> PveCall:
+    """Read the free space on the storage of a file."""
+    return PveCall(method=Method.GET, route=f"{_STORAGE}/status", at=_parts(node, volume)[0])
+
+
 def appliances(node: NodeName) -> PveCall:
     """Read the node's index of container archives."""
     return PveCall(method=Method.GET, route="/nodes/{node}/aplinfo", at={"node": node})

@@ -21,11 +21,12 @@ import warnings
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
+from functools import partial
 from http.client import HTTPException
 
 import structlog
 import tenacity
-from requests import RequestException, Response
+from requests import RequestException, Response, Session
 from typing_extensions import override
 from urllib3.exceptions import HTTPError
 
@@ -37,6 +38,7 @@ from qlop.pve.http import no_answer, tls
 from qlop.pve.http.answer import HttpAnswer, NoAnswerError, data_of, date_of, utf8_reason
 from qlop.pve.http.endpoints import REST_MAX_S, Endpoints
 from qlop.pve.http.mask_answer import AnswerMasker
+from qlop.pve.http.upload_form import UploadForm
 from qlop.pve.parsers import parse_resources
 from qlop.settings.connections import ApiSettings
 
@@ -256,20 +258,23 @@ class _Exchanges:
         secret = self._secret.get_secret_value()
         session.auth = ProxmoxHTTPApiTokenAuth(user, token, secret, verify_ssl=True)
         session.begin(call, time.monotonic() + timeout_s)
-        resource = ProxmoxResource(
-            base_url=f"https://{authority}/api2/json{call.path}",
-            session=session,
-            serializer=_Received,
-        )
+        url = f"https://{authority}/api2/json{call.path}"
+        resource = ProxmoxResource(base_url=url, session=session, serializer=_Received)
         send = {
             Method.GET: resource.get,
             Method.POST: resource.post,
             Method.PUT: resource.put,
             Method.DELETE: resource.delete,
         }[call.method]
+        extend = partial(session.adapter.extend, timeout_s)
+        form = UploadForm(call, call.upload, extend) if call.upload is not None else None
         try:
+            if form is not None:
+                return session.upload(url, form, timeout_s)
             answer: HttpAnswer = send(**_plain(call.params), **_lists(call.arrays))
         except (RequestException, HTTPError, HTTPException, OSError, ValueError) as error:
+            if session.adapter.sent and form is not None and not form.may_be_complete:
+                raise no_answer.interrupted(authority, error) from None
             if session.adapter.sent:
                 return no_answer.lost(call, authority, error)
             return no_answer.unsent(authority, error)
@@ -338,15 +343,32 @@ class _Session(ProxmoxHttpSession):  # type: ignore[misc] # proxmoxer has no typ
             allow_redirects=False,
             stream=True,
         )
-        with response:
-            answer = HttpAnswer(
-                status=response.status_code,
-                reason=utf8_reason(response.reason),
-                content_type=response.headers.get("Content-Type", "").lower(),
-                body=b"".join(_chunks(response)),
-                date=date_of(response.headers.get("Date")),
-            )
-        return _Received(answer)
+        return _Received(_answer(response))
+
+    def upload(self, url: str, form: UploadForm, timeout_s: float) -> HttpAnswer:
+        """Send a form as a stream. proxmoxer would need a file, or all of it in memory."""
+        response = Session.request(
+            self,
+            "POST",
+            url,
+            data=form,
+            headers=form.headers,
+            timeout=(CONNECT_TIMEOUT_S, timeout_s),
+            allow_redirects=False,
+            stream=True,
+        )
+        return _answer(response)
+
+
+def _answer(response: Response) -> HttpAnswer:
+    with response:
+        return HttpAnswer(
+            status=response.status_code,
+            reason=utf8_reason(response.reason),
+            content_type=response.headers.get("Content-Type", "").lower(),
+            body=b"".join(_chunks(response)),
+            date=date_of(response.headers.get("Date")),
+        )
 
 
 def _chunks(response: Response) -> Iterator[bytes]:

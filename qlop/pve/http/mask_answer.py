@@ -4,7 +4,7 @@ PVE or a proxy may repeat the request in an error. Without this, the API token c
 journal, the log and the status page.
 """
 
-from qlop.model.masking import Masker, is_secret_name
+from qlop.model.masking import Masker, is_secret_name, without_queries
 from qlop.ports import ErrorKind, Json, Method, PortError, PveCall
 
 _WRITTEN_BACK = ("/config", "/pending")
@@ -36,7 +36,7 @@ class AnswerMasker:
         masker = Masker([*self._token_secrets, *sent])
         return type(error)(
             error.kind,
-            masker.masked(error.message),
+            without_queries(masker.masked(error.message)),
             status=error.status,
             fields={
                 masker.masked(name): masker.masked(text) for name, text in error.fields.items()

@@ -9,7 +9,7 @@ import socket
 
 from requests.exceptions import ConnectTimeout, ReadTimeout
 
-from qlop.ports import ErrorKind, PveCall
+from qlop.ports import ErrorKind, PortError, PveCall
 from qlop.pve.http import tls
 from qlop.pve.http.answer import NoAnswerError
 
@@ -25,6 +25,12 @@ def lost(call: PveCall, authority: str, error: BaseException) -> NoAnswerError:
     """Return the error if the request was sent, but no complete answer came back."""
     kind = ErrorKind.AMBIGUOUS if call.is_mutation else ErrorKind.TRANSIENT
     return NoAnswerError(kind, f"{authority}: {_brief(error)} after the request was sent")
+
+
+def interrupted(authority: str, error: BaseException) -> PortError:
+    """Return the error if only a part of an upload was sent. PVE discards that."""
+    message = f"{authority}: the upload was interrupted: {_brief(error)}"
+    return PortError(ErrorKind.INVALID, message)
 
 
 def _brief(error: BaseException) -> str:

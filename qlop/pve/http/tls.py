@@ -106,6 +106,13 @@ class TrustingAdapter(HTTPAdapter):
         """Close all connections, because a change needs a new one."""
         self.poolmanager.clear()
 
+    def extend(self, seconds: float) -> None:
+        """Give the current request ``seconds`` from now on. An upload has no fixed duration."""
+        self.deadline = time.monotonic() + seconds
+        sock = self._connection.sock if self._connection is not None else None
+        if isinstance(sock, _TimedSocket):
+            sock.deadline = self.deadline
+
     def abort(self) -> None:
         """End the current request, from another thread."""
         sock = self._connection.sock if self._connection is not None else None

@@ -114,8 +114,9 @@ class Mirror:
 
     def url_of(self, path: str) -> str:
         """Return the URL of the file that the mirror serves on loopback as ``/HOST/PATH``."""
+        path = path.partition("?")[0]
         plain = f"http:/{path}"
-        is_plain = any(url.startswith(plain.rpartition("/")[0] + "/") for url in self.files)
+        is_plain = any(url.startswith(plain.rpartition("/")[0] + "/") for url in [*self.files])
         return plain if is_plain else f"https:/{path}"
 
     def software_of(self, data: bytes) -> Software:
@@ -127,7 +128,7 @@ class Mirror:
         folder, _, name = url.rpartition("/")
         lines = [
             f"{hashlib.new(CHECKSUM_FILES[name], file.content).hexdigest()}  {parts[2]}\n"
-            for one, file in self.files.items()
+            for one, file in [*self.files.items()]
             if name in CHECKSUM_FILES and (parts := one.rpartition("/"))[0] == folder
         ]
         return MirrorFile(content="".join(lines).encode()) if lines else None

@@ -24,7 +24,7 @@ from typing_extensions import override
 
 from pvesim.accidents import commands
 from pvesim.cluster import Cluster
-from pvesim.http import tls
+from pvesim.http import mirror_server, tls
 from pvesim.http.guest_ports import GuestPorts
 from pvesim.http.http import Connection
 from pvesim.http.listener import Listener
@@ -80,6 +80,7 @@ class SimServer:
         self._updating = asyncio.Lock()
         self._guest_ports = GuestPorts(cluster, speed=speed)
         self._control: Listener | None = None
+        self._mirror = contextlib.ExitStack()
         self._background: tuple[threading.Thread, asyncio.AbstractEventLoop] | None = None
 
     @property
@@ -132,6 +133,7 @@ class SimServer:
             self.ports[name] = self._wanted.get(name, 0)
             self._open(name)
         self._control = Listener(_HOST, 0, context, functools.partial(self._connection, ""))
+        self._mirror.enter_context(mirror_server.served(self.cluster.mirror))
         self._watcher = asyncio.get_running_loop().create_task(self._watch())
 
     def _open(self, name: str) -> None:
@@ -178,6 +180,7 @@ class SimServer:
             with contextlib.suppress(asyncio.CancelledError):
                 await self._watcher
         await self._guest_ports.close()
+        self._mirror.close()
         self._closed = True  # Connections whose handshake still runs are dropped when it ends.
         listeners = [*self._listeners.values(), *([self._control] if self._control else [])]
         self._listeners.clear()

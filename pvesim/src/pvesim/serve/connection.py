@@ -23,6 +23,8 @@ class Connection:
     token_file: str
     token_secret: str = field(repr=False)
     control: str
+    mirror: str = ""
+    """The address of the simulated mirror. ``/HOST/PATH`` there is the file of that URL."""
 
     @classmethod
     def of(cls, document: Mapping[str, Any]) -> "Connection":

@@ -75,6 +75,7 @@ def announce(server: SimServer, directory: Path) -> Connection:
         token_file=str(token_file),
         token_secret=secret,
         control=server.control,
+        mirror=server.cluster.mirror.address,
     )
     _write(directory / STATE_FILE, json.dumps(found.document()))
     return found

@@ -76,21 +76,27 @@ class Download:
 
 
 def _get(call: Call, task: Task, url: str) -> MirrorFile:
-    parts, mirror = urlsplit(url), call.mirror
     try:
-        if parts.hostname in {"127.0.0.1", "localhost"}:
-            file = _get_served(call, url)
-        else:
-            file = mirror.get(url) or (None if mirror.fault_of(url) == "missing" else _ANY)
-    except OSError as error:
-        server = f"{parts.hostname}:{parts.port or (443 if parts.scheme == 'https' else 80)}"
+        file = _file_at(call, url)
+    except (OSError, http.client.HTTPException) as error:
         raise TaskError(
-            f"download failed: Connecting to {server}... failed: Connection refused."
+            f"download failed: Connecting to {_server(url)}... failed: Connection refused."
         ) from error
     if file is None:
         task.say("ERROR 404: Not Found.")
         raise TaskError("download failed: exit code 8")
     return file
+
+
+def _server(url: str) -> str:
+    parts = urlsplit(url)
+    return f"{parts.hostname}:{parts.port or (443 if parts.scheme == 'https' else 80)}"
+
+
+def _file_at(call: Call, url: str) -> MirrorFile | None:
+    if urlsplit(url).hostname in {"127.0.0.1", "localhost"}:
+        return _get_served(call, url)
+    return call.mirror.get(url) or (None if call.mirror.fault_of(url) == "missing" else _ANY)
 
 
 def _get_served(call: Call, url: str) -> MirrorFile | None:
@@ -127,6 +133,23 @@ def download_url(call: Call) -> Json:
     ).start(call)
 
 
+def metadata(call: Call) -> Json:
+    """Answer ``GET /nodes/{node}/query-url-metadata``."""
+    url = call.params["url"]
+    try:
+        file = _file_at(call, url)
+    except (OSError, http.client.HTTPException) as error:
+        cause = f"500 Can't connect to {_server(url)} (Connection refused)"
+        raise ApiError(f"invalid server response: '{cause}'") from error
+    if file is None:
+        raise ApiError("invalid server response: '404 Not Found'")
+    return {
+        "filename": urlsplit(url).path.rpartition("/")[2],
+        "mimetype": "application/octet-stream",
+        "size": file.size_bytes or len(file.content),
+    }
+
+
 def pull(call: Call) -> Json:
     """Answer ``POST …/oci-registry-pull``. For faults, the URL is ``docker://REFERENCE``."""
     if files.version(call) < [9, 1]:
@@ -156,6 +179,7 @@ def _pull(call: Call, task: Task, storage: Storage, name: str) -> Worker:
 _STORAGE = "/nodes/{node}/storage/{storage}"
 
 HANDLERS: Handlers = {
+    "GET /nodes/{node}/query-url-metadata": metadata,
     f"POST {_STORAGE}/download-url": download_url,
     f"POST {_STORAGE}/oci-registry-pull": pull,
 }

@@ -1,11 +1,13 @@
 """Find the checksum of a download in the publisher's file with checksums."""
 
+import asyncio
 import re
 from urllib.parse import unquote, urlsplit
 
 from qlop.ports import ErrorKind, Mirrors, PortError
 
 BYTES_MAX = 4 * 1024 * 1024
+TIMEOUT_S = 120
 
 _DIGITS = r"(?P<digits>[0-9a-fA-F]{128}|[0-9a-fA-F]{64})"
 _LINES = (
@@ -22,9 +24,16 @@ async def read_checksum(mirrors: Mirrors, checksums_url: str, url: str) -> str:
         PortError: if the checksums can't be read, or have no line for this file.
     """
     body, where = bytearray(), checksums_url.partition("?")[0]
-    async with mirrors.open(checksums_url, is_verified=False) as download:
-        while len(body) <= BYTES_MAX and (part := await download.read()):
-            body += part
+    try:
+        async with (
+            asyncio.timeout(TIMEOUT_S),
+            mirrors.open(checksums_url, is_verified=False) as file,
+        ):
+            while len(body) <= BYTES_MAX and (part := await file.read()):
+                body += part
+    except TimeoutError:
+        message = f"qlop can't read {where}: it has not arrived within {TIMEOUT_S} s"
+        raise PortError(ErrorKind.TRANSIENT, message) from None
     if len(body) > BYTES_MAX:
         raise PortError(ErrorKind.INVALID, f"no checksum in {where}: it is larger than 4 MiB")
     path = unquote(urlsplit(url).path)

@@ -36,9 +36,9 @@ class DesiredImage:
     content: Content
     name: str
     """The end of the file's name, with the ending that PVE requires."""
-    url: str = ""
+    url: str = field(default="", repr=False)
     """``http``, ``https``, or ``docker`` for an OCI image."""
-    checksum: str = ""
+    checksum: str = field(default="", repr=False)
     """``sha256:DIGITS``, ``sha512:DIGITS``, or the URL of a file with checksums."""
     compression: str = ""
     """One of ``COMPRESSIONS`` if qlop has to unpack the download."""
@@ -57,12 +57,23 @@ class DesiredImage:
     @property
     def origin(self) -> str:
         """Return what identifies the content. Another mirror of a pinned file is the same."""
-        return self.checksum if self.is_pinned else self.url or self.appliance
+        return self.checksum if self.is_pinned else public(self.url) or self.appliance
+
+    @property
+    def is_uploaded(self) -> bool:
+        """Return whether qlop sends the file. Otherwise the node downloads it."""
+        return bool(self.cd_files or self.compression)
 
     def volume(self, cluster: ClusterName, storage: StorageId) -> str:
         """Return the id of the file on a storage."""
         digest = _digest(repr((self.origin, self.cd_files, self.version)))[:10]
         return f"{storage}:{self.content.value}/qlop-{_digest(cluster)[:6]}-{digest}-{self.name}"
+
+
+def public(url: str) -> str:
+    """Return a URL with a digest instead of its query, which may be secret."""
+    path, _, query = url.partition("?")
+    return f"{path}#{_digest(query)[:6]}" if query else path
 
 
 def is_own(volume: str, clusters: Iterable[ClusterName]) -> bool:

@@ -1,10 +1,10 @@
-"""Parse a node's index of container archives (``PVE/APLInfo.pm``)."""
+"""Parse a node's index of container archives (``PVE/APLInfo.pm``), and sizes for a download."""
 
 import re
 from dataclasses import dataclass
 
 from qlop.ports import Json
-from qlop.pve.parsers.payload import objects_of, reading_of, row_of, text
+from qlop.pve.parsers.payload import integer, objects_of, reading_of, row_of, text
 
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
@@ -33,6 +33,12 @@ def parse_appliances(payload: Json) -> tuple[Appliance, ...]:
         )
         for row in reversed(rows)
     )
+
+
+@reading_of("size")
+def parse_bytes(payload: Json, key: str) -> int:
+    """Return a size in the status of a storage or the metadata of a URL, 0 if it is missing."""
+    return integer(row_of(payload), key)
 
 
 @reading_of("node status")
