@@ -16,6 +16,7 @@ from qlop.executor.executor import Executor
 from qlop.features.backups.run import backup_status
 from qlop.features.drain.run.failure_check import FailureCheck
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
+from qlop.features.images.run.progress import with_progress
 from qlop.features.load_tests.run.runner import LoadTestRunner, failed_tests
 from qlop.guests.lost_answers import FollowTask, Settled, settle, settle_object
 from qlop.guests.removal import backup_check
@@ -324,6 +325,7 @@ class CycleRunner:
             subjects = status.subjects(source.desired, observed, source.history, plan)
             nodes = self._nodes(source)
         leading = self.is_leading()
+        progress = self.executor.progress if self.executor is not None else {}
         return Status(
             at=source.now,
             cycle=cycle,
@@ -340,9 +342,7 @@ class CycleRunner:
             zone=source.desired.cluster.policy.timezone,
             nodes=nodes,
             subjects=subjects,
-            objects=status.objects(
-                source.history, plan, self.executor.progress if self.executor else {}
-            ),
+            objects=with_progress(status.objects(source.history, plan), progress),
             unmanaged=plan.unmanaged,
             unknown=plan.unknown,
             findings=(

@@ -38,7 +38,8 @@ def _check(
             yield refused(planned, "premise", "would overwrite a file")
     elif not _has_failed(source, planned):
         configs = map(known_config, source.observed.guests.values())
-        if volume in source.desired.images or any(
+        declared = {disk.volume for want in source.desired.guests.values() for disk in want.disks}
+        if volume in source.desired.images | declared or any(
             one is None or volume in one.volumes for one in configs
         ):
             yield refused(planned, "needed", "deletes a file that may be in use")

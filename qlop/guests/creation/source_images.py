@@ -15,7 +15,7 @@ from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
 
 _FOR_FILES = frozenset({"dir", "nfs", "cifs", "cephfs", "btrfs", "glusterfs"})
-_GRANT = "Run `qlop doctor`. It prints the commands that grant all privileges for files."
+GRANT = "Run `qlop doctor`. It prints the commands that grant all privileges for files."
 
 
 def volume_of(builder: PlanBuilder, image: DesiredImage) -> str:
@@ -148,6 +148,6 @@ def _refusal(builder: PlanBuilder, image: DesiredImage, node: NodeName) -> Held 
             return Held(
                 reason=Hold.DENIED,
                 message=f"The API token may not fetch {image.name}: it lacks {privilege}.",
-                remedy=_GRANT,
+                remedy=GRANT,
             )
     return None

@@ -1,5 +1,4 @@
 start: empty
-token: root@pam!qlop=11111111-2222-3333-4444-555555555555
 script:
   - {at: 120, replace: {guests.yaml: [router-1, router-2]}}
 until: 900

@@ -1,5 +1,6 @@
 """Fetch the files that the plan needs, and delete those of qlop that nothing uses."""
 
+import re
 from collections.abc import Iterator
 
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -7,17 +8,21 @@ from qlop.guests.creation import source_images
 from qlop.model.action.action import AddObject, RemoveObject
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import TRAITS
-from qlop.model.desired.features.images import CD_NAME, DesiredImage, is_own, subject_of
+from qlop.model.desired.features.images import CD_NAME, Content, DesiredImage, is_own, subject_of
 from qlop.model.desired.state import FileSource
+from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName
 from qlop.model.local_time import utc_clock_text
 from qlop.model.observed import images
 from qlop.model.observed.reading import Known
+from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.subject import Subject
 from qlop.model.text import sentence
+
+_DRIVE = re.compile(r"(?:ide|sata|scsi)\d+")
 
 
 def plan_images(builder: PlanBuilder) -> None:
@@ -52,10 +57,11 @@ def plan_images(builder: PlanBuilder) -> None:
         builder.awaits_manifests = True  # A manifest may be missing only for a moment.
         builder.replan_at(source.now)
         unused = [one for one in unused if one[1].endswith(_of_builds(builder))]
-    used = _in_drives(builder) if unused else None
+    if unused and not _is_known(builder):
+        builder.replan_at(source.now)
+        return
     for file, volume, node in unused:
-        if used is not None and volume not in used:
-            _delete(builder, file, volume, node, "nothing uses the file")
+        _plan_unused(builder, file, volume, node)
 
 
 def _plan_needed(
@@ -67,13 +73,55 @@ def _plan_needed(
     is_listed: bool,
 ) -> None:
     action = source_images.fetching(builder, image, node)
+    is_doubtful = source_images.may_be_incomplete(builder, image, action)
+    volume = action.options[images.VOLUME]
     if held is not None:
         builder.set_object_verdict(action.subject, held)
+    elif (not is_listed or is_doubtful) and source_images.is_written(builder, image):
+        message = f"A task of PVE may be writing {image.name}. qlop waits for its end."
+        builder.set_object_verdict(action.subject, Held(reason=Hold.TASK_RUNNING, message=message))
     elif not is_listed:
         builder.add_object_action(_planned(action, "a new guest needs the file", image))
-    elif source_images.may_be_incomplete(builder, action):
-        volume = action.options[images.VOLUME]
-        _delete(builder, action.about, volume, node, "the file may be incomplete")
+    elif is_doubtful and (removal := _removal(builder, action.about, volume, node)):
+        builder.add_object_action(_planned(removal, "the file may be incomplete"))
+    elif is_doubtful:
+        message = f"The file {image.name} may be incomplete, and the API token may not delete it."
+        held = Held(reason=Hold.DENIED, message=message, remedy=source_images.GRANT)
+        builder.set_object_verdict(action.subject, held)
+
+
+def _plan_unused(builder: PlanBuilder, file: Subject, volume: str, node: NodeName) -> None:
+    """Delete a file that no manifest has as its source, unless a guest may need it."""
+    users = [
+        (guest, guest.config.value)
+        for guest in builder.source.observed.guests.values()
+        if isinstance(guest.config, Known)
+    ]
+    declared = (disk.volume for want in builder.wanted.values() for disk in want.disks)
+    if volume in declared or any(volume in config.volumes for _, config in users):
+        return
+    is_shared = "/" not in file.name
+    doubts = (
+        _doubt(guest, config, volume) for guest, config in users if is_shared or guest.node == node
+    )
+    doubt, removal = next(filter(None, doubts), ""), _removal(builder, file, volume, node)
+    if removal is not None and not doubt:
+        builder.add_object_action(_planned(removal, "nothing uses the file"))
+        return
+    why = doubt or "qlop lacks Datastore.Allocate"
+    note = f"unused, but kept: {why}. To delete it, as root on {node}: `pvesm free {volume}`"
+    builder.set_object_verdict(file.object_id, Converged(note=note))
+
+
+def _doubt(guest: ObservedGuest, config: GuestConfig, volume: str) -> str:
+    """Return why a VM may use an ISO file that is in none of its drives, empty if it can't."""
+    if guest.kind is not GuestKind.VM or f":{Content.ISO.value}/" not in volume:
+        return ""
+    if any(map(_DRIVE.fullmatch, config.pending)):
+        return f"VM {guest.vmid} has a pending change of a drive"
+    if "parent" in config.options and not volume.endswith(CD_NAME):
+        return f"a snapshot of VM {guest.vmid} may use it"
+    return ""
 
 
 def _planned(
@@ -84,16 +132,14 @@ def _planned(
     )
 
 
-def _delete(builder: PlanBuilder, subject: Subject, volume: str, node: NodeName, why: str) -> None:
+def _removal(
+    builder: PlanBuilder, file: Subject, volume: str, node: NodeName
+) -> RemoveObject | None:
+    """Return the action that deletes a file, None if the token is not known to be allowed that."""
     path, rights = f"/storage/{volume.partition(':')[0]}", builder.capacity.token_rights()
-    if rights is None:
-        return
-    if rights.lacks("Datastore.Allocate", path):
-        note = f"kept, although {why}: qlop lacks Datastore.Allocate. On {node}: `pvesm free {volume}`"
-        builder.set_object_verdict(subject.object_id, Converged(note=note))
-        return
-    action = RemoveObject(about=subject, options={images.NODE: node, images.VOLUME: volume})
-    builder.add_object_action(_planned(action, why))
+    if rights is None or rights.lacks("Datastore.Allocate", path):
+        return None
+    return RemoveObject(about=file, options={images.NODE: node, images.VOLUME: volume})
 
 
 def _own_files(builder: PlanBuilder) -> Iterator[tuple[Subject, str, NodeName]]:
@@ -115,8 +161,8 @@ def _of_builds(builder: PlanBuilder) -> tuple[str, ...]:
     )
 
 
-def _in_drives(builder: PlanBuilder) -> set[str] | None:
-    """Return the volumes of all guests. None if a guest may use others."""
+def _is_known(builder: PlanBuilder) -> bool:
+    """Return whether the drives of all guests are known, and no new guest is reading a file."""
     source = builder.source
     is_creating = any(
         TRAITS[one.intended.verb].is_creation for one in source.history.inflight.values()
@@ -125,12 +171,6 @@ def _in_drives(builder: PlanBuilder) -> set[str] | None:
         not task.exit_status and (task.verb in images.TASKS or task.verb.endswith("create"))
         for task in source.observed.tasks
     )
-    if is_creating or has_task or builder.ownership.unread:
-        builder.replan_at(source.now)
-        return None
-    configs = [
-        one.config.value
-        for one in source.observed.guests.values()
-        if isinstance(one.config, Known)
-    ]
-    return {volume for config in configs for volume in config.volumes}
+    is_read = all(isinstance(one.config, Known) for one in source.observed.guests.values())
+    has_rights = builder.capacity.token_rights() is not None
+    return is_read and has_rights and source.observed.complete and not is_creating and not has_task

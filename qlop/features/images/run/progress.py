@@ -2,13 +2,14 @@
 
 import asyncio
 import re
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 
-from qlop.model.ids import Upid
+from qlop.model.ids import SubjectId, Upid
 from qlop.model.observed.reading import Known
+from qlop.model.status import ObjectStatus
 from qlop.ports import Clock, PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse import parse_task_log
@@ -54,6 +55,21 @@ class Meter:
             for line in lines.value if isinstance(lines, Known) else ():
                 if found := _WGET.match(line):
                     self.step, self.done, self.total = "downloading", int(found[1]), 100
+
+
+def with_progress(
+    objects: tuple[ObjectStatus, ...], progress: Mapping[SubjectId, str]
+) -> tuple[ObjectStatus, ...]:
+    """Return the status of objects, with the progress of those that are being transferred."""
+
+    def shown(one: ObjectStatus) -> ObjectStatus:
+        if one.inflight is None or one.name not in progress:
+            return one
+        summary = f"{progress[one.name]} ({one.inflight.intended.summary})"
+        intended = replace(one.inflight.intended, summary=summary)
+        return replace(one, inflight=replace(one.inflight, intended=intended))
+
+    return tuple(map(shown, objects))
 
 
 @asynccontextmanager
