@@ -52,7 +52,7 @@ DEFAULT_SHUTDOWN = timedelta(minutes=3)
 class UniqueValue:
     """A value that only one guest can have, with its place in the manifest."""
 
-    kind: Literal["vmid", "mac", "address"]
+    kind: Literal["vmid", "mac", "address", "volume"]
     value: str
     guest: GuestName
     path: Path
@@ -228,6 +228,7 @@ def _first_guest(
         disks=(),
         nics=(),
         networks_declared=spec.networks is not None,
+        declared_devices=frozenset(devices.device_lists(spec)),
         create_options=options.create_options(spec),
         pool=None if spec.pool is None else PoolId(spec.pool),
         leaves_pool=spec.pool is None and "pool" in spec.model_fields_set,
@@ -284,6 +285,8 @@ def _unique_values(
         vmid = str((spec.vmid or 0) + number)
         yield UniqueValue(kind="vmid", value=vmid, guest=name, path=("vmid",))
     for guest in guests:
+        for place, volume in devices.existing_volumes(spec):
+            yield UniqueValue(kind="volume", value=volume, guest=guest.name, path=place)
         for position, nic in enumerate(guest.nics):
             path: Path = ("networks", position)
             if nic.mac is not None:

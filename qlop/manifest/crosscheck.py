@@ -89,7 +89,7 @@ def _check_guest_names(services: Sequence[Converted]) -> Iterator[Finding]:
                 yield converted.origins.error((), "duplicate-guest", message, hint)
 
 
-_WORDS = {"vmid": "VMID", "mac": "MAC address", "address": "address"}
+_WORDS = {"vmid": "VMID", "mac": "MAC address", "address": "address", "volume": "volume"}
 
 
 def _check_unique_values(services: Sequence[Converted]) -> Iterator[Finding]:
@@ -104,7 +104,9 @@ def _check_unique_values(services: Sequence[Converted]) -> Iterator[Finding]:
                 " already has it"
             )
             hint = f"it is used in {owner.origins.origin(other.path)}"
-            if owner is converted:
+            if owner is converted and value.kind == "volume":
+                hint = "use it once, in a service without replicas"
+            elif owner is converted:
                 hint = "write {index} in it, or a list with one value for each guest"
             yield converted.origins.error(value.path, f"duplicate-{value.kind}", message, hint)
 

@@ -28,6 +28,7 @@ class Feature(Enum):
     BACKUP_JOBS = "manage backup jobs"
     IMAGES = "fetch and delete images"
     RANDOM_NUMBERS = "use the random number generator of a node"
+    MAPPINGS = "use resource mappings"
 
 
 STANDARD: Final = frozenset(
@@ -55,6 +56,7 @@ class Grant:
 RUNNER_PATH: Final = "/vms/VMID"
 STORAGE_PATH: Final = "/storage/STORAGE"
 IMAGES_PATH: Final = "/storage/IMAGES"
+MAPPING_PATH: Final = "/mapping/KIND/NAME"
 """Paths of the table that contain a name of the site."""
 
 LEASE_HELD: Final = "held by"
@@ -248,6 +250,13 @@ GRANTS: Final = (
         path="/",
         role="QlopDownloads",
         use="let the nodes download them",
+    ),
+    Grant(
+        feature=Feature.MAPPINGS,
+        privileges=("Mapping.Use",),
+        path=MAPPING_PATH,
+        role="QlopMappings",
+        use="[devices and shared folders](options.md#devices), on each mapping in the manifests",
     ),
     Grant(
         feature=Feature.RANDOM_NUMBERS,

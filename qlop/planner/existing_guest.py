@@ -7,7 +7,14 @@ from qlop.features.software.plan import run_trial
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import migration, power, reboot, snapshots, snippets
-from qlop.guests.config import allowed_changes, config_actions, config_diff, root_only
+from qlop.guests.config import (
+    allowed_changes,
+    config_actions,
+    config_diff,
+    device_check,
+    existing_volumes,
+    root_only,
+)
 from qlop.guests.creation import vmid_owner
 from qlop.guests.existence import interrupted_creation
 from qlop.guests.ownership.marks import config_of, mark_of
@@ -135,6 +142,10 @@ def _changes(
     for step in _cloud_init(builder, want, guest, have, parts.steps):
         parts.add(allowed_changes.apply_policy(builder, want, step, want.change_policy.hot))
     parts.add(migration.plan_migration(builder, want, guest, have))
+    if start_hold is not None:  # The hold of the write has the command.
+        start_hold = replace(start_hold, remedy="") if parts.holds else start_hold
+    elif is_new:
+        start_hold = existing_volumes.start_hold(want, have, parts.steps)
     parts.add(Proposal(held=start_hold) if start_hold else _power(builder, want, guest, have))
     parts.add(reboot.plan_reboot(builder, want, guest, have, parts))
     steps, held = trial.as_trial(builder, want, guest, have, parts.steps)
@@ -164,6 +175,8 @@ def _power(
     """Return the start or shutdown of a guest, if the manifest allows it now."""
     proposal = power.plan_power(want, guest, have)
     if proposal.steps:
+        if held := device_check.start_hold(want, guest, builder.source.observed, builder.capacity):
+            return Proposal(held=held)
         proposal = predecessor.guarded_start(builder, want, proposal.steps[0])
     if not proposal.steps:
         return proposal

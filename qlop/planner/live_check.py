@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from qlop.guests.builder.capacity import Capacity, storage_on
 from qlop.guests.builder.missing_privilege import VNET
-from qlop.guests.config import node_check
+from qlop.guests.config import device_check, node_check
 from qlop.guests.ownership import ownership
 from qlop.guests.placement import find_template
 from qlop.guests.placement.choose_node import is_allowed
@@ -82,6 +82,8 @@ def _node_problems(
     for _, _, text in node_check.problems(
         want, capacity.node(node), capacity.site(), memory_bytes=usable
     ):
+        yield text
+    if text := device_check.missing(want.options, node, capacity):
         yield text
     storages = [disk.storage for disk in want.disks]
     if guest is None and isinstance(want.source, CloneSource) and want.source.full:

@@ -12,6 +12,7 @@ from qlop.guests.adoption import release, renaming
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import power
+from qlop.guests.config import existing_volumes
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.ownership.ownership import needs_hardware_id
@@ -196,7 +197,9 @@ def _deletion(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
 def _destroy(builder: PlanBuilder, deletion: _Deletion) -> None:
     orphan, backup = deletion.orphan, deletion.backup
     guest = orphan.guest
-    held = waiting_for_deletion.removal_hold(builder, guest)
+    held = waiting_for_deletion.removal_hold(builder, guest) or existing_volumes.removal_hold(
+        builder.source.desired, guest
+    )
     if held is not None:
         builder.set_verdict(orphan.name, guest.vmid, held)
         return

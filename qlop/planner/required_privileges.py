@@ -8,9 +8,10 @@ from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.features.healing import StepKind
 from qlop.model.desired.features.images import DEFAULT_STORAGE
 from qlop.model.desired.state import Desired, DesiredGuest, ExistingSource
+from qlop.model.guest import node_device
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import AgentCheck, HttpCheck, TcpCheck
-from qlop.model.privileges import RUNNER_PATH, STORAGE_PATH, Feature, Grant
+from qlop.model.privileges import MAPPING_PATH, RUNNER_PATH, STORAGE_PATH, Feature, Grant
 from qlop.model.subject import OBJECT_KINDS, SubjectKind
 
 _FEATURES_OF_OBJECTS = {
@@ -89,6 +90,8 @@ def _features_of_guest(guest: DesiredGuest, desired: Desired) -> Iterator[Featur
         if is_created and guest.options.get("unprivileged") == "0":
             yield Feature.SYSTEM_OPTIONS
         return
+    if node_device.mappings(guest.options):
+        yield Feature.MAPPINGS
     if "startup" in guest.options:
         yield Feature.SYSTEM_OPTIONS
     if _has_agent(guest):
@@ -131,6 +134,11 @@ def _paths(path: str, desired: Desired | None) -> list[str]:
         return [f"/vms/{network.runner}"] if network is not None else []
     if path == privileges.IMAGES_PATH:
         return [f"/storage/{desired.cluster.image_storage if desired else DEFAULT_STORAGE}"]
+    if path == MAPPING_PATH:
+        guests = desired.guests.values() if desired is not None else ()
+        return sorted(
+            {one.path for guest in guests for one in node_device.mappings(guest.options)}
+        )
     if path == STORAGE_PATH:
         services = desired.services.values() if desired is not None else ()
         return sorted(

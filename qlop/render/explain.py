@@ -10,7 +10,7 @@ from qlop.model.desired.features.healing import HealingRule
 from qlop.model.desired.state import DesiredDisk, DesiredGuest, DesiredService, Placement
 from qlop.model.guest.guest import OptionValue, Power, Properties
 from qlop.model.guest.health import Condition, Health, check_text
-from qlop.model.guest.option import render_properties
+from qlop.model.guest.option import base_of, render, render_properties
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName, ObjectId, ServiceName, SubjectId
 from qlop.model.observed.cluster_object import DesiredObject
@@ -257,6 +257,7 @@ def _manifest_lines(found: Explanation) -> list[Line]:
         **{disk.slot: _disk_text(disk) for disk in want.disks},
         **{nic.slot: _option_text(nic.slot, nic.properties) for nic in want.nics},
         **{key: _option_text(key, value) for key, value in sorted(want.options.items())},
+        **_device_fields(want),
         "shutdown": _shutdown_text(want),
         "changes": change_policy_text(want.change_policy),
         "windows": ", ".join(map(window_text, want.windows)),
@@ -286,9 +287,24 @@ def _vmid_text(want: DesiredGuest) -> str:
     return str(want.vmid) if want.vmid is not None else f"the lowest free of {low} to {high}"
 
 
+def _device_fields(want: DesiredGuest) -> dict[str, str]:
+    """Return the devices without the properties that they lack, and each raw line in full."""
+    found = {
+        key: render(want.kind, key, value)
+        for key, value in want.options.items()
+        if base_of(key) in want.declared_devices
+    }
+    empty = want.declared_devices - {*map(base_of, found)}
+    lines = str(want.options.get("lxc", "")).splitlines()
+    return (
+        found | dict.fromkeys(sorted(empty), "none") | ({"lxc": "; ".join(lines)} if lines else {})
+    )
+
+
 def _disk_text(disk: DesiredDisk) -> str:
     parts = [
-        f"at least {format_size(disk.size_bytes)}" if disk.size_bytes is not None else "",
+        f"at least {format_size(disk.size_bytes)}" if disk.size_bytes else "",
+        "no limit" if disk.size_bytes == 0 else "",
         f"on {disk.storage}" if disk.storage else "",
         disk.volume or "",
         disk.format or "",

@@ -303,11 +303,11 @@ class StoryRun:
         assert self._last.plan is not None
         verdict = self._last.plan.verdicts[GuestName(name)].verdict
         assert isinstance(verdict, Held), f"{name} is not held"
-        found = re.search(r"as root on (\S+): `(.+)`", verdict.remedy)
+        found = re.search(r"[Aa]s root on (\S+): `(.+)`", verdict.remedy)
         on_cluster = re.findall(r"`((?:ha-manager|pvesr) [\w-]+ [^`]+)`", verdict.remedy)
         node, line = found.groups() if found else ("pve1", " && ".join(on_cluster))
         assert line, f"no command for root in: {verdict.remedy}"
-        for position, command in enumerate(line.split(" && ")):
+        for position, command in enumerate(map(str.strip, _COMMAND.findall(line))):
             await asyncio.sleep(60 if position else 0)  # qlop sees the state between two commands.
             self._script.line("> root", command)
             await self._sim(f"root {node} {command}")
@@ -476,6 +476,8 @@ class _Shell:
         return self._cluster.version_text() + self._cluster.vmlist_text()
 
 
+_COMMAND = re.compile(r"""(?:'[^']*'|"'"|[^&])+""")
+"""One of the commands between ``&&``."""
 _TEMPLATES = frozenset({9000, 9001, 9002, 9003})
 
 

@@ -6,10 +6,13 @@ from dataclasses import replace
 
 from qlop.guests.ownership.ownership import Ownership
 from qlop.model.desired.state import Desired, DesiredGuest
+from qlop.model.guest import node_device
 from qlop.model.guest.guest import Power
-from qlop.model.ids import NodeName, PoolId, ServiceName, StorageId
+from qlop.model.ids import NodeName, PoolId, ServiceName, StorageId, VmId
+from qlop.model.observed.mappings import ResourceMapping
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.node_offers import Site
+from qlop.model.observed.reading import Absent, Known, Reading
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.token_rights import TokenRights
 from qlop.model.plan.questions import Questions
@@ -46,6 +49,9 @@ class Capacity:
         self._needs_site = False
         self._needs_rights = False
         self._files: set[str] = set()
+        self._mapping_kinds: set[str] = set()
+        self.manifests: dict[VmId, DesiredGuest] = {}
+        """The manifests of the guests in use and of their successors."""
         self._services: defaultdict[NodeName, Counter[ServiceName]] = defaultdict(Counter)
         self._apart = _apart(desired)
         wanted = {want.replica: want for want in desired.guests.values()}
@@ -56,6 +62,8 @@ class Capacity:
                 continue
             replica = replicas.get(guest.vmid)
             want = wanted.get(replica) if replica is not None else None
+            if want is not None:
+                self.manifests[guest.vmid] = want
             self._memory[guest.node] += promised_bytes(guest, want)
             if replica is not None:
                 self._services[guest.node][replica[0]] += 1
@@ -82,10 +90,34 @@ class Capacity:
         self._needs_rights = True
         return self._observed.token_rights
 
+    def mapping(self, device: node_device.Device) -> Reading[ResourceMapping] | None:
+        """Return a resource mapping, None if it was not read. It is then read."""
+        self._mapping_kinds.add(device.kind)
+        found = self._observed.mappings.get(device.kind)
+        if not isinstance(found, Known):
+            return found
+        return Known(found.value[device.name]) if device.name in found.value else Absent()
+
+    def device_users(self, node: NodeName, device: node_device.Device) -> list[str]:
+        """Return the guests that run with a device on a node, or will. One name for each use."""
+        users: list[str] = []
+        for name, count in sorted(self._services[node].items()):
+            service = self._desired.services.get(name)
+            want = self._desired.guests.get(service.guests[0]) if service else None
+            users += [name] * count * promised_devices(want)[device]
+        for vmid, guest in sorted(self._observed.guests.items()):
+            if guest.node == node and guest.power is not Power.STOPPED:
+                more = used_devices(guest) - promised_devices(self.manifests.get(vmid))
+                users += [f"guest {vmid}"] * more[device]
+        return users
+
     def questions(self) -> Questions:
         """Return what must be read before the plan is carried out."""
         return Questions(
-            site=self._needs_site, files=frozenset(self._files), token_rights=self._needs_rights
+            site=self._needs_site,
+            files=frozenset(self._files),
+            token_rights=self._needs_rights,
+            mappings=frozenset(self._mapping_kinds),
         )
 
     def add_guest(self, node: NodeName, service: ServiceName, memory_bytes: int) -> None:
@@ -156,6 +188,18 @@ def promised_bytes(guest: ObservedGuest, want: DesiredGuest | None) -> int:
     if want is not None and want.power is Power.RUNNING:
         return max(guest.memory_bytes, want.memory_bytes)
     return 0 if guest.power is Power.STOPPED else guest.memory_bytes
+
+
+def promised_devices(want: DesiredGuest | None) -> Counter[node_device.Device]:
+    """Return the devices that a guest has for itself when it matches its manifest."""
+    will_run = want is not None and want.power is Power.RUNNING
+    return node_device.exclusive(want.options if want and will_run else {})
+
+
+def used_devices(guest: ObservedGuest) -> Counter[node_device.Device]:
+    """Return the devices that a guest has for itself while it runs."""
+    config = guest.config
+    return node_device.exclusive(config.value.options if isinstance(config, Known) else {})
 
 
 def queue_of(storage: ObservedStorage) -> str:

@@ -11,7 +11,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest
 from qlop.guests.changes import replication_targets
 from qlop.guests.changes.power import is_ha_managed
-from qlop.guests.config import allowed_changes, node_check
+from qlop.guests.config import allowed_changes, device_check, node_check
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node
@@ -40,7 +40,11 @@ def plan_migration(
     reason = _reason(want, guest, capacity)
     if not reason:
         return Proposal()
-    held = _hold(builder, guest, have, reason)
+    held = (
+        _hold(builder, guest, have, reason)
+        or device_check.tie_hold(want, guest, have)
+        or device_check.live_hold(guest, have, capacity)
+    )
     if held is not None:
         return Proposal(held=held)
     target = _choose(builder, want, guest, have)

@@ -10,8 +10,10 @@ from qlop.guests.config import (
     combinations,
     config_actions,
     config_diff,
+    device_check,
     disk_growth,
     drives,
+    existing_volumes,
     node_check,
     password,
     root_only,
@@ -98,6 +100,8 @@ def _difference(
     node_check.hold_back(diff, want, guest, have, builder.capacity)
     vm_hotplug.hold_back(diff, guest, have, builder.capacity)
     disk_growth.hold_back(builder, diff, want, guest)
+    device_check.hold_back(diff, want, guest, builder.source.observed, builder.capacity)
+    existing_volumes.hold_back(builder, diff, want, guest, have)
     root_only.hold_back(diff, want, guest, have)
     combinations.hold_back(diff, want.kind, have)
     return diff

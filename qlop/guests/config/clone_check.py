@@ -106,7 +106,9 @@ def _without_removed_nics(want: DesiredGuest, have: GuestConfig) -> GuestConfig:
 def _empty_boot_disk(want: DesiredGuest, have: GuestConfig) -> Iterator[Held]:
     """Yield the hold of a VM that would boot only from new, empty disks."""
     order = combinations.boot_order(want.options)
-    new = {disk.slot for disk in want.disks if not disk.persistent} - have.disks.keys()
+    new = {
+        disk.slot for disk in want.disks if not (disk.persistent or disk.volume)
+    } - have.disks.keys()
     filled = sorted(
         slot
         for slot, disk in have.disks.items()

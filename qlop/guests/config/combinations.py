@@ -62,7 +62,10 @@ def _vm_conflicts(diff: ConfigDiff, have: GuestConfig) -> Iterator[Conflict]:
         is_express = isinstance(value, Mapping) and value.get("pcie") == "1"
         if is_express and not drives.is_q35(after.get("machine")):
             why = f"{key} is a PCI Express device, which requires q35"
-            yield {"machine"}, why, "Write machine: q35 in the manifest."
+            yield {"machine", key}, why, "Write machine: q35 in the manifest."
+    if after.get("hugepages") and after.get("numa") != "1":
+        why = "PVE can't start a VM with hugepages and without NUMA"
+        yield {"numa"}, why, "Write cpu.numa: true in the manifest, or hugepages: none."
     devices = {*after, *have.disks, *have.nics} - {*diff.delete}
     if lacking := [name for name in boot_order(after) if name not in devices]:
         yield (

@@ -3,12 +3,14 @@
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
-from qlop.guests.config import drives
+from qlop.guests.config import drives, select_fields
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.model.desired.state import DesiredDisk, DesiredGuest
 from qlop.model.guest import hotplug
 from qlop.model.guest.device import (
+    ANY_MEDIUM,
     CLOUD_INIT_VOLUME,
+    NO_MEDIUM,
     ROUNDING_BYTES,
     disk_text,
     new_disk_text,
@@ -17,6 +19,7 @@ from qlop.model.guest.device import (
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power, Properties
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import (
+    base_of,
     change_impact,
     is_met,
     merged,
@@ -107,7 +110,7 @@ def compare(
     diff: ConfigDiff, want: DesiredGuest, have: GuestConfig, ignored: Collection[str]
 ) -> None:
     """Compare the disks, and all options except ``ignored``."""
-    for key, value in want.options.items():
+    for key, value in select_fields.with_removals(want, have).options.items():
         if key not in ignored:
             compare_option(diff, want.kind, key, value, have)
     for disk in drives.with_cloud_init_slot(want, have).disks:
@@ -120,6 +123,7 @@ def managed_pending(want: DesiredGuest, have: GuestConfig) -> tuple[str, ...]:
         return ()
     disks = drives.with_cloud_init_slot(want, have).disks
     slots = {disk.slot for disk in disks} | {nic.slot for nic in want.nics}
+    slots |= {key for key in have.pending if base_of(key) in want.declared_devices}
     return tuple(sorted(key for key in have.pending if key in want.options or key in slots))
 
 
@@ -128,7 +132,7 @@ def new_disk_value(disk: DesiredDisk, properties: Properties) -> str:
     if disk.volume == CLOUD_INIT_VOLUME:
         return f"{disk.storage}:{CLOUD_INIT_VOLUME}"
     if disk.volume is not None:
-        return disk_text(disk.volume, None, properties)
+        return disk_text(NO_MEDIUM if disk.volume == ANY_MEDIUM else disk.volume, None, properties)
     assert disk.storage is not None, "a new disk needs a storage: checked with the manifest"
     return new_disk_text(str(disk.storage), disk.size_bytes or 0, properties)
 
@@ -178,6 +182,11 @@ def _compare_disk(
         diff.holds.append(held)
     elif current is None:
         _add_disk(diff, want.kind, disk, have)
+    elif disk.is_cd_drive:
+        if disk.volume not in {ANY_MEDIUM, current.volume}:
+            impact = Impact.HOT if diff.is_running else Impact.NONE
+            change = change_of(slot, current.volume, str(disk.volume), impact)
+            diff.write(slot, new_disk_value(disk, current.properties), change)
     elif disk.volume != CLOUD_INIT_VOLUME:  # PVE creates the contents of a cloud-init drive.
         size_bytes = _compare_size(diff, disk, current, have)
         if not is_met(want.kind, slot, disk.properties, current.properties):
@@ -226,6 +235,13 @@ def _compare_size(
     if old_bytes is None or new_bytes is None or 0 <= old_bytes - new_bytes < ROUNDING_BYTES:
         return old_bytes
     old, new = format_size(old_bytes), format_size(new_bytes)
+    if new_bytes == 0:
+        diff.hold(
+            Hold.UNSUPPORTED_CHANGE,
+            f"{disk.slot} is {old}, should have no limit. PVE can't remove the limit of a volume.",
+            f"Write {old} or more in the manifest.",
+        )
+        return old_bytes
     if new_bytes < old_bytes:
         diff.hold(
             Hold.DATA_LOSS,
@@ -304,7 +320,7 @@ def _by_hotplug(kind: GuestKind, key: str, have: GuestConfig, usual: Impact) -> 
     feature = hotplug.feature_for(key)
     if kind is not GuestKind.VM or usual is Impact.NONE or not feature:
         return usual
-    return Impact.HOT if feature in hotplug.features(have.in_effect) else Impact.REBOOT
+    return Impact.HOT if hotplug.can_plug(feature, have.in_effect) else Impact.REBOOT
 
 
 def _set_hardware_id(

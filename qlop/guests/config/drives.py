@@ -117,6 +117,10 @@ def mismatch(
         return held
     if disk.volume == CLOUD_INIT_VOLUME:
         found = _cloud_init_mismatch(disk, current, have)
+    elif current is not None and disk.is_cd_drive:
+        if not current.is_cdrom or is_cloud_init_drive(current):
+            remedy = "Write another slot in cdDrives."
+            found = f"{disk.slot} is {_noun(current)}, should be a CD drive.", remedy
     elif current is not None:
         found = _volume_mismatch(disk, current, is_template=is_template) or _fixed_mismatch(
             kind, disk, current, is_template=is_template

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from qlop.guests.config import combinations, drives
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import OptionValue
+from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.option import base_of, merged
 
 _BUSES = ("ide", "scsi", "virtio", "sata")
@@ -18,6 +18,11 @@ def completed(want: DesiredGuest) -> DesiredGuest:
         for key, value in want.options.items()
         if (found := value if isinstance(value, str) else merged(want.kind, key, value, {}))
     }
+    if want.kind is GuestKind.CONTAINER and any(disk.existing_volume for disk in want.disks):
+        # PVE would mount the volume and unpack the archive into it. So it is attached afterwards,
+        # which PVE refuses for a protected container.
+        options.pop("protection", None)
+        want = replace(want, disks=tuple(disk for disk in want.disks if not disk.existing_volume))
     image = drives.image_disk(want)
     if image is not None and not combinations.boot_order(options):
         slots = [disk.slot for disk in want.disks if disk.volume is None]

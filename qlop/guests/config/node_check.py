@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from qlop.guests.builder.capacity import Capacity, storage_on
 from qlop.guests.builder.missing_privilege import VNET
-from qlop.guests.config import drives
+from qlop.guests.config import device_check, drives
 from qlop.guests.config.config_diff import ConfigDiff
 from qlop.model.desired.state import DesiredGuest, EmptySource, FileSource
 from qlop.model.guest.guest import GuestKind, Power, Properties
@@ -57,6 +57,8 @@ def refusal(want: DesiredGuest, node: NodeName, capacity: Capacity) -> tuple[Hol
 
     The free memory is checked elsewhere (``placement``).
     """
+    if text := device_check.refusal(want, node, capacity):
+        return Hold.NO_DEVICE, text
     found = next(problems(want, capacity.node(node), capacity.site(), memory_bytes=0), None)
     return found[1:] if found is not None else None
 
@@ -116,6 +118,9 @@ def storage_refusal(want: DesiredGuest, storage: StorageId, seen: ObservedStorag
         is_allocated = disk.storage == storage and disk is not drives.image_disk(want)
         if is_allocated and disk.format not in {None, "raw"}:
             return f"has storage {storage} without the format {disk.format} (write format: raw)"
+    is_unlimited = any(disk.storage == storage and disk.size_bytes == 0 for disk in want.disks)
+    if is_unlimited and seen.plugin in {"lvm", "lvmthin", "rbd"}:
+        return f"has storage {storage} without volumes of unlimited size (write a size)"
     return ""
 
 

@@ -5,11 +5,12 @@ other changes of the guest, and its creation.
 """
 
 import re
-import shlex
 
+from qlop.guests.config import root_command, select_fields
 from qlop.guests.config.config_diff import ConfigDiff
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest import node_device
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.guest.option import is_met
 from qlop.model.observed.state import GuestConfig, ObservedGuest
@@ -17,32 +18,42 @@ from qlop.model.plan.verdict import Held, Hold
 
 _SERIAL = re.compile(r"serial\d+")
 _DEVICE = re.compile(r"dev\d+")
+ALWAYS = frozenset(
+    {"hookscript", "args", "affinity", "hugepages", "keephugepages", "spice_enhancements", "lxc"}
+)
+"""The options that a token can't write with any value."""
 
 
 def hold_back(
     diff: ConfigDiff, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> None:
-    """Hold the changes that PVE allows only to root@pam, and keep the others."""
+    """Hold the changes that PVE allows only to root@pam, with one command for all of them."""
     if not diff.set and not diff.delete:
         return
-    for key in missing(want, have):
-        value = diff.set.get(key)
-        if value is None and key not in diff.delete:
-            continue
-        change = next(change for change in diff.changes if change.field == key)
-        tool = "qm" if want.kind is GuestKind.VM else "pct"
-        option = f"--{key} {shlex.quote(value)}" if value is not None else f"--delete {key}"
-        diff.hold_back(
-            {key},
-            Held(
-                reason=Hold.DENIED,
-                message=f"{key} is {change.old or 'not set'}, should be"
-                f" {change.new or 'not set'}. PVE allows this change to root@pam"
-                " only, not to API tokens.",
-                remedy=f"As root on {guest.node}: `{tool} set {guest.vmid} {option}`. Or"
-                " remove it from the manifest.",
-            ),
-        )
+    keys = {*missing(want, have)} & {*diff.set, *diff.delete}
+    if not keys:
+        return
+    values = {key: diff.set.get(key, "") for key in keys}
+    differences = [
+        "The lxc.* lines differ from the manifest."
+        if change.field == "lxc"
+        else f"{change.field} is {change.old or 'not set'}, should be {change.new or 'not set'}."
+        for change in diff.changes
+        if change.field in keys
+    ]
+    these, them = ("this change", "it") if len(keys) == 1 else ("these changes", "them")
+    later = " The lxc.* lines take effect at the next start." if "lxc" in keys else ""
+    command = root_command.set_options(guest, have, values)
+    diff.hold_back(
+        keys,
+        Held(
+            reason=Hold.DENIED,
+            message=f"{' '.join(differences)} PVE allows {these} to root@pam only, not to API"
+            " tokens.",
+            remedy=f"As root on {guest.node}: `{command}`.{later if diff.is_running else ''} Or"
+            f" remove {them} from the manifest.",
+        ),
+    )
 
 
 def leave_out(diff: ConfigDiff, want: DesiredGuest, have: GuestConfig) -> None:
@@ -82,13 +93,14 @@ def missing(want: DesiredGuest, have: GuestConfig | None) -> tuple[str, ...]:
     options = {} if have is None else have.options
     found = [
         key
-        for key, value in want.options.items()
+        for key, value in select_fields.with_removals(want, have).options.items()
         if not is_met(want.kind, key, value, options.get(key))
         and _is_reserved(want, key, value, have)
     ]
     for disk in want.disks:
-        if disk.volume is None or not disk.volume.startswith("/"):
-            continue  # Only mounts of a path on the node are reserved.
+        is_lun = disk.existing_volume and node_device.owner_of(disk.existing_volume) is None
+        if not is_lun and not (disk.volume or "").startswith("/"):
+            continue  # A token may use a volume with a VMID in its name.
         current = have.disks.get(disk.slot) if have is not None else None
         if current is None or not is_met(
             want.kind, disk.slot, disk.properties, current.properties
@@ -105,19 +117,27 @@ def _is_reserved(
     See ``$check_vm_modify_config_perm`` in qemu-server's ``PVE/API2/Qemu.pm`` and
     ``check_ct_modify_config_perm`` in pve-container's ``PVE/LXC.pm``.
     """
-    if key == "hookscript":
+    if key in ALWAYS:
         return True
     old = have.options.get(key) if have is not None else None
     match want.kind:
         case GuestKind.VM:
             is_socket = value in ("", "socket") and old in (None, "", "socket")
-            return _SERIAL.fullmatch(key) is not None and not is_socket
+            is_port = _SERIAL.fullmatch(key) is not None and not is_socket
+            return is_port or _needs_node(key, value) or _needs_node(key, old or "")
         case GuestKind.CONTAINER if key == "features":
             options = want.options if have is None else have.options
             is_privileged = options.get("unprivileged") != "1"
             return is_privileged or _changes_more_than_nesting(value, old)
         case GuestKind.CONTAINER:
             return _DEVICE.fullmatch(key) is not None
+
+
+def _needs_node(key: str, value: OptionValue) -> bool:
+    """Return whether a device of a VM has a raw address, or a ROM from a file of the node."""
+    return node_device.is_raw(key, value) or bool(
+        not isinstance(value, str) and value.get("romfile")
+    )
 
 
 def _changes_more_than_nesting(value: OptionValue, old: OptionValue | None) -> bool:

@@ -5,11 +5,20 @@ from dataclasses import replace
 
 from qlop.model.desired.state import DesiredDisk, DesiredGuest, DesiredNic
 from qlop.model.guest.guest import OptionValue
+from qlop.model.guest.option import base_of
 from qlop.model.observed.state import GuestConfig
 
 Keeps = Callable[[str], bool]
 """Returns whether to keep a field. A field is an option or a slot (``net0``), a property
 (``net0.rate``), or the size of a disk (``scsi0.size``)."""
+
+
+def with_removals(want: DesiredGuest, have: GuestConfig | None) -> DesiredGuest:
+    """Return ``want`` with an empty option for each device that is not in its lists."""
+    if not want.declared_devices or have is None:
+        return want
+    others = {key: "" for key in have.options if base_of(key) in want.declared_devices}
+    return replace(want, options={**others, **want.options}, declared_devices=frozenset())
 
 
 def only_fields(want: DesiredGuest, have: GuestConfig, keeps: Keeps) -> DesiredGuest:
@@ -18,6 +27,7 @@ def only_fields(want: DesiredGuest, have: GuestConfig, keeps: Keeps) -> DesiredG
     Existing NICs are always in the result, without properties if they are not selected. A NIC
     that is missing there would be removed from the guest.
     """
+    want = with_removals(want, have)
     return replace(
         want,
         options={

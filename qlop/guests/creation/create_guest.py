@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
-from qlop.guests.config import node_check
+from qlop.guests.config import existing_volumes, node_check
 from qlop.guests.creation import choose_vmid, creation_actions, restored_content, source_images
 from qlop.guests.existence import (
     interrupted_creation,
@@ -62,6 +62,7 @@ def creation(
     held = bad_revision.creation_hold(builder, want) or node_check.pool_hold(
         want, builder.capacity
     )
+    held = held or existing_volumes.creation_hold(builder, want, vmid)
     if held is not None:
         return Proposal(held=held)
     request = creation_actions.CreationRequest(

@@ -12,6 +12,7 @@ from qlop.guests.config import (
     config_diff,
     disk_growth,
     drives,
+    existing_volumes,
     new_guest,
     node_check,
     password,
@@ -112,6 +113,15 @@ def refusal(request: CreationRequest, node: NodeName) -> choose_node.Refusal:
     )
     if missing is not None:
         return missing
+    volumes = [] if isinstance(guest.source, BackupSource) else existing_volumes.required(guest)
+    if text := existing_volumes.refusal(volumes, node, request.observed, request.capacity):
+        return Hold.NO_STORAGE, text
+    return _space_refusal(request, guest, node)
+
+
+def _space_refusal(
+    request: CreationRequest, guest: DesiredGuest, node: NodeName
+) -> choose_node.Refusal:
     for name, needed in sorted(_bytes_needed(request, node).items()):
         storage = storage_on(request.observed, name, node)
         text = node_check.storage_refusal(guest, name, storage)

@@ -6,16 +6,17 @@ PVE/QemuServer.pm). It restores a container without bind mounts and without ``lx
 those that a token can't write: ``args``, hook scripts, serial ports, ``devN`` and ``features``.
 """
 
-import shlex
 from collections.abc import Callable, Iterator, Mapping
 
+from qlop.guests.config.root_command import line
 from qlop.guests.creation import restored_disks
 from qlop.guests.creation.restored_options import RestoredGuest
 from qlop.model.action.action import RestoreGuest, Verb
 from qlop.model.action.traits import TRAITS
 from qlop.model.desired.state import Identity
+from qlop.model.guest import node_device
 from qlop.model.guest.device import disk_text
-from qlop.model.guest.guest import Disk, GuestKind, OptionValue
+from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.guest.option import base_of
 from qlop.model.guest.owner_mark import OwnerMark, mark_text, parse_mark
 from qlop.model.observed.state import BackupContent, Observed
@@ -25,7 +26,6 @@ from qlop.model.plan.verdict import Held, Hold
 ReadRights = Callable[[], TokenRights | None]
 """Asks for the privileges of the token, and returns them. None: they are unknown."""
 
-_MAPPINGS = {"usb": "usb", "hostpci": "pci"}
 _RESTORES = TRAITS[Verb.RESTORE].tasks
 
 
@@ -82,7 +82,7 @@ def dropped(content: BackupContent) -> list[str]:
     paths = restored_disks.node_paths(content)
     found = [f"{slot} is {disk.volume} of the node" for slot, disk in paths.items()]
     if lines := content.config.options.get("lxc"):
-        keys = dict.fromkeys(line.partition(" = ")[0] for line in str(lines).splitlines())
+        keys = dict.fromkeys(one.partition(" ")[0] for one in str(lines).splitlines())
         found.append(f"the configuration has raw lines ({', '.join(keys)})")
     return found
 
@@ -90,14 +90,7 @@ def dropped(content: BackupContent) -> list[str]:
 def raw_devices(content: BackupContent) -> list[str]:
     """Return the USB and PCI devices that a VM uses without a mapping."""
     options = content.config.options
-    return sorted(key for key in options if is_raw_device(key, options[key]))
-
-
-def is_raw_device(key: str, value: OptionValue) -> bool:
-    """Return whether an option is a USB or PCI device of the node, without a mapping."""
-    if isinstance(value, str) or base_of(key) not in _MAPPINGS:
-        return False
-    return value.get("host", "spice").lower() != "spice"
+    return sorted(key for key in options if node_device.is_raw(key, options[key]))
 
 
 def _privileges(content: BackupContent) -> Iterator[tuple[str, str, str, tuple[int, ...]]]:
@@ -108,15 +101,9 @@ def _privileges(content: BackupContent) -> Iterator[tuple[str, str, str, tuple[i
             yield "a privileged container", "Sys.Modify", "/", (9,)
         return
     for key, value in sorted(options.items()):
-        if key.startswith("virtiofs"):
-            parts = (part.removeprefix("dirid=") for part in str(value).split(","))
-            name = next((part for part in parts if "=" not in part), "")
-            yield key, "Mapping.Use", f"/mapping/dir/{name}", ()
-        elif isinstance(value, str):
-            continue
-        elif (kind := _MAPPINGS.get(base_of(key))) and "mapping" in value:
-            yield key, "Mapping.Use", f"/mapping/{kind}/{value['mapping']}", ()
-        elif key == "rng0" and value.get("source") == "/dev/hwrng":
+        if mapping := node_device.mapping_of(key, value):
+            yield key, "Mapping.Use", mapping.path, ()
+        elif key == "rng0" and not isinstance(value, str) and value.get("source") == "/dev/hwrng":
             yield key, "Mapping.Use", "/mapping/hwrng", (8, 4)
 
 
@@ -139,16 +126,10 @@ def command(
         words = ["qm", "create", vmid, "--archive", action.volume] if options else words
     options |= {"storage": action.storage} if action.storage else {}
     options |= {"force": "1"} if action.over_remains else {}
-    text = _line(words, options)
+    text = line(words, options)
     if not paths:
         return text
     attached = {
         slot: disk_text(disk.volume, None, disk.properties) for slot, disk in paths.items()
     }
-    return f"{text} && {_line([tool, 'set', vmid], {**attached, 'description': notes})}"
-
-
-def _line(words: list[str], options: Mapping[str, str]) -> str:
-    return shlex.join(
-        [*words, *(word for key in sorted(options) for word in (f"--{key}", options[key]))]
-    )
+    return f"{text} && {line([tool, 'set', vmid], {**attached, 'description': notes})}"

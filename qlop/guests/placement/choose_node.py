@@ -5,6 +5,7 @@ from shlex import quote
 
 from qlop.guests.builder.capacity import Capacity
 from qlop.guests.builder.missing_privilege import VNET
+from qlop.guests.config import device_check
 from qlop.model.desired.state import (
     ArchiveSource,
     BackupSource,
@@ -145,7 +146,7 @@ def refusals_text(refusals: Mapping[NodeName, str]) -> str:
 def _held(guest: DesiredGuest, refusals: dict[NodeName, tuple[Hold, str]]) -> Held:
     reasons = {hold for hold, _ in refusals.values()}
     order = (Hold.NO_CAPACITY, Hold.NO_STORAGE, Hold.NO_TEMPLATE, Hold.NO_BRIDGE, Hold.NO_NODE)
-    reason = next((hold for hold in order if hold in reasons), Hold.NO_NODE)
+    reason = next((hold for hold in (Hold.NO_DEVICE, *order) if hold in reasons), Hold.NO_NODE)
     detail = refusals_text({node: text for node, (_, text) in refusals.items()})
     return Held(
         reason=reason,
@@ -207,5 +208,6 @@ _REMEDIES = {
     " template with a drive on local storage is needed on each node.",
     Hold.NO_BRIDGE: "Create the bridge on the node, choose another one in networks, or allow"
     f" other nodes in spec.placement. {VNET}",
+    Hold.NO_DEVICE: device_check.REMEDY,
     Hold.NO_NODE: "Bring a node back, or allow other nodes in spec.placement.",
 }

@@ -43,8 +43,8 @@ def _check_mount_point(
             message = "a mount point has either a hostPath, or a storage and a size"
             yield origins.error(path, "either-or", message, "remove one of them")
         return
-    if is_new and (mount.storage is None or mount.size is None):
-        message = "a mount point needs a storage and a size, or a hostPath"
+    if is_new and mount.volume is None and (mount.storage is None or mount.size is None):
+        message = "a mount point needs a storage and a size, a volume, or a hostPath"
         yield origins.error(path, "missing", message)
     if mount.shared is not None:
         message = "shared is valid only with a hostPath; PVE detects shared volumes"

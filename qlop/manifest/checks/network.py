@@ -30,6 +30,9 @@ def check_networks(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding
                 yield origins.error(path, "slot-collision", message, "use another one")
         yield from _check_mtu(origins, spec, network, path)
         yield from _check_lists(origins, spec, network, path)
+        if spec.type == "container" and any(isinstance(one, str) for one in network.trunks or ()):
+            message = "PVE accepts no ranges in the trunks of a container"
+            yield origins.error((*path, "trunks"), "malformed", message, "list each VLAN")
         if spec.type == "vm" and spec.cloud_init is None and origins.complete:
             yield from _check_cloud_init(origins, network, path)
 

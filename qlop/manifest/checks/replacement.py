@@ -5,8 +5,9 @@ from collections.abc import Iterator
 from qlop.manifest.convert import devices
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.service import ServiceSpec
-from qlop.manifest.yaml.positions import Path
+from qlop.manifest.yaml.positions import Path, path_text
 from qlop.model.finding import Finding
+from qlop.model.guest.node_device import is_raw
 
 
 def check_replacement(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
@@ -58,6 +59,12 @@ def _check_start_first(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Fin
     reason = "with order: start-first the old and the new guest run at the same time"
     for place, _ in _persistent_disks(spec):
         message = f"{reason}, but a persistent disk can be in one guest only"
+        yield origins.error(place, "start-first", message, "write order: stop-first")
+    listed = devices.listed_devices(spec)
+    raw = [place for place, slot, properties in listed if is_raw(slot, properties)]
+    physical = [("disks", at) for at, disk in enumerate(spec.disks or ()) if disk.host_path]
+    for place in (*raw, *physical, *(place for place, _ in devices.existing_volumes(spec))):
+        message = f"{reason}, but only one of them can use {path_text(place)}"
         yield origins.error(place, "start-first", message, "write order: stop-first")
     if spec.vmid is not None:
         message = f"{reason}, but both would have VMID {spec.vmid}"

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from qlop.manifest.checks.backups import check_copies
 from qlop.manifest.checks.changes import check_changes
 from qlop.manifest.checks.container import check_container
+from qlop.manifest.checks.devices import check_devices
 from qlop.manifest.checks.each_guest import check_each_guest
 from qlop.manifest.checks.guest_files import check_files
 from qlop.manifest.checks.healing import check_healing
@@ -37,6 +38,7 @@ def check_service(
         yield from check_vm(origins, spec)
     elif spec.type == "container":
         yield from check_container(origins, spec)
+    yield from check_devices(origins, spec, cluster)
     yield from check_networks(origins, spec)
     yield from check_each_guest(origins, spec)
     yield from _check_own_range(origins, spec)

@@ -160,12 +160,18 @@ def _check_slots(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
             )
             hint = "choose another slot for cloudInit: ide0"
             yield origins.error(("cloudInit",), "slot-collision", message, hint)
-        used[slot] = "the cloud-init drive"
+        if spec.cloud_init.slot or all(drive.slot != slot for drive in spec.cd_drives or ()):
+            used[slot] = "the cloud-init drive"
     for position, disk in enumerate(spec.disks or ()):
         slot, name = devices.slot_of(disk), f"disks[{position}]"
         if slot and used.setdefault(slot, name) != name:
             message = f"{slot} is already used by {used[slot]}"
             yield origins.error(("disks", position), "slot-collision", message, "use another slot")
+    for position, drive in enumerate(spec.cd_drives or ()):
+        path, name = ("cdDrives", position), f"cdDrives[{position}]"
+        if used.setdefault(drive.slot, name) != name:
+            message = f"{drive.slot} is already used by {used[drive.slot]}"
+            yield origins.error(path, "slot-collision", message, "use another slot")
 
 
 def _has_drive(spec: ServiceSpec, cloud_init: CloudInit) -> bool:
@@ -177,15 +183,17 @@ def _check_new_disks(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Findi
     """Check that all disks that PVE creates have a storage and a size."""
     if spec.source is None or devices.comes_with_disks(spec) or not origins.complete:
         return
-    if spec.source.image is not None and not spec.disks:
+    disks = enumerate(spec.disks or ())
+    new = [(position, disk) for position, disk in disks if not (disk.volume or disk.host_path)]
+    if spec.source.image is not None and not new:
         message = "source.image requires a disk, into which PVE imports the image"
         hint = "add disks: [{slot: scsi0, storage: …}]"
         yield origins.error(("source", "image"), "image-without-disk", message, hint)
-    for position, disk in enumerate(spec.disks or ()):
+    for position, disk in new:
         path: Path = ("disks", position)
         if disk.storage is None:
             yield origins.error(path, "missing", "the disk requires a storage")
-        if disk.size is None and (position > 0 or spec.source.image is None):
+        if disk.size is None and (position > new[0][0] or spec.source.image is None):
             yield origins.error(path, "missing", "the disk requires a size", "write size: 20GiB")
     small_disks = (("efiDisk", spec.efi_disk), ("tpm", spec.tpm), ("cloudInit", spec.cloud_init))
     for key, part in small_disks:
@@ -205,6 +213,8 @@ def _check_boot_order(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Find
     }
     if spec.source is not None and spec.source.iso is not None:
         known.add(devices.CLOUD_INIT_SLOT)
+    known |= {drive.slot for drive in spec.cd_drives or ()}
+    known |= {slot for _, slot, _ in devices.listed_devices(spec)}
     for position, device in enumerate(order):
         path: Path = ("bootOrder", position)
         if counts[device] > 1:

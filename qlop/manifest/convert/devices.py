@@ -1,5 +1,6 @@
 """Convert disks and networks to PVE's slots and properties."""
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
@@ -8,9 +9,10 @@ from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.guest.hardware import Disk, MountPoint, Network
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values.placeholder import fill
+from qlop.manifest.yaml.positions import Path
 from qlop.model.desired.state import DesiredDisk, DesiredNic
-from qlop.model.guest.device import CLOUD_INIT_VOLUME
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.device import ANY_MEDIUM, CLOUD_INIT_VOLUME, NO_MEDIUM
+from qlop.model.guest.guest import GuestKind, Properties
 from qlop.model.ids import StorageId
 
 CLOUD_INIT_SLOT = "ide2"
@@ -41,7 +43,8 @@ def cloud_init_slot(spec: ServiceSpec) -> str:
 
 def main_storage(spec: ServiceSpec) -> str | None:
     """Return the storage of the first disk, the default for the EFI, TPM and cloud-init disks."""
-    return spec.disks[0].storage if spec.disks else None
+    new = (disk for disk in spec.disks or () if not (disk.volume or disk.host_path))
+    return next((disk.storage for disk in new), None)
 
 
 def comes_with_disks(spec: ServiceSpec) -> bool:
@@ -51,14 +54,24 @@ def comes_with_disks(spec: ServiceSpec) -> bool:
 
 
 def vm_disks(spec: ServiceSpec) -> tuple[DesiredDisk, ...]:
-    """Return the disks of a VM, with those for EFI, TPM and cloud-init."""
+    """Return the disks of a VM, with its CD drives and those for EFI, TPM and cloud-init."""
     found = [
         replace(
             _disk(slot_of(disk), disk, option_map.DISK, disk.storage, disk.size),
             format=disk.format,
+            volume=disk.volume or disk.host_path,
             persistent=bool(disk.persistent),
         )
         for disk in spec.disks or ()
+    ]
+    found += [
+        DesiredDisk(
+            slot=drive.slot,
+            size_bytes=None,
+            volume=drive.iso or (NO_MEDIUM if "iso" in drive.model_fields_set else ANY_MEDIUM),
+            properties={"media": "cdrom"},
+        )
+        for drive in spec.cd_drives or ()
     ]
     default_storage = None if comes_with_disks(spec) else main_storage(spec)
     efi, tpm, drive = spec.efi_disk, spec.tpm, spec.cloud_init
@@ -83,9 +96,41 @@ def container_disks(
     for position, mount in enumerate(spec.mount_points or ()):
         slot, path = mount_slot(mount, position), mount.host_path
         disk = _disk(slot, mount, option_map.MOUNT_POINT, mount.storage, mount.size)
-        volume = path and fill(path, index=index, name=name, service=service)
+        volume = fill(path, index=index, name=name, service=service) if path else mount.volume
         found.append(replace(disk, volume=volume, persistent=bool(mount.persistent)))
     return tuple(found)
+
+
+def device_lists(spec: ServiceSpec) -> dict[str, list[dict[str, Any]]]:
+    """Return the lists of devices that a manifest has, by the name of their options."""
+    lists = {
+        "hostpci": spec.pci_devices,
+        "usb": spec.usb_devices,
+        "virtiofs": spec.virtiofs,
+        "dev": spec.container.devices if spec.container else None,
+    }
+    return {base: [*map(values_of, items)] for base, items in lists.items() if items is not None}
+
+
+def listed_devices(spec: ServiceSpec) -> Iterator[tuple[Path, str, Properties]]:
+    """Yield each device with its place in the manifest, its slot and its properties.
+
+    A device has only the properties in the manifest. Otherwise it would get those of the device
+    that was in its slot before.
+    """
+    for base, items in device_lists(spec).items():
+        path, table = option_map.DEVICES[base]
+        for position, item in enumerate(items):
+            properties = dict.fromkeys(table, "") | option_map.to_options(item, table)
+            yield (*path, position), item.get("slot", f"{base}{position}"), properties
+
+
+def existing_volumes(spec: ServiceSpec) -> Iterator[tuple[Path, str]]:
+    """Yield the place and the name of each existing volume."""
+    for key, parts in (("disks", spec.disks), ("mountPoints", spec.mount_points)):
+        for position, part in enumerate(parts or ()):
+            if part.volume is not None:
+                yield (key, position, "volume"), part.volume
 
 
 def nics(spec: ServiceSpec, *, index: int, name: str, service: str) -> tuple[DesiredNic, ...]:

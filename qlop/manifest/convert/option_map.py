@@ -78,7 +78,7 @@ def _span(unit: timedelta, name: str) -> Format:
 
 
 def _read_vlans(raw: str) -> Yaml:
-    found = [_read_whole(vlan) for vlan in raw.split(";")]
+    found = [vlan if "-" in vlan else _read_whole(vlan) for vlan in raw.split(";")]
     return None if None in found else [*found]
 
 
@@ -102,6 +102,9 @@ SIZE = Format(lambda size_bytes: str(size_bytes // MIB), _read_size)
 SECONDS = _span(timedelta(seconds=1), "s")
 MILLISECONDS = _span(timedelta(milliseconds=1), "ms")
 WORDS, LIST = _words(" "), _words(";")
+LINES = _words("\n")
+_PAGES = {"2MiB": "2", "1GiB": "1024", "any": "any"}
+PAGE_SIZE = Format(_PAGES.__getitem__, {raw: size for size, raw in _PAGES.items()}.get)
 BOOT_ORDER = Format(";".join, lambda raw: LIST.read(raw) or None)
 VLANS = Format(lambda vlans: ";".join(map(str, vlans)), _read_vlans)
 HOTPLUG = Format(
@@ -134,6 +137,11 @@ SHARED: Mapping[GuestKind, Table] = {
         "cores": ("cpu.cores", WHOLE),
         "cpu.cputype": ("cpu.type", TEXT),
         "cpu.flags": ("cpu.flags", LIST),
+        "cpu.hidden": ("cpu.hidden", FLAG),
+        "cpu.hv-vendor-id": ("cpu.hvVendorId", TEXT),
+        "affinity": ("cpu.affinity", TEXT),
+        "hugepages": ("hugepages", PAGE_SIZE),
+        "keephugepages": ("keepHugepages", FLAG),
         "cpulimit": ("cpu.limit", NUMBER),
         "cpuunits": ("cpu.units", WHOLE),
         "numa": ("cpu.numa", FLAG),
@@ -151,6 +159,14 @@ SHARED: Mapping[GuestKind, Table] = {
         "rng0.period": ("rng.period", MILLISECONDS),
         "tablet": ("tablet", FLAG),
         "kvm": ("kvm", FLAG),
+        "acpi": ("acpi", FLAG),
+        "keyboard": ("keyboard", TEXT),
+        "localtime": ("localTime", FLAG),
+        "args": ("args", TEXT),
+        "audio0.device": ("audio.device", TEXT),
+        "audio0.driver": ("audio.driver", TEXT),
+        "spice_enhancements.foldersharing": ("spice.folderSharing", FLAG),
+        "spice_enhancements.videostreaming": ("spice.videoStreaming", TEXT),
         "vga.type": ("display.type", TEXT),
         "vga.memory": ("display.memory", SIZE),
         "watchdog.model": ("watchdog.model", TEXT),
@@ -180,6 +196,7 @@ SHARED: Mapping[GuestKind, Table] = {
         "console": ("container.console", FLAG),
         "cmode": ("container.consoleMode", TEXT),
         "tty": ("container.tty", WHOLE),
+        "lxc": ("container.lxc", LINES),
     },
 }
 """Options with the same value for all guests of a service."""
@@ -213,6 +230,7 @@ DISK: Table = {
     "replicate": ("replicate", FLAG),
     "aio": ("aio", TEXT),
     "serial": ("serial", TEXT),
+    "shared": ("shared", FLAG),
     "mbps": ("limits.mbps", NUMBER),
     "mbps_rd": ("limits.mbpsRead", NUMBER),
     "mbps_wr": ("limits.mbpsWrite", NUMBER),
@@ -235,6 +253,48 @@ MOUNT_POINT: Table = {
     "backup": ("backup", FLAG),
     "shared": ("shared", FLAG),
 }
+_DEVICE: Table = {"mapping": ("mapping", TEXT), "host": ("host", TEXT)}
+DEVICES: Mapping[str, tuple[tuple[str, ...], Table]] = {
+    "hostpci": (
+        ("pciDevices",),
+        {
+            **_DEVICE,
+            "pcie": ("pcie", FLAG),
+            "x-vga": ("primaryGpu", FLAG),
+            "rombar": ("rombar", FLAG),
+            "romfile": ("romfile", TEXT),
+            "legacy-igd": ("legacyIgd", FLAG),
+            "mdev": ("mdev", TEXT),
+            "driver": ("driver", TEXT),
+            "vendor-id": ("vendorId", TEXT),
+            "device-id": ("deviceId", TEXT),
+            "sub-vendor-id": ("subVendorId", TEXT),
+            "sub-device-id": ("subDeviceId", TEXT),
+        },
+    ),
+    "usb": (("usbDevices",), {**_DEVICE, "usb3": ("usb3", FLAG)}),
+    "virtiofs": (
+        ("virtiofs",),
+        {
+            "dirid": ("mapping", TEXT),
+            "cache": ("cache", TEXT),
+            "direct-io": ("directIo", FLAG),
+            "expose-xattr": ("exposeXattr", FLAG),
+            "expose-acl": ("exposeAcl", FLAG),
+        },
+    ),
+    "dev": (
+        ("container", "devices"),
+        {
+            "path": ("path", TEXT),
+            "uid": ("uid", WHOLE),
+            "gid": ("gid", WHOLE),
+            "mode": ("mode", TEXT),
+            "deny-write": ("readOnly", FLAG),
+        },
+    ),
+}
+"""The lists of devices: their place in a manifest and their table, by the name of their options."""
 _NIC: Table = {
     "bridge": ("bridge", TEXT),
     "tag": ("vlan", WHOLE),

@@ -30,7 +30,8 @@ def shared_options(spec: ServiceSpec) -> dict[str, OptionValue]:
         found |= {f"serial{position}": "" for position in range(pve_limits.SERIAL_PORTS)}
     if values.get("cloudInit", {}).get("password") == "":
         found[PASSWORD_OPTION] = ""
-    return _canonical(kind, found)
+    listed = {slot: properties for _, slot, properties in devices.listed_devices(spec)}
+    return {**_canonical(kind, found), **listed}
 
 
 def own_options(

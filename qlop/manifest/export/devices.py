@@ -8,33 +8,55 @@ from qlop.manifest.convert import option_map
 from qlop.manifest.convert.devices import CLOUD_INIT_SLOT
 from qlop.manifest.convert.option_map import Table
 from qlop.manifest.export.option_reader import OptionReader
+from qlop.manifest.yaml.paths import put
 from qlop.manifest.yaml.positions import Yaml
-from qlop.model.guest.device import is_cloud_init_drive
-from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue
+from qlop.model.guest.device import NO_MEDIUM, is_cloud_init_drive, is_local_path
+from qlop.model.guest.guest import Disk, GuestKind, OptionValue
+from qlop.model.guest.node_device import owner_of
 from qlop.model.guest.option import base_of, merged
 from qlop.model.observed.state import GuestConfig
 from qlop.model.units import format_size
 
-_Device = TypeVar("_Device", Disk, Nic)
+_Device = TypeVar("_Device")
 
 _FILE_FORMAT = re.compile(r"\.(qcow2|raw|vmdk)$")
 
 
 def export_vm_disks(reader: OptionReader, config: GuestConfig) -> None:
-    """Add the disks of a VM to its manifest, without ISOs and devices of the node."""
+    """Add the disks of a VM to its manifest, and its CD drives."""
     disks: list[Yaml] = []
+    drives: list[Yaml] = []
     for slot, disk in _sorted(config.disks):
         if slot == "efidisk0":
             reader.spec["efiDisk"] = _values(reader, disk, option_map.EFI_DISK)
         elif slot == "tpmstate0":
             reader.spec["tpm"] = _values(reader, disk, option_map.TPM)
-        elif not disk.is_cdrom and disk.storage is not None:
+        elif not disk.is_cdrom and _is_own(reader, disk):
             table = {"format": ("format", option_map.TEXT), **option_map.DISK}
             disks.append({"slot": slot, **_values(reader, disk, table, _size(reader, disk))})
+        elif not disk.is_cdrom and (disk.storage is not None or is_local_path(disk)):
+            disks.append({"slot": slot, **_attached(reader, disk, option_map.DISK)})
+        elif disk.is_cdrom and (disk.volume == NO_MEDIUM or ":iso/" in disk.volume):
+            drives.append({"slot": slot, **({"iso": disk.volume} if disk.storage else {})})
+            reader.note(slot, disk.properties, disk.properties.keys() - {"media"})
         elif not is_cloud_init_drive(disk):
             reader.unsupported.append(slot)
     if disks:
         reader.spec["disks"] = disks
+    if drives:
+        reader.spec["cdDrives"] = drives
+
+
+def export_devices(reader: OptionReader) -> None:
+    """Add the PCI and USB devices, the shared folders and the device files of a guest."""
+    for base, (path, table) in option_map.DEVICES.items():
+        items: list[Yaml] = []
+        for slot, _ in _sorted({key: key for key in reader.left if base_of(key) == base}):
+            item: dict[str, Yaml] = {} if slot == f"{base}{len(items)}" else {"slot": slot}
+            reader.take_option(slot, table, item)
+            items.append(item)
+        if items:
+            put(reader.spec, path, items)
 
 
 def cloud_init_drive(reader: OptionReader, config: GuestConfig) -> dict[str, Yaml]:
@@ -58,8 +80,11 @@ def export_container_volumes(reader: OptionReader, config: GuestConfig) -> None:
         if slot == "rootfs":
             reader.spec["rootfs"] = _values(reader, disk, option_map.ROOTFS, _size(reader, disk))
             continue
-        more = {"hostPath": disk.volume} if disk.storage is None else _size(reader, disk)
-        mounts.append({"slot": slot, **_values(reader, disk, option_map.MOUNT_POINT, more)})
+        if _is_own(reader, disk):
+            values = _values(reader, disk, option_map.MOUNT_POINT, _size(reader, disk))
+        else:
+            values = _attached(reader, disk, option_map.MOUNT_POINT)
+        mounts.append({"slot": slot, **values})
     if mounts:
         reader.spec["mountPoints"] = mounts
 
@@ -98,11 +123,23 @@ def _values(
         properties["format"] = ending[1]
     if properties.get("format") == "raw" and not (ending and "format" in table):
         del properties["format"]  # The only format of block storages, and PVE's default.
-    is_own = re.search(rf"[:/](vm|subvol|base|basevol)-{reader.guest.vmid}-[^/]*$", disk.volume)
-    if not is_own and "hostPath" not in values:
+    if not _is_own(reader, disk):
         properties["volume"] = disk.volume  # A LUN, or the disk of another guest.
     reader.note(disk.slot, properties, option_map.from_options(properties, table, values))
     return values
+
+
+def _attached(reader: OptionReader, disk: Disk, table: Table) -> dict[str, Yaml]:
+    """Return the manifest keys of a path of the node, or of a volume that is not the guest's."""
+    values: dict[str, Yaml] = {"hostPath" if disk.storage is None else "volume": disk.volume}
+    reader.note(
+        disk.slot, disk.properties, option_map.from_options(disk.properties, table, values)
+    )
+    return values
+
+
+def _is_own(reader: OptionReader, disk: Disk) -> bool:
+    return disk.storage is not None and owner_of(disk.volume) == reader.guest.vmid
 
 
 def _storage(disk: Disk) -> dict[str, Yaml]:
@@ -110,7 +147,7 @@ def _storage(disk: Disk) -> dict[str, Yaml]:
 
 
 def _size(reader: OptionReader, disk: Disk) -> dict[str, Yaml]:
-    if disk.size_bytes:
+    if disk.size_bytes or (disk.size_bytes == 0 and reader.guest.kind is GuestKind.CONTAINER):
         return {"size": format_size(disk.size_bytes)}
     reader.unsupported.append(f"{disk.slot}: size")
     return {}

@@ -17,7 +17,9 @@ _DEFAULTS: Mapping[str, Yaml] = {
     "agent.freeze": True,
     "agent.trim": False,
     "agent.type": "virtio",
+    "acpi": True,
     "bios": "seabios",
+    "cdDrives": [],
     "cloudInit.sshKeys": [],
     "cloudInit.upgrade": True,
     "container.console": True,
@@ -27,9 +29,12 @@ _DEFAULTS: Mapping[str, Yaml] = {
     "container.features.keyctl": False,
     "container.features.mknod": False,
     "container.features.nesting": False,
+    "container.devices": [],
+    "container.lxc": [],
     "container.tty": 2,
     "container.unprivileged": False,
     "cpu.flags": [],
+    "cpu.hidden": False,
     "cpu.limit": 0,
     "cpu.numa": False,
     "cpu.sockets": 1,
@@ -38,15 +43,19 @@ _DEFAULTS: Mapping[str, Yaml] = {
     "dns.search": [],
     "dns.servers": [],
     "hotplug": ["network", "disk", "usb"],
+    "keepHugepages": False,
     "kvm": True,
     "mountPoints": [],
     "networks": [],
     "onBoot": False,
+    "pciDevices": [],
     "protection": False,
     "scsiController": "lsi",
     "serialPorts": [],
     "tablet": True,
     "tags": [],
+    "usbDevices": [],
+    "virtiofs": [],
 }
 """Values with the same meaning as no value: PVE's defaults, and empty lists."""
 
@@ -57,7 +66,8 @@ _DEFAULTS_OF_TYPE: Mapping[str, Mapping[str, Yaml]] = {
 
 _OF_GUEST = frozenset(
     {"disks", "efiDisk", "mountPoints", "networks", "pool", "rootfs", "serialPorts", "tpm"}
-    | {"cloudInit.password", "cloudInit.storage"}
+    | {"cloudInit.password", "cloudInit.storage", "cdDrives"}
+    | {path_text(path) for path, _ in option_map.DEVICES.values()}
     | {
         key
         for table in (*option_map.SHARED.values(), *option_map.OWN.values(), option_map.DNS)

@@ -10,11 +10,12 @@ _STEP = re.compile(r"([^.\[\]]+)|\[(\d+)\]")
 _NEEDED: Mapping[tuple[str, str], Path] = {
     ("networks", "bridge"): ("networks",),
     ("rng", "source"): ("rng",),
+    ("audio", "device"): ("audio",),
 }
 """Required keys, with the part to remove instead. qlop removes NICs that are not in ``networks``,
 so the whole list must be removed."""
 
-_INDEPENDENT_ITEMS = frozenset({"disks", "mountPoints"})
+_INDEPENDENT_ITEMS = frozenset({"disks", "mountPoints", "cdDrives"})
 """Lists from which single items can be removed. Devices that are not in them stay unchanged."""
 
 
@@ -30,7 +31,7 @@ def part_to_remove(path: Path) -> Path:
     if needed is not None:
         return needed
     if head in _INDEPENDENT_ITEMS and len(path) >= 2:
-        is_required = last in {"hostPath", "path", "slot"} or len(path) == 2
+        is_required = last in {"hostPath", "path", "slot", "volume"} or len(path) == 2
         return path[:2] if is_required else _without_items(path, start=2)
     if head == "networks" and len(path) > 2:
         return _without_items(path, start=2)

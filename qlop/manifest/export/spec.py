@@ -13,6 +13,7 @@ from qlop.manifest.export.option_reader import OptionReader
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
+from qlop.model.guest.option import base_of
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 
 DEFAULT_MEMORY = "512MiB"
@@ -52,6 +53,8 @@ def export_spec(guest: ObservedGuest, config: GuestConfig) -> ExportedSpec:
     pending = config.pending - {"memory"}
     if pending & config.nics.keys():  # qlop removes NICs that are not in ``networks``.
         pending |= config.nics.keys()
+    lists = option_map.DEVICES.keys() & map(base_of, pending)  # The same for lists of devices.
+    pending |= {key for key in config.options if base_of(key) in lists}
     spec: dict[str, Yaml] = {
         "type": "vm" if guest.kind is GuestKind.VM else "container",
         "source": {"existing": True},
@@ -77,11 +80,10 @@ def export_spec(guest: ObservedGuest, config: GuestConfig) -> ExportedSpec:
         devices.export_vm_disks(reader, config)
     else:
         devices.export_container_volumes(reader, config)
+    devices.export_devices(reader)
     has_cloud_init = guest.kind is GuestKind.VM and _take_cloud_init(reader, config)
     devices.export_networks(reader, config, has_cloud_init=has_cloud_init)
-    raw_lines = str(reader.left.pop("lxc", "")).splitlines()
-    left = {line.partition(" ")[0] for line in raw_lines}
-    left |= {key for key, value in reader.left.items() if not _is_default(key, value)}
+    left = {key for key, value in reader.left.items() if not _is_default(key, value)}
     return ExportedSpec(
         spec=ordered(spec),
         pending=tuple(sorted(pending)),

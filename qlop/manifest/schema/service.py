@@ -10,7 +10,7 @@ from qlop.manifest.schema.features.balancer import Publish
 from qlop.manifest.schema.features.firewall import AccessPart, AllowFrom
 from qlop.manifest.schema.features.load_tests import LoadTest
 from qlop.manifest.schema.features.software import OsUpdates, Provision
-from qlop.manifest.schema.guest import hardware, health_and_updates, lifecycle
+from qlop.manifest.schema.guest import devices, hardware, health_and_updates, lifecycle
 from qlop.manifest.schema.guest.exporters import Exporter
 from qlop.manifest.schema.guest.source import Source
 from qlop.manifest.schema.maintenance_windows import WindowOrName
@@ -24,7 +24,10 @@ GuestType = Literal["vm", "container"]
 class GuestSpec(OptionsModel):
     """All settings of a guest. Settings without a value are not changed in PVE."""
 
-    removable = keys("balloon dns bootOrder serialPorts rng watchdog hookScript startup pool")
+    removable = keys(
+        "balloon dns bootOrder serialPorts rng watchdog hookScript startup pool"
+        " audio spice hugepages args keyboard"
+    )
 
     type: GuestType | None = Field(None, description="A virtual machine or an LXC container.")
     source: Source | None = Field(None, description="Where a new guest comes from.")
@@ -50,6 +53,12 @@ class GuestSpec(OptionsModel):
         description="VM: the memory that the VM keeps when the node runs short; `0B` disables"
         " the balloon device.",
     )
+    hugepages: Literal["2MiB", "1GiB", "any"] | None = Field(
+        None, description="VM: size of huge memory pages. Only root sets it."
+    )
+    keep_hugepages: bool | None = Field(
+        None, description="VM: keep the huge pages after a shutdown. Only root sets it."
+    )
     swap: field_types.SizeOrZero | None = Field(None, description="Container: swap space.")
     machine: field_types.Machine | None = Field(
         None, description="VM: machine type. `q35` and `pc` match each of their versions."
@@ -68,6 +77,9 @@ class GuestSpec(OptionsModel):
     )
     disks: list[hardware.Disk] | None = Field(
         None, description="VM: disks. Other disks of the VM stay unchanged."
+    )
+    cd_drives: list[devices.CdDrive] | None = Field(
+        None, description="VM: CD drives. Other drives of the VM stay unchanged."
     )
     rootfs: hardware.RootFs | None = Field(None, description="Container: root file system.")
     mount_points: list[hardware.MountPoint] | None = Field(
@@ -99,6 +111,17 @@ class GuestSpec(OptionsModel):
         max_length=pve_limits.SERIAL_PORTS,
         description="VM: serial ports: `socket`, or a device of the node.",
     )
+    pci_devices: list[devices.PciDevice] | None = Field(
+        None, description="VM: all [PCI devices](options.md#devices): others are removed."
+    )
+    usb_devices: list[devices.UsbDevice] | None = Field(
+        None, description="VM: all [USB devices](options.md#devices): others are removed."
+    )
+    virtiofs: list[devices.Virtiofs] | None = Field(
+        None, description="VM: all [shared folders](options.md#devices): others are removed."
+    )
+    audio: devices.Audio | None = Field(None, description="VM: a sound card.")
+    spice: devices.Spice | None = Field(None, description="VM: enhancements of SPICE.")
     rng: hardware.Rng | None = Field(None, description="VM: a source of randomness.")
     watchdog: hardware.Watchdog | None = Field(None, description="VM: a watchdog device.")
     hotplug: list[pve_limits.Hotplug] | None = Field(
@@ -108,6 +131,15 @@ class GuestSpec(OptionsModel):
         None, description="VM: a tablet device, for an exact mouse pointer in the console."
     )
     kvm: bool | None = Field(None, description="VM: hardware virtualization; on by default.")
+    acpi: bool | None = Field(None, description="VM: ACPI; on by default.")
+    keyboard: pve_limits.Keyboard | None = Field(None, description="VM: keyboard layout for VNC.")
+    local_time: bool | None = Field(
+        None, description="VM: the hardware clock has local time; by default only for Windows."
+    )
+    args: devices.Arguments | None = Field(
+        None,
+        description="VM: more arguments for QEMU. [Only root](options.md#what-only-root-sets) sets them.",
+    )
     hook_script: field_types.Volume | None = Field(
         None,
         description="A snippet that PVE runs when the guest starts and stops. PVE allows this"

@@ -63,9 +63,13 @@ _PVE_NUMBERED: Mapping[str, str] = {
     "ipconfig": "networks[].address and gateway",
     "serial": "serialPorts",
     "rng": "rng",
+    "hostpci": "pciDevices",
+    "usb": "usbDevices",
+    "dev": "container.devices",
+    "cdrom": "cdDrives",
 }
 
-_ONLY_IN_PVE = frozenset({"usb", "hostpci", "parallel", "audio", "args", "lxc", "ivshmem"})
+_ONLY_IN_PVE = frozenset({"parallel", "ivshmem"})
 """Options of PVE without a key in manifests. Similar keys mean something else."""
 
 
@@ -93,6 +97,8 @@ def hint_for_key(top: type[ManifestModel], path: Path) -> str:
         return f"did you mean `{here[_loose(key)]}`?"
     if key.lower().rstrip("0123456789").partition(".")[0] in _ONLY_IN_PVE:
         return f"{key} is not supported in manifests. Set it in PVE: qlop leaves it as it is."
+    if key.startswith("lxc."):
+        return f"write container: {{lxc: [{key} = …]}}"
     pve = _PVE_WORDS.get(key) or _PVE_NUMBERED.get(key.rstrip("0123456789"))
     elsewhere = _elsewhere(top)
     if pve is not None and _loose(key) not in elsewhere:

@@ -24,6 +24,7 @@ from qlop.model.desired.rollout import Rollback, Update
 from qlop.model.desired.schedule import Schedule
 from qlop.model.desired.site_policy import Policy
 from qlop.model.finding import Origin
+from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import GuestKind, OptionValue, Power, Properties
 from qlop.model.guest.guest_file import DesiredFile
 from qlop.model.guest.health import Check
@@ -165,8 +166,8 @@ class DesiredDisk:
     """A disk, root file system or mount point.
 
     ``size_bytes`` is the minimum size: qlop grows disks and never shrinks them. ``storage`` is
-    None if the disk comes with the source. ``volume`` is set only for bind mounts, existing
-    volumes and the cloud-init drive. Other properties than those in ``properties`` stay unchanged.
+    None if the disk comes with the source. ``volume`` is set only for paths of the node,
+    existing volumes, CD drives and the cloud-init drive. Other properties than those in ``properties`` stay unchanged.
     If the guest is replaced, a ``persistent`` disk is moved to the new guest. A cloud-init drive
     with ``any_slot`` may also be in another slot.
     """
@@ -179,6 +180,18 @@ class DesiredDisk:
     persistent: bool = False
     properties: Properties = field(default_factory=dict)
     any_slot: bool = False
+
+    @property
+    def is_cd_drive(self) -> bool:
+        """Return whether this is a drive for ISO files."""
+        return self.properties.get("media") == "cdrom"
+
+    @property
+    def existing_volume(self) -> str:
+        """Return the volume of a storage that qlop attaches and does not create, or ""."""
+        volume = self.volume or ""
+        is_other = self.is_cd_drive or volume == CLOUD_INIT_VOLUME or volume.startswith("/")
+        return "" if is_other else volume
 
     @property
     def missing_key(self) -> str:
@@ -254,6 +267,8 @@ class DesiredGuest:
     disks: tuple[DesiredDisk, ...]
     nics: tuple[DesiredNic, ...]
     networks_declared: bool
+    declared_devices: frozenset[str] = frozenset()
+    """The kinds of devices (``usb``, ``hostpci``) of which ``options`` has all. Others are removed."""
     create_options: Mapping[str, str] = field(default_factory=dict)
     """Options that PVE accepts only at creation, and never shows again (``ssh-public-keys``)."""
     pool: PoolId | None

@@ -7,6 +7,9 @@ from qlop.model.units import GIB, MIB, format_size
 CLOUD_INIT_VOLUME = "cloudinit"
 """The ``DesiredDisk.volume`` of a cloud-init drive, which PVE creates."""
 
+NO_MEDIUM, ANY_MEDIUM = "none", "any"
+"""The ``DesiredDisk.volume`` of an empty CD drive, and of one that keeps its medium."""
+
 ROUNDING_BYTES = 4 * MIB
 """A storage rounds a size up by less than this: LVM to extents of 4 MiB, ZFS and Ceph to 1 MiB."""
 

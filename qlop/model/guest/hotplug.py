@@ -30,7 +30,12 @@ _FEATURES = {
     "scsi": "disk",
     "virtio": "disk",
     "net": "network",
+    "usb": "usb",
 }
+_USB_SYSTEMS = ("l26", "win8", "win10", "win11")
+_USB_MACHINE = (7, 1)
+"""PVE plugs USB devices only into these systems, from this version of the machine on."""
+_VERSION = re.compile(r"-(\d+)\.(\d+)")
 _AGAINST_MEMORY_HOTPLUG = re.compile(r"(?:numa|virtiofs)\d+")
 
 
@@ -42,6 +47,15 @@ def features(options: Options) -> frozenset[str]:
 def feature_for(key: str) -> str:
     """Return the word in ``hotplug`` that an option or a new device needs. Empty for others."""
     return _FEATURES.get(base_of(key), "")
+
+
+def can_plug(feature: str, options: Options) -> bool:
+    """Return whether PVE makes a change of this kind while the VM runs."""
+    if feature != "usb":
+        return feature in features(options)
+    pinned = _VERSION.search(str(options.get("machine", "")))
+    is_recent = pinned is None or (int(pinned[1]), int(pinned[2])) >= _USB_MACHINE
+    return "usb" in features(options) and options.get("ostype") in _USB_SYSTEMS and is_recent
 
 
 def number(options: Options, key: str) -> int:

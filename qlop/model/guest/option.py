@@ -18,6 +18,7 @@ from qlop.model.guest.option_table import GATEWAYS, RULES, Form, OptionRule
 
 _TRUE = frozenset({"1", "yes", "on", "true"})
 _FALSE = frozenset({"0", "no", "off", "false"})
+_LINE = re.compile(r"([^\s:=]+)\s*[:=]\s*(.*)")
 _PINNED = re.compile(r"(pc-i440fx|pc-q35|pc|virt)-(\d.*)")
 
 
@@ -61,8 +62,8 @@ def canonical(kind: GuestKind, key: str, value: str | float) -> OptionValue:
             return parse_properties(text, rule)
         case Form.URLENCODED:
             return unquote(text).strip()
-        case Form.TEXT:
-            return text.strip()
+        case Form.LINES | Form.TEXT:
+            return _lines(text) if rule.form is Form.LINES else text.strip()
 
 
 def render(kind: GuestKind, key: str, value: OptionValue) -> str:
@@ -123,6 +124,8 @@ def is_met(kind: GuestKind, key: str, want: OptionValue, have: OptionValue | Non
     if rule is not None and rule.form is Form.TAGS:
         # PVE writes tags in lower case and sorted, unless the datacenter has another tag-style.
         return set(_words(str(want).lower())) == set(_words(str(have).lower()))
+    if rule is not None and rule.form is Form.LINES:
+        return _by_key(str(want)) == _by_key(str(have))
     if isinstance(want, str) or isinstance(have, str):
         return want == have or (not want and rule is not None and have == rule.default)
     return not _differing(rule, want, have)
@@ -293,6 +296,15 @@ def _number(text: str, rule: OptionRule) -> str:
     if rule.max_value is not None and number.isdecimal() and int(number) > rule.max_value:
         return str(rule.max_value)
     return number
+
+
+def _lines(text: str) -> str:
+    return "\n".join(_LINE.sub(r"\1 = \2", line.strip()).rstrip() for line in text.split("\n"))
+
+
+def _by_key(lines: str) -> list[str]:
+    """Return lines sorted by key. The order matters within a key, and between allow and deny."""
+    return sorted(lines.split("\n"), key=lambda line: re.split(r" |\.allow |\.deny ", line)[0])
 
 
 def _plain(value: str | float) -> str:

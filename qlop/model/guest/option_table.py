@@ -35,6 +35,8 @@ class Form(Enum):
     PROPERTIES = "properties"
     URLENCODED = "urlencoded"
     """Text that PVE stores percent-encoded (``sshkeys``)."""
+    LINES = "lines"
+    """Lines of ``key = value`` (``lxc``)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -222,6 +224,9 @@ VM_RULES: Mapping[str, OptionRule] = {
     "cpuunits": _CPU_UNITS,
     "affinity": _rule(Form.TEXT, Impact.REBOOT),
     "numa": _rule(Form.BOOL, Impact.REBOOT, "0"),
+    "hugepages": _rule(Form.TEXT, Impact.REBOOT),
+    "keephugepages": _rule(Form.BOOL, Impact.REBOOT, "0"),
+    "args": _rule(Form.TEXT, Impact.REBOOT),
     # PVE pins the machine of Windows (`check_and_pin_machine_string`, PVE/QemuServer/Machine.pm).
     # Without the pin, Windows may get the hardware of QEMU 5.1.
     "machine": replace(
@@ -256,13 +261,25 @@ VM_RULES: Mapping[str, OptionRule] = {
         requires={"clipboard": ("type", "|(std|cirrus|vmware|virtio|qxl).*")},
     ),
     "serial": OptionRule(form=Form.TEXT, impact=Impact.REBOOT, numbered=True),
-    "audio": _properties(Impact.REBOOT, numbered=True),
-    "usb": _properties(Impact.REBOOT, "host", bools="usb3", defaults="usb3=0", numbered=True),
+    "audio": replace(
+        _properties(Impact.REBOOT, defaults="driver=spice", numbered=True), is_device=True
+    ),
+    "spice_enhancements": _properties(
+        Impact.REBOOT, bools="foldersharing", defaults="foldersharing=0 videostreaming=off"
+    ),
+    "usb": _properties(Impact.HOT, "host", bools="usb3", defaults="usb3=0", numbered=True),
+    "virtiofs": _properties(
+        Impact.REBOOT,
+        "dirid",
+        bools="direct-io expose-acl expose-xattr",
+        defaults="cache=auto direct-io=0 expose-acl=0 expose-xattr=0",
+        numbered=True,
+    ),
     "hostpci": _properties(
         Impact.REBOOT,
         "host",
         bools="pcie rombar x-vga legacy-igd",
-        defaults="pcie=0 rombar=1 x-vga=0 legacy-igd=0",
+        defaults="pcie=0 rombar=1 x-vga=0 legacy-igd=0 driver=vfio",
         numbered=True,
     ),
     "rng": _properties(
@@ -366,6 +383,7 @@ CONTAINER_RULES: Mapping[str, OptionRule] = {
     "cmode": _rule(Form.TEXT, Impact.REBOOT, "tty"),
     "debug": _rule(Form.BOOL, Impact.REBOOT, "0"),
     "timezone": _rule(Form.TEXT, Impact.REBOOT),
+    "lxc": _rule(Form.LINES, Impact.REBOOT),
     "entrypoint": _rule(Form.TEXT, Impact.REBOOT, "/sbin/init"),
     # "unable to modify read-only option" (`update_pct_config`).
     "unprivileged": OptionRule(

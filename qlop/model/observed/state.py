@@ -18,6 +18,7 @@ from qlop.model.observed.cluster_object import ObservedObjects
 from qlop.model.observed.firewall import FirewallReading, ServiceFirewall
 from qlop.model.observed.images import ObservedImages
 from qlop.model.observed.last_known import ArchivedGuest
+from qlop.model.observed.mappings import Mappings
 from qlop.model.observed.migration import MigrationCheck, NodeLimits
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.node_offers import Site
@@ -251,6 +252,8 @@ class Observed:
     """The replication jobs of all guests. None if not read."""
     token_rights: TokenRights | None = None
     """None if not read, or unreadable."""
+    mappings: Mappings = field(default_factory=dict)
+    """The resource mappings, for the kinds that were read."""
 
     def firewall_of(self, service: ServiceName) -> ServiceFirewall | None:
         """Return the firewall of a service, None if it is unknown."""

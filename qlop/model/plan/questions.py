@@ -73,6 +73,8 @@ class Questions:
     """Read the replication jobs of all guests."""
     token_rights: bool = False
     """Read the privileges of the API token."""
+    mappings: frozenset[str] = frozenset()
+    """Read the resource mappings of these kinds."""
 
     def joined(self, other: "Questions") -> "Questions":
         """Return the questions of both."""

@@ -46,6 +46,7 @@ class Hold(Enum):
     NO_CAPACITY = "no-capacity"
     NO_STORAGE = "no-storage"
     NO_TEMPLATE = "no-template"
+    NO_DEVICE = "no-device"
     NO_BRIDGE = "no-bridge"
     FIREWALL_OFF = "firewall-off"
     ACCESS_WRONG = "access-wrong"

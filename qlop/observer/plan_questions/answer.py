@@ -19,6 +19,7 @@ from qlop.model.observed.state import Observed, ObservedTask
 from qlop.observer.plan_questions.earlier_qlop import PastReader
 from qlop.observer.plan_questions.guest_tasks import GuestTaskReader
 from qlop.observer.plan_questions.in_guests import InGuestReader
+from qlop.observer.plan_questions.mappings import MappingReader
 from qlop.observer.plan_questions.migrations import MigrationReader
 from qlop.observer.plan_questions.token_rights import TokenRightsReader
 from qlop.observer.plan_questions.vmid_uses import VmidUseReader
@@ -54,6 +55,7 @@ class AnswerReader:
         self._guest_files = GuestFileReader(api)
         self._replication = ReplicationReader(api)
         self._token_rights = TokenRightsReader(api)
+        self._mappings = MappingReader(api)
 
     def forget_files(self, vmid: VmId) -> None:
         """Read the files of a guest again in the next observation."""
@@ -126,6 +128,7 @@ class AnswerReader:
             for_report=asked.node_limits and len(overview.nodes) > 1,
         )
         await self._token_rights.read_due(now, wanted=asked.token_rights)
+        await self._mappings.read_due(now, asked.mappings)
         if asked.node_limits:
             await self._node_limits.read_due(now, overview)
         if asked.ha_rules:
@@ -160,4 +163,5 @@ class AnswerReader:
             backup_contents=self._backup_contents.found,
             replication=self._replication.found,
             token_rights=self._token_rights.found,
+            mappings=self._mappings.found,
         )

@@ -25,6 +25,11 @@ def permissions() -> PveCall:
     return _read("/access/permissions")
 
 
+def mappings(kind: str) -> PveCall:
+    """Read the resource mappings of a kind that the token may use."""
+    return _read(f"/cluster/mapping/{kind}")
+
+
 def guest_permissions(account: str, vmid: VmId) -> PveCall:
     """Read the privileges of a user or token on a guest."""
     return _read("/access/permissions", userid=account, path=f"/vms/{vmid}")

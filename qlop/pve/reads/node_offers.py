@@ -5,11 +5,11 @@ of a required file. Unreadable data is unknown: it does not delay a cycle for lo
 """
 
 import asyncio
-import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 from typing import TypeVar
 
+from qlop.model.guest.node_device import owner_of
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.node_offers import Site
 from qlop.model.observed.reading import Known, Unknown
@@ -31,7 +31,6 @@ PERIOD = timedelta(minutes=1)
 _NETWORK_PATHS = ("/sdn/zones/localnetwork", "/sdn/zones", "/sdn", "/")
 _FOLDERS = frozenset({"iso", "vztmpl", "import", "snippets", "backup"})
 """The content types whose volumes have them as the folder in their name."""
-_OWNER = re.compile(r"(?:.*/)?(?:([0-9]{3,9})/|(?:vm|base)-([0-9]{3,9})-)[^/]*")
 
 FileList = tuple[StorageId, str | VmId]
 """A storage, and the content type or the VMID of the volumes to list."""
@@ -140,8 +139,8 @@ def _list_with(file: str) -> FileList:
     folder = name.partition("/")[0]
     if folder in _FOLDERS:
         return StorageId(storage), folder
-    owner = _OWNER.fullmatch(name)
-    return StorageId(storage), VmId(int(owner[1] or owner[2])) if owner else "images"
+    owner = owner_of(file)
+    return StorageId(storage), VmId(owner) if owner else "images"
 
 
 def _reasons(

@@ -214,6 +214,7 @@ export default {
   "no-capacity": "Kapasitas tidak cukup",
   "no-storage": "Penyimpanan tidak tersedia",
   "no-template": "Templat tidak ditemukan",
+  "no-device": "Perangkat tidak tersedia",
   "no-bridge": "Bridge tidak ditemukan",
   "firewall-off": "Firewall tidak aktif",
   "access-wrong": "Akses tidak sesuai dengan manifest",

@@ -1,17 +1,23 @@
 """Run the command ``root`` of ``pvesim do``: restore and configure guests as root on a node."""
 
+import re
 from itertools import groupby
 
 from pvesim.accidents import colleague
 from pvesim.accidents.colleague import Step
 from pvesim.cluster import Cluster
+from pvesim.core import conffile
+from pvesim.core.call import write
 from pvesim.messages import ApiError, ScriptError
 
 HELP = """\
 root NODE COMMAND [&& COMMAND]                   as root: qmrestore, qm create | set, pct restore | set,
                                                  ha-manager add | set | remove | rules set,
-                                                 pvesr create-local-job | delete
+                                                 pvesr create-local-job | delete,
+                                                 flock LOCK sed -i ... /etc/pve/lxc/VMID.conf (as the last one)
 """
+
+_DELETE_RAW_LINES = r"1,/^\[/{/^lxc\.environment\.runtime/!{/^lxc\./d}}"
 
 _Call = tuple[str, str, dict[str, str], list[str]]
 """The method, the path, the arguments of the command, and its options."""
@@ -24,14 +30,35 @@ def root(cluster: Cluster, words: list[str]) -> str:
         ScriptError: a command is unknown, or PVE refuses the first one.
     """
     groups = groupby(words[1:], key=lambda word: word == "&&")
-    steps = [_step(words[0], [*command]) for is_joint, command in groups if not is_joint]
-    if not steps:
+    commands = [[*command] for is_joint, command in groups if not is_joint]
+    if not commands:
         raise ScriptError("root NODE COMMAND [&& COMMAND]")
+    edit = commands.pop() if commands[-1][0] == "flock" else None
+    steps = [_step(words[0], command) for command in commands]
     try:
         colleague.act(cluster, colleague.ROOT, steps)
     except ApiError as error:
         raise ScriptError(f"PVE refuses: {error}") from error
+    if edit is not None:
+        _replace_raw_lines(cluster, words[0], edit)
     return f"root runs the command on {words[0]}"
+
+
+def _replace_raw_lines(cluster: Cluster, node: str, words: list[str]) -> None:
+    """Run the sed that inserts lines, and deletes the ``lxc.*`` lines of the first section."""
+    file = re.fullmatch(r"/etc/pve/lxc/(\d+)\.conf", words[-1])
+    *inserts, delete = words[5:-1:2] or [""]
+    is_known = words[2:4] == ["sed", "-i"] and delete == _DELETE_RAW_LINES
+    if file is None or not is_known or not all(one.startswith("1i lxc.") for one in inserts):
+        raise ScriptError(f"'{' '.join(words)}' is unknown. See 'help'.")
+    guest = cluster.world.guests.get(int(file[1]))
+    if guest is None or guest.node != node:
+        raise ScriptError(f"sed: can't read {words[-1]}: No such file or directory")
+    text = "\n".join(re.sub(r"\\(.)", r"\1", one.removeprefix("1i ")) for one in inserts)
+    for key in [key for key in guest.config if re.match(r"lxc\.(?!environment\.runtime)", key)]:
+        del guest.config[key]
+    guest.config |= conffile.parse(text)[0]
+    write(cluster.world, guest)
 
 
 def _step(node: str, words: list[str]) -> Step:

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from pvesim.core.call import Call
 from pvesim.core.state import Kind
 from pvesim.guests import drives, tags
-from pvesim.messages import ApiError
+from pvesim.messages import ApiError, bad_parameters
 
 HOST_RNG = "/dev/hwrng"
 
@@ -78,6 +78,8 @@ def check_devices(
         elif kind == "hostpci":
             _check_mapping(call, "pci", option, value)
             _demand(call, vmid, pool, "VM.Config.HWType")
+            if "romfile" in drives.parse(value, "host"):
+                raise bad_parameters({option: "only root@pam can set 'romfile' option"})
         elif kind in {"rng", "virtiofs"}:
             right = "VM.Config.HWType" if kind == "rng" else "VM.Config.Disk"
             _demand(call, vmid, pool, right)

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 
 from pvesim.core.engine import World
 from pvesim.core.state import Guest, Kind
-from pvesim.guests import drives
+from pvesim.guests import drives, mapped_devices
 from pvesim.messages import ApiError, TaskError
 from pvesim.storage import volumes
 
@@ -141,7 +141,8 @@ def snippet_error(world: World, guest: Guest) -> str:
 
 
 def check_vm_at_start(world: World, guest: Guest) -> None:
-    """Refuse the start with a missing snippet, or with more vcpus than cores."""
+    """Refuse the start with a missing snippet or device, or with more vcpus than cores."""
+    mapped_devices.check_at_start(world, guest)
     if error := snippet_error(world, guest):
         raise TaskError(error)
     config = guest.config

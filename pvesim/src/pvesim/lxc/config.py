@@ -9,7 +9,7 @@ from pvesim.messages import ApiError, bad_parameters
 from pvesim.outside import Json
 from pvesim.qemu import config as qemu_config
 from pvesim.replication import copies
-from pvesim.storage import volumes
+from pvesim.storage import volume_access, volumes
 
 _MODIFIED = "detected modified configuration - file changed by other user? Try again."
 _REQUIRED = {"memory", "rootfs", "ostype"}
@@ -54,11 +54,17 @@ def put(call: Call) -> None:
     _check_names(given, delete, revert)
     is_unprivileged = guest.config.get("unprivileged") == "1"
     for names, config in ((delete, guest.config), (revert, guest.config), (list(given), given)):
-        lxc_options.check_permissions(call, names, config, unprivileged=is_unprivileged, pool="")
+        values = given if config is given else {}
+        lxc_options.check_permissions(
+            call, names, values, unprivileged=is_unprivileged, pool="", before=guest.config
+        )
         if "tags" in names:
             is_set = names is not delete
             new = config.get("tags", "") if is_set else ""
             tags.check(call, call.vmid, guest.config.get("tags", ""), new)
+    for option in drives.mounts(given):
+        if drives.new_disk(volid := drives.parse(given[option]).get("file", "")) is None:
+            volume_access.check(call, volid, call.vmid, "rootdir")
     touched = {key: guest.config[key] for key in (*given, *delete) if key in guest.config}
     grants.check_bridges(call, touched, given)
     copies.check_new_volumes(world, call.vmid, given)

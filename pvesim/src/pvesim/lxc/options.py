@@ -88,9 +88,15 @@ def cpus(config: Mapping[str, str], host_cores: int) -> float:
 
 
 def check_permissions(
-    call: Call, options: Iterable[str], config: Mapping[str, str], *, unprivileged: bool, pool: str
+    call: Call,
+    options: Iterable[str],
+    config: Mapping[str, str],
+    *,
+    unprivileged: bool,
+    pool: str,
+    before: Mapping[str, str] | None = None,
 ) -> None:
-    """Refuse the call unless the caller may change each of ``options``."""
+    """Refuse the call unless the caller may give each of ``options`` its value in ``config``."""
     if call.who.is_root:
         return
     path = f"/vms/{call.vmid}"
@@ -104,7 +110,8 @@ def check_permissions(
         if option == "hookscript":
             raise denied("changing the hookscript is only allowed for root@pam")
         if option == "features":
-            _check_features(call, config.get("features", ""), unprivileged=unprivileged)
+            old, new = (one.get(option, "") for one in (before or {}, config))
+            _check_features(call, old, new, unprivileged=unprivileged)
             continue
         if drives.is_mount(option) and option in config:
             volume = drives.parse(config[option]).get("file", "")
@@ -126,11 +133,12 @@ def _privilege(option: str) -> tuple[str, ...]:
     return ("VM.Config.Options",)
 
 
-def _check_features(call: Call, value: str, *, unprivileged: bool) -> None:
+def _check_features(call: Call, old: str, new: str, *, unprivileged: bool) -> None:
     if not unprivileged:
         raise denied(
             "changing feature flags for privileged container is only allowed for root@pam"
         )
-    if set(drives.parse(value, "nesting")) - {"nesting"}:
+    before, after = (drives.parse(value, "nesting").items() for value in (old, new))
+    if {name for name, _ in before ^ after} - {"nesting"}:
         raise denied("changing feature flags (except nesting) is only allowed for root@pam")
     call.demand(f"/vms/{call.vmid}", "VM.Allocate")

@@ -61,7 +61,7 @@ def _set_hot(world: World, guest: Guest, option: str) -> None:
         guest.config[option] = lxc_options.print_net(world, value)
     elif re.fullmatch(r"mp\d+", option) and option not in guest.config:
         guest.config[option] = create_mount(world, guest, value)
-    elif option in lxc_options.LIVE:
+    elif option in lxc_options.LIVE or (option.startswith("dev") and option not in guest.config):
         guest.config[option] = value
     else:
         return

@@ -99,7 +99,7 @@ def _unset(world: World, guest: Guest, option: str) -> float:
     elif option == "hotplug":
         _need(not re.search(r"cpu|memory", guest.config.get("hotplug", "")))
     elif option == "tablet" or option.startswith("usb"):
-        _need("usb" in on)
+        _need("usb" in on and (option == "tablet" or _plugs_usb(guest)))
     elif not _is_fast(option) and option not in {"cpuunits", "cpulimit"}:
         raise _SkipError
     record_cloudinit(guest, option, None)
@@ -141,9 +141,15 @@ def _need_settable(guest: Guest, option: str, value: str, on: set[str]) -> None:
         both = f"{value} {guest.config.get('hotplug', '')}"
         _need(not re.search(r"cpu|memory", both))
     elif option == "tablet" or option.startswith("usb"):
-        _need("usb" in on)
+        _need("usb" in on and (option == "tablet" or _plugs_usb(guest)))
     else:
         _need(option in {"cpuunits", "cpulimit"})
+
+
+def _plugs_usb(guest: Guest) -> bool:
+    pinned = re.search(r"-(\d+)\.(\d+)", guest.config.get("machine", ""))
+    is_recent = pinned is None or (int(pinned[1]), int(pinned[2])) >= (7, 1)
+    return is_recent and guest.config.get("ostype") in {"l26", "win8", "win10", "win11"}
 
 
 def _need(condition: object) -> None:

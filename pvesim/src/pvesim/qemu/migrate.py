@@ -5,7 +5,7 @@ import datetime as dt
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import World, guest_lock, migration_lock
 from pvesim.core.state import Guest, Run, Task, Volume, Worker
-from pvesim.guests import drives, power
+from pvesim.guests import drives, mapped_devices, power
 from pvesim.ha import requests
 from pvesim.ha import rules as ha_rules
 from pvesim.messages import ApiError, Row, TaskError
@@ -29,15 +29,25 @@ def preconditions(call: Call) -> Json:
     for name, reasons in refused.items():
         if missing := missing_storages(world, guest, name):
             reasons["unavailable_storages"] = list[Json](missing)
+        if missing := mapped_devices.missing(world, guest, name):
+            reasons["unavailable-resources"] = list[Json](missing)
+    mapped = mapped_devices.of(guest)
+    live = {key for key in mapped if mapped_devices.moves_live(world, *mapped[key])}
+    bound = [
+        key for key in mapped if key not in live and (guest.is_running or mapped[key][0] != "pci")
+    ]
     allowed = [name for name, reasons in refused.items() if not reasons]
     row: Row = {
         "running": 1 if guest.is_running else 0,
         "local_disks": [
             _disk_row(key, volume, guest) for key, volume in attached(world, guest) if volume.node
         ],
-        "local_resources": list[Json](_devices(guest)),
-        "mapped-resources": [],
-        "mapped-resource-info": {},
+        "local_resources": list[Json](sorted([*_devices(guest), *bound])),
+        "mapped-resources": list[Json](mapped),
+        "mapped-resource-info": {
+            key: {"name": name, "live-migration": 1} if key in live else {"name": name}
+            for key, (_, name) in mapped.items()
+        },
         "has-dbus-vmstate": 1,
         "allowed_nodes": list[Json](allowed),
         "not_allowed_nodes": dict[str, Json](refused),
@@ -49,12 +59,13 @@ def preconditions(call: Call) -> Json:
 
 
 def _devices(guest: Guest) -> list[str]:
-    """Return the options with a device of the node. Mappings of devices are not simulated."""
+    """Return the options with a device of the node that has no mapping."""
     return sorted(
         key
         for key, value in guest.config.items()
         if key.rstrip("0123456789") in {"usb", "hostpci", "serial", "parallel"}
         and value.partition(",")[0].removeprefix("host=") not in {"socket", "spice"}
+        and key not in mapped_devices.of(guest)
     )
 
 
@@ -192,7 +203,7 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
     moves: list[tuple[str, Volume, Volume]] = []
     try:
         power.check_target(world, target)
-        _check_devices(guest)
+        _check_devices(world, guest, target)
         yield from _scan(world, guest, call, log)
         yield 1.0
         yield from _copy_disks(world, task, guest, call, log=log, moves=moves)
@@ -225,9 +236,22 @@ def check_arrived(world: World, vmid: int, target: str, log: Log) -> None:
         raise TaskError("migration problems")
 
 
-def _check_devices(guest: Guest) -> None:
+def _check_devices(world: World, guest: Guest, target: str) -> None:
     if devices := _devices(guest):
         raise TaskError(f"can't migrate VM which uses local devices: {', '.join(devices)}")
+    if devices := mapped_devices.missing(world, guest, target):
+        raise TaskError(
+            f"can't migrate to '{target}': missing mapped devices {', '.join(devices)}"
+        )
+    bound = ", ".join(
+        f"{key}:{name}"
+        for key, (kind, name) in mapped_devices.of(guest).items()
+        if not mapped_devices.moves_live(world, kind, name)
+    )
+    if bound and guest.is_running:
+        raise TaskError(
+            f"can't live migrate running VM which uses following mapped devices: {bound}"
+        )
 
 
 def _scan(world: World, guest: Guest, call: Call, log: Log) -> Worker:

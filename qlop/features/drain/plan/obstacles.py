@@ -7,6 +7,7 @@ from qlop.features.drain.plan.move import Move, blocked, waiting
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import migration, power, replication_targets
+from qlop.guests.config import device_check
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability
@@ -155,6 +156,8 @@ def _hardware_hold(builder: PlanBuilder, move: Move) -> Held | None:
             f"The guest uses devices of {guest.node}: {', '.join(move.check.devices)}.",
             "Remove them from the guest, or use resource mappings that other nodes have too.",
         )
+    if held := device_check.tie_hold(move.want, guest, have):
+        return replace(held, reason=Hold.DRAIN)
     local = [
         disk.volume
         for disk in migration.volumes(have)

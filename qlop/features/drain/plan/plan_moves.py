@@ -72,6 +72,8 @@ def _choose_targets(builder: PlanBuilder, moves: Sequence[Move]) -> None:
     placed = search.place(demands, room)
     for move in moves:
         move.target = placed.nodes.get(move.guest.vmid)
+        if move.target is not None and targets.device_refusal(builder, move, move.target):
+            move.target = None  # Another guest of this plan gets the device.
         if move.target is not None:
             targets.reserve(builder, move, move.target)
     for move in moves:

@@ -7,7 +7,7 @@ from qlop.features.drain.plan.move import Move, blocked
 from qlop.guests.builder.capacity import promised_bytes, storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import migration, replication_targets
-from qlop.guests.config import node_check
+from qlop.guests.config import device_check, node_check
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node
 from qlop.guests.placement.search import Demand, Room
@@ -135,7 +135,19 @@ def _rule_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
         and (clashing := choose_node.conflicts(want, node, builder.capacity))
     ):
         return f"runs {', '.join(clashing)} (apartFrom)"
-    return move.check.refused.get(node, "")
+    return move.check.refused.get(node, "") or device_refusal(builder, move, node)
+
+
+def device_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
+    """Return which device of a node other guests need, as a text after its name."""
+    guest = move.guest
+    if (
+        move.in_flight
+        or not promised_bytes(guest, move.want)
+        or not isinstance(guest.config, Known)
+    ):
+        return ""
+    return device_check.taken(guest.config.value.options, node, builder.capacity)
 
 
 def job_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
-from qlop.guests.creation import root_restore
+from qlop.model.guest import node_device
 from qlop.model.guest.device import is_cloud_init_drive, is_local_path, nic_text
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue
 from qlop.model.guest.option import base_of
@@ -74,7 +74,7 @@ def for_root(have: GuestConfig) -> list[str]:
 
 def _needs_root(key: str, value: OptionValue) -> bool:
     if base_of(key) in {"hostpci", "usb", "virtiofs"}:
-        return root_restore.is_raw_device(key, value)
+        return node_device.is_raw(key, value)
     return bool(value) and uses_node(key, value)
 
 

@@ -97,7 +97,8 @@ def next_step(
 
 def is_allowed(key: str, value: OptionValue) -> bool:
     """Return whether a copy may get this option."""
-    return not (key in _KEPT or _SLOTS.fullmatch(key) or closed.uses_node(key, value))
+    is_for_node = key in root_only.ALWAYS or closed.uses_node(key, value)
+    return not (key in _KEPT or _SLOTS.fullmatch(key) or is_for_node)
 
 
 def _manifest_of_copy(
@@ -108,6 +109,7 @@ def _manifest_of_copy(
         wanted.original,
         name=name_of_copy(wanted.purpose, wanted.original.name),
         options={key: value for key, value in commit.options.items() if is_allowed(key, value)},
+        declared_devices=frozenset(),
         disks=tuple(
             replace(disk, storage=network.storage, format=None)
             for disk in commit.disks

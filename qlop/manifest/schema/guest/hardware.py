@@ -9,6 +9,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from qlop.manifest.schema.base import ManifestModel, OptionsModel, keys
+from qlop.manifest.schema.guest.devices import ContainerDevice, Cores, LxcLine, Trunk, VendorName
 from qlop.manifest.schema.secrets import Password
 from qlop.manifest.schema.values import field_types, pve_limits
 
@@ -16,7 +17,7 @@ from qlop.manifest.schema.values import field_types, pve_limits
 class Cpu(OptionsModel):
     """The processor."""
 
-    removable = keys("cores flags limit units vcpus")
+    removable = keys("cores flags limit units vcpus affinity hvVendorId")
 
     sockets: int | None = Field(None, ge=1, description="VM: processor sockets.")
     cores: int | None = Field(
@@ -32,6 +33,13 @@ class Cpu(OptionsModel):
     )
     flags: list[field_types.CpuFlag] | None = Field(
         None, description="VM: processor flags to add (`+aes`) or take away (`-pcid`)."
+    )
+    hidden: bool | None = Field(None, description="VM: hide KVM from the guest.")
+    hv_vendor_id: VendorName | None = Field(
+        None, description="VM: the vendor of Hyper-V that Windows sees."
+    )
+    affinity: Cores | None = Field(
+        None, description="VM: the cores of the node that it runs on (`0-3,8`). Only root sets it."
     )
     limit: float | None = Field(
         None,
@@ -109,6 +117,16 @@ class Disk(OptionsModel):
         description="Minimum size. qlop grows disks and never shrinks them. Not needed for a"
         " disk that comes with the source and keeps its size.",
     )
+    volume: field_types.Volume | None = Field(
+        None, description="An [existing volume](options.md#existing-volumes) instead of a new one."
+    )
+    host_path: field_types.HostPath | None = Field(
+        None,
+        description="A disk of the node instead of a volume (`/dev/disk/by-id/…`). Only root sets it.",
+    )
+    shared: bool | None = Field(
+        None, description="The `hostPath` exists on every node, so that the VM can migrate."
+    )
     format: pve_limits.DiskFormat | None = Field(
         None, description="Format on file-based storage, for a new disk."
     )
@@ -144,7 +162,10 @@ class RootFs(OptionsModel):
     storage: field_types.StorageRef | None = Field(
         None, description="Storage for the new file system. Not needed for a clone."
     )
-    size: field_types.Size | None = Field(None, description="Minimum size. qlop only grows it.")
+    size: field_types.SizeOrZero | None = Field(
+        None,
+        description="Minimum size. qlop only grows it. `0B` is no limit, on ZFS or in a directory.",
+    )
     acl: bool | None = Field(None, description="Allow access control lists.")
     quota: bool | None = Field(None, description="Allow user quotas (privileged only).")
     read_only: bool | None = Field(None, description="Not writable.")
@@ -166,6 +187,9 @@ class MountPoint(RootFs):
         description="A directory of the node instead of a volume. `{index}`, `{name}` and"
         " `{service}` are replaced. PVE allows this to root@pam only, not to"
         " API tokens.",
+    )
+    volume: field_types.Volume | None = Field(
+        None, description="An [existing volume](options.md#existing-volumes) instead of a new one."
     )
     backup: bool | None = Field(None, description="Include it in backups; PVE doesn't by default.")
     shared: bool | None = Field(
@@ -201,8 +225,8 @@ class Network(OptionsModel):
     vlan: int | None = Field(
         None, ge=1, le=pve_limits.VLAN_MAX, description="VLAN tag; `none` or `0` removes it."
     )
-    trunks: list[Annotated[int, Field(ge=1, le=pve_limits.VLAN_MAX)]] | None = Field(
-        None, description="VLANs that pass through tagged."
+    trunks: list[Trunk] | None = Field(
+        None, description="VLANs that pass through tagged. For a VM also ranges: `[5, 10-20]`."
     )
     mac: _Macs | None = Field(
         None,
@@ -319,6 +343,14 @@ class Container(OptionsModel):
     )
     arch: pve_limits.Architecture | None = Field(
         None, description="Architecture of the archive. Fixed at creation."
+    )
+    devices: list[ContainerDevice] | None = Field(
+        None, description="All [device files](options.md#devices) of the node: others are removed."
+    )
+    lxc: list[LxcLine] | None = Field(
+        None,
+        description="All raw lines of LXC (`lxc.idmap = u 0 100000 65536`): others are removed."
+        " Only root sets them.",
     )
     timezone: field_types.TimeZone | None = Field(None, description="`Asia/Jakarta`, or `host`.")
     console: bool | None = Field(None, description="Attach a console.")

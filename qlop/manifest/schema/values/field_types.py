@@ -166,8 +166,9 @@ NicSlot = Annotated[str, Matching(r"^net([0-9]|[12][0-9]|3[01])$", "slot: net0 t
 BootDevice = Annotated[
     str,
     Matching(
-        r"^(scsi([0-9]|[12][0-9]|30)|virtio([0-9]|1[0-5])|sata[0-5]|ide[0-3]|net([0-9]|[12][0-9]|3[01]))$",
-        "disk or NIC (scsi0, net0)",
+        r"^(scsi([0-9]|[12][0-9]|30)|virtio([0-9]|1[0-5])|sata[0-5]|ide[0-3]|net([0-9]|[12][0-9]|3[01])"
+        r"|hostpci([0-9]|1[0-5])|usb([0-9]|1[0-3]))$",
+        "disk, NIC or device (scsi0, net0, hostpci0)",
     ),
 ]
 FileSystem = Annotated[str, Matching(r"^[a-zA-Z0-9_]+$", "file system type (nfs)")]

@@ -108,6 +108,10 @@ Display = Literal[
     "virtio-gl",
     "vmware",
 ]
+Keyboard = Literal[
+    "da", "de", "de-ch", "en-gb", "en-us", "es", "fi", "fr", "fr-be", "fr-ca", "fr-ch", "hu", "is",
+    "it", "ja", "lt", "mk", "nl", "no", "pl", "pt", "pt-br", "sl", "sv", "tr",
+]  # fmt: skip
 EfiType = Literal["2m", "4m"]
 TpmVersion = Literal["v1.2", "v2.0"]
 RngSource = Literal["/dev/urandom", "/dev/random", "/dev/hwrng"]

@@ -1,0 +1,172 @@
+"""Check that a node has the devices of a guest, and that no other guest needs them.
+
+PVE accepts a missing mapping, and the same device in several guests. The start then fails, or a
+guest takes a USB device away from another one.
+"""
+
+from collections.abc import Iterable, Iterator
+
+from qlop.guests.builder.capacity import Capacity, promised_devices, used_devices
+from qlop.guests.config.config_diff import ConfigDiff
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest import node_device
+from qlop.model.guest.guest import Power
+from qlop.model.guest.node_device import Device, Options
+from qlop.model.ids import NodeName
+from qlop.model.observed.reading import Absent, Known, Unknown
+from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.plan.verdict import Held, Hold
+
+REMEDY = (
+    "Add the device to the mapping (Datacenter, Resource Mappings or Directory Mappings), stop the"
+    " guest that uses it, or correct the manifest. `qlop doctor` checks that the token may use the"
+    " mapping."
+)
+
+
+def missing(options: Options, node: NodeName, capacity: Capacity) -> str:
+    """Return which mapping a node lacks, as a text after its name. Empty if it has all."""
+    for device in node_device.mappings(options):
+        found = capacity.mapping(device)
+        if isinstance(found, Unknown):
+            return f"may lack the {device} ({found.reason})"
+        if isinstance(found, Absent):
+            return f"has no {device} that qlop may use"
+        if found is not None and not found.value.devices.get(node):
+            return f"is not in the {device}"
+    return ""
+
+
+def taken(options: Options, node: NodeName, capacity: Capacity) -> str:
+    """Return which device a running guest would not get if it came to a node. Empty if none."""
+    for device, needed in sorted(node_device.exclusive(options).items()):
+        users = capacity.device_users(node, device)
+        if text := _shortage(device, needed, users, _supply(device, node, capacity)):
+            return text
+    return ""
+
+
+def refusal(want: DesiredGuest, node: NodeName, capacity: Capacity) -> str:
+    """Return why a node that does not have the guest yet can't give it its devices, or ""."""
+    for_itself = want.options if want.power is Power.RUNNING else {}
+    return missing(want.options, node, capacity) or taken(for_itself, node, capacity)
+
+
+def hold_back(
+    diff: ConfigDiff,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    observed: Observed,
+    capacity: Capacity,
+) -> None:
+    """Hold the new devices that the guest's node can't give it, and keep the other changes."""
+    for key in sorted(diff.set.keys() & want.options.keys()):
+        if text := _problem({key: want.options[key]}, want, guest, observed, capacity):
+            message = f"{key} not changed: node {guest.node} {text}."
+            diff.hold_back({key}, Held(reason=Hold.NO_DEVICE, message=message, remedy=REMEDY))
+
+
+def start_hold(
+    want: DesiredGuest, guest: ObservedGuest, observed: Observed, capacity: Capacity
+) -> Held | None:
+    """Return the hold of a stopped guest that has a device which another guest needs."""
+    if guest.power is not Power.STOPPED or not promised_devices(want):
+        return None
+    text = _rivals_text(used_devices(guest), want, guest, observed, capacity)
+    message = f"Not started: node {guest.node} {text}."
+    return Held(reason=Hold.NO_DEVICE, message=message, remedy=REMEDY) if text else None
+
+
+def tie_hold(want: DesiredGuest | None, guest: ObservedGuest, have: GuestConfig) -> Held | None:
+    """Return the hold of a guest that can't leave its node, because it has a raw device.
+
+    PVE moves a container with device files. qlop does so if the manifest names the nodes for it.
+    """
+    files = want.options if want is not None and want.placement.allowed is None else {}
+    keys = [key for key, value in have.options.items() if node_device.is_raw(key, value)]
+    remedy = "Remove them from the guest, or use resource mappings that other nodes have too."
+    if not keys:
+        keys = [key for key, value in files.items() if node_device.is_special_file(key, value)]
+        remedy = "Remove them, or write the nodes that have them in spec.placement.nodes."
+    message = f"The guest uses devices of {guest.node}: {', '.join(sorted(keys))}."
+    return Held(reason=Hold.NO_DEVICE, message=message, remedy=remedy) if keys else None
+
+
+def live_hold(guest: ObservedGuest, have: GuestConfig, capacity: Capacity) -> Held | None:
+    """Return the hold of a running VM that PVE can't migrate with its mapped devices."""
+    for device in node_device.mappings(have.options) if guest.power is not Power.STOPPED else ():
+        found = capacity.mapping(device)
+        if isinstance(found, Known) and not found.value.moves_live:
+            return Held(
+                reason=Hold.NO_DEVICE,
+                message=f"The guest can't move live, because it uses the {device}.",
+                remedy="Shut it down in PVE. qlop then moves it, and starts it.",
+            )
+    return None
+
+
+def _problem(
+    option: Options,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    observed: Observed,
+    capacity: Capacity,
+) -> str:
+    return missing(option, guest.node, capacity) or _rivals_text(
+        node_device.exclusive(option), want, guest, observed, capacity
+    )
+
+
+def _rivals_text(
+    devices: Iterable[Device],
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    observed: Observed,
+    capacity: Capacity,
+) -> str:
+    promised = promised_devices(want)
+    for device in sorted(promised.keys() & {*devices}):
+        users = [*_rivals(device, want, guest, observed, capacity)]
+        supply = _supply(device, guest.node, capacity)
+        if text := _shortage(device, promised[device], users, supply):
+            return text
+    return ""
+
+
+def _rivals(
+    device: Device,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    observed: Observed,
+    capacity: Capacity,
+) -> Iterator[str]:
+    """Yield the guests of the node that get a device before this one, once for each use.
+
+    First come those that run with it, then those that have it, then those with a lower VMID.
+    """
+    rank = not used_devices(guest)[device], guest.vmid
+    for vmid, other in sorted(observed.guests.items()):
+        theirs = capacity.manifests.get(vmid)
+        is_same = vmid == guest.vmid or (theirs is not None and theirs.replica == want.replica)
+        if other.node != guest.node or is_same:
+            continue
+        used = used_devices(other)[device]
+        running = used if other.power is not Power.STOPPED else 0
+        waiting = promised_devices(theirs)[device] if (not used, vmid) < rank else 0
+        yield from [theirs.name if theirs else f"guest {vmid}"] * max(running, waiting)
+
+
+def _supply(device: Device, node: NodeName, capacity: Capacity) -> int | None:
+    """Return how many guests a device can serve on a node, None if this is unknown."""
+    if not device.is_mapped:
+        return 1
+    found = capacity.mapping(device)
+    return found.value.devices.get(node) if isinstance(found, Known) else None
+
+
+def _shortage(device: Device, needed: int, users: list[str], supply: int | None) -> str:
+    if supply is None or needed + len(users) <= supply:
+        return ""
+    if not users:
+        return f"has the {device} for {supply} of {needed} slots"
+    return f"needs the {device} for {', '.join(dict.fromkeys(users))}"

@@ -1,0 +1,132 @@
+"""Decide whether a guest may get a volume that qlop has not created for it.
+
+PVE attaches any volume, also one that another guest has mounted. It deletes a volume together with
+the guest whose VMID is in its name.
+"""
+
+from collections.abc import Collection, Iterable
+
+from qlop.guests.builder.capacity import Capacity, storage_on
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.config.config_diff import ConfigDiff
+from qlop.guests.ownership import ownership
+from qlop.model.action.action import ConfigureGuest
+from qlop.model.desired.state import Desired, DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.node_device import owner_of
+from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.verdict import Held, Hold
+
+_RENAME = "rename the volume, so that its name has a VMID that no guest uses"
+
+
+def creation_hold(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> Held | None:
+    """Return why a new guest must not get one of its existing volumes, None if it may."""
+    holds = (_hold(builder, want, vmid, volume) for volume in _volumes(want).values())
+    return next(filter(None, holds), None)
+
+
+def refusal(volumes: Iterable[str], node: NodeName, observed: Observed, capacity: Capacity) -> str:
+    """Return which volume a node lacks, as a text after its name. Empty if it has all."""
+    for volume in volumes:
+        storage = StorageId(volume.partition(":")[0])
+        if storage_on(observed, storage, node) is None:
+            return f"has no active storage {storage}"
+        # PVE does not list a LUN for a token, because it has no VMID.
+        site = capacity.site(volume) if owner_of(volume) or ":iso/" in volume else None
+        if site is not None and volume not in site.files.get((storage, node), {volume}):
+            return f"lacks the volume {volume}"
+    return ""
+
+
+def required(want: DesiredGuest, slots: Collection[str] | None = None) -> list[str]:
+    """Return the existing volumes and the ISO files in the drives of a guest, or in ``slots``."""
+    return [
+        disk.volume
+        for disk in want.disks
+        if disk.volume and (disk.existing_volume or (disk.is_cd_drive and ":" in disk.volume))
+        if slots is None or disk.slot in slots
+    ]
+
+
+def hold_back(
+    builder: PlanBuilder,
+    diff: ConfigDiff,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+) -> None:
+    """Hold the volumes that a guest can't get or must not get, and keep the other changes."""
+    for disk in want.disks:
+        current = have.disks.get(disk.slot)
+        if disk.slot not in diff.set or (current is not None and current.volume == disk.volume):
+            continue
+        volume, observed = disk.existing_volume, builder.source.observed
+        held = _hold(builder, want, guest.vmid, volume) if volume else None
+        if text := refusal(required(want, {disk.slot}), guest.node, observed, builder.capacity):
+            held = held or Held(
+                reason=Hold.NO_STORAGE,
+                message=f"{disk.slot} not changed: node {guest.node} {text}.",
+                remedy="Correct the manifest, or add what is missing on the node.",
+            )
+        if held is not None:
+            diff.hold_back({disk.slot}, held)
+
+
+def start_hold(
+    want: DesiredGuest, have: GuestConfig, steps: Iterable[ProposedAction]
+) -> Held | None:
+    """Return the hold of a first start without an existing volume, which ``steps`` do not attach."""
+    writes = (step.action.set for step in steps if isinstance(step.action, ConfigureGuest))
+    lacking = _volumes(want).keys() - have.disks.keys() - {key for one in writes for key in one}
+    if not lacking or want.power is not Power.RUNNING:
+        return None
+    message = f"Not started: {', '.join(sorted(lacking))} is not attached yet."
+    return Held(reason=Hold.NO_STORAGE, message=message, remedy="")
+
+
+def removal_hold(desired: Desired, guest: ObservedGuest) -> Held | None:
+    """Return the hold of a guest whose deletion would delete a volume that a manifest names."""
+    for want in desired.guests.values():
+        for volume in _volumes(want).values():
+            if owner_of(volume) == guest.vmid and _has(guest, volume):
+                return Held(
+                    reason=Hold.DATA_LOSS,
+                    message=f"Not destroyed: PVE would delete {volume} too, and {want.name} needs it.",
+                    remedy=f"Remove the volume from the manifest of {want.name}, or {_RENAME}.",
+                )
+    return None
+
+
+def _volumes(want: DesiredGuest) -> dict[str, str]:
+    return {disk.slot: disk.existing_volume for disk in want.disks if disk.existing_volume}
+
+
+def _hold(builder: PlanBuilder, want: DesiredGuest, vmid: VmId, volume: str) -> Held | None:
+    """Return why a guest must not get a volume.
+
+    The guests of one replica may all have it, because qlop starts one only after the other stops.
+    """
+    owners, guests, owner = builder.ownership, builder.source.observed.guests, owner_of(volume)
+    line = (owners.owned.get(want.replica), *owners.predecessors.get(want.replica, ()))
+    own = {vmid, *(guest.vmid for guest in line if guest is not None)}
+    users = [other for other in sorted(guests.keys() - own) if _has(guests[other], volume)]
+    if owner is not None and (owner == vmid or owner in guests):
+        why = f"its name has the VMID of guest {owner}, and PVE would delete it with this guest"
+        remedy = f"Move it in PVE (Disk Action, Reassign Owner) and write its size, or {_RENAME}."
+    elif users:
+        why = f"guest {users[0]} has it too"
+        remedy = f"Remove it from guest {users[0]} in PVE, also from the unused disks."
+    else:
+        return ownership.unread_hold(owners, f"One of them may use {volume}.")
+    return Held(reason=Hold.DATA_LOSS, message=f"{volume} is not attached: {why}.", remedy=remedy)
+
+
+def _has(guest: ObservedGuest, volume: str) -> bool:
+    if not isinstance(guest.config, Known):
+        return False
+    have = guest.config.value
+    return volume in {*have.unused.values(), *(disk.volume for disk in have.disks.values())}

@@ -1,0 +1,88 @@
+"""Describe the devices that a guest gets from its node: by a resource mapping, or raw."""
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+from qlop.model.guest.guest import OptionValue
+from qlop.model.guest.option import base_of
+
+Options = Mapping[str, OptionValue]
+
+_KINDS = {"hostpci": "pci", "usb": "usb", "virtiofs": "dir"}
+"""The kinds of mappings, as in the paths of PVE, by the option that uses them."""
+_NOUNS = {"pci": "PCI", "usb": "USB", "dir": "directory"}
+_PCI_FUNCTIONS = 8
+_ON_EACH_NODE = ("/dev/net/tun", "/dev/fuse", "/dev/kvm")
+_OWNER = re.compile(r"(?:.*/)?(?:([0-9]{3,9})/|(?:vm|base|subvol|basevol)-([0-9]{3,9})-)[^/]*")
+
+
+class Device(NamedTuple):
+    """A resource mapping by its name, or a raw device by its address."""
+
+    kind: str
+    name: str
+    is_mapped: bool = True
+
+    def __str__(self) -> str:
+        return f"{_NOUNS[self.kind]} {'mapping' if self.is_mapped else 'device'} {self.name}"
+
+    @property
+    def path(self) -> str:
+        """Return the path of a mapping in the permissions of PVE."""
+        return f"/mapping/{self.kind}/{self.name}"
+
+
+def mapping_of(key: str, value: OptionValue) -> Device | None:
+    """Return the resource mapping that an option uses, None if it uses none."""
+    if isinstance(value, str) or (kind := _KINDS.get(base_of(key))) is None:
+        return None
+    name = value.get("dirid" if kind == "dir" else "mapping")
+    return Device(kind, name) if name else None
+
+
+def mappings(options: Options) -> list[Device]:
+    """Return the resource mappings of a guest."""
+    return sorted(filter(None, (mapping_of(key, value) for key, value in options.items())))
+
+
+def is_raw(key: str, value: OptionValue) -> bool:
+    """Return whether an option is a USB or PCI device of the node, without a mapping."""
+    if isinstance(value, str) or base_of(key) not in {"hostpci", "usb"}:
+        return False
+    return value.get("host", "").lower() not in {"", "spice"}
+
+
+def is_special_file(key: str, value: OptionValue) -> bool:
+    """Return whether an option gives a container a device file that not every node has."""
+    if isinstance(value, str) or base_of(key) != "dev":
+        return False
+    return value.get("path") not in _ON_EACH_NODE
+
+
+def exclusive(options: Options) -> Counter[Device]:
+    """Return the devices that no other guest can use while this one runs, with their number."""
+    return Counter(device for key, value in options.items() for device in _exclusive(key, value))
+
+
+def _exclusive(key: str, value: OptionValue) -> Iterator[Device]:
+    """Yield the devices of an option. Guests share directories and mediated devices."""
+    if isinstance(value, str) or base_of(key) not in {"hostpci", "usb"} or value.get("mdev"):
+        return
+    host = value.get("host", "")
+    if mapping := mapping_of(key, value):
+        yield mapping
+    elif base_of(key) == "hostpci":
+        for address in host.split(";") if host else ():
+            card, _, function = address.removeprefix("0000:").partition(".")
+            for number in [function] if function else map(str, range(_PCI_FUNCTIONS)):
+                yield Device("pci", f"{card}.{number}", is_mapped=False)
+    elif "-" in host:  # A port. A node may have several devices with the same product id.
+        yield Device("usb", host, is_mapped=False)
+
+
+def owner_of(volume: str) -> int | None:
+    """Return the VMID in the name of a volume. PVE deletes the volume with this guest."""
+    found = _OWNER.fullmatch(volume.partition(":")[2])
+    return int(found[1] or found[2]) if found else None
