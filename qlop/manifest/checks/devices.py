@@ -34,12 +34,11 @@ def check_devices(
     if spec.hugepages is not None and not may_have_numa and origins.complete:
         message = "PVE can't start a VM with hugepages and without NUMA"
         yield origins.error(("hugepages",), "missing", message, "write cpu: {numa: true}")
-    for key, parts in (("disks", spec.disks), ("mountPoints", spec.mount_points)):
-        for position, part in enumerate(parts or ()):
-            yield from _check_volume(origins, (key, position), part)
+    for path, part in devices.drives(spec):
+        yield from _check_volume(origins, path, part)
     has_nodes = spec.placement is not None and spec.placement.nodes is not None
     if cluster is not None and origins.complete and not (has_nodes or options.is_existing(spec)):
-        nodes = cluster.nodes or ()
+        nodes = cluster.nodes or []
         for path in _of_one_node(spec) if len(nodes) > 1 else ():
             message = f"{path_text(path)} is a device of one node, and qlop does not know which"
             hint = f"write placement: {{nodes: [{nodes[0]}]}}, with the node that has it"

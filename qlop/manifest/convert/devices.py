@@ -125,12 +125,17 @@ def listed_devices(spec: ServiceSpec) -> Iterator[tuple[Path, str, Properties]]:
             yield (*path, position), item.get("slot", f"{base}{position}"), properties
 
 
+def drives(spec: ServiceSpec) -> Iterator[tuple[Path, Disk | MountPoint]]:
+    """Yield each disk and mount point with its place in the manifest."""
+    for position, disk in enumerate(spec.disks or ()):
+        yield ("disks", position), disk
+    for position, mount in enumerate(spec.mount_points or ()):
+        yield ("mountPoints", position), mount
+
+
 def existing_volumes(spec: ServiceSpec) -> Iterator[tuple[Path, str]]:
-    """Yield the place and the name of each existing volume."""
-    for key, parts in (("disks", spec.disks), ("mountPoints", spec.mount_points)):
-        for position, part in enumerate(parts or ()):
-            if part.volume is not None:
-                yield (key, position, "volume"), part.volume
+    """Return the place and the name of each existing volume."""
+    return (((*path, "volume"), part.volume) for path, part in drives(spec) if part.volume)
 
 
 def nics(spec: ServiceSpec, *, index: int, name: str, service: str) -> tuple[DesiredNic, ...]:
