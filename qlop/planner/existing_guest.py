@@ -142,9 +142,10 @@ def _changes(
     for step in _cloud_init(builder, want, guest, have, parts.steps):
         parts.add(allowed_changes.apply_policy(builder, want, step, want.change_policy.hot))
     parts.add(migration.plan_migration(builder, want, guest, have))
-    if start_hold is not None:  # The hold of the write has the command.
-        start_hold = replace(start_hold, remedy="") if parts.holds else start_hold
-    elif is_new:
+    if any(held.reason is Hold.DENIED for held in parts.holds):
+        builder.reread.add(guest.vmid)  # No log shows that root has changed a container.
+        start_hold = start_hold and root_only.NOT_STARTED
+    if is_new and start_hold is None:
         start_hold = existing_volumes.start_hold(want, have, parts.steps)
     parts.add(Proposal(held=start_hold) if start_hold else _power(builder, want, guest, have))
     parts.add(reboot.plan_reboot(builder, want, guest, have, parts))

@@ -10,7 +10,7 @@ from qlop.model.desired.features.healing import HealingRule
 from qlop.model.desired.state import DesiredDisk, DesiredGuest, DesiredService, Placement
 from qlop.model.guest.guest import OptionValue, Power, Properties
 from qlop.model.guest.health import Condition, Health, check_text
-from qlop.model.guest.option import base_of, render, render_properties
+from qlop.model.guest.option import base_of, render_properties
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName, ObjectId, ServiceName, SubjectId
 from qlop.model.observed.cluster_object import DesiredObject
@@ -290,7 +290,7 @@ def _vmid_text(want: DesiredGuest) -> str:
 def _device_fields(want: DesiredGuest) -> dict[str, str]:
     """Return the devices without the properties that they lack, and each raw line in full."""
     found = {
-        key: render(want.kind, key, value)
+        key: render_properties({} if isinstance(value, str) else value)
         for key, value in want.options.items()
         if base_of(key) in want.declared_devices
     }

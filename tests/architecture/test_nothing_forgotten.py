@@ -108,7 +108,8 @@ IN_FINGERPRINT = """
     type source power when_missing cpu memory balloon swap machine bios efi_disk tpm os_type
     scsi_controller disks rootfs mount_points networks dns cloud_init container agent boot_order
     display serial_ports rng watchdog hotplug tablet kvm hook_script pool protection snapshots files
-    shutdown health rollback guest_name
+    shutdown health rollback guest_name acpi args audio cd_drives hugepages keep_hugepages keyboard
+    local_time pci_devices spice usb_devices virtiofs
 """
 
 
@@ -153,7 +154,7 @@ def test_every_field_of_an_observation_is_filled():
 
 NOT_AWAITED_BY_PREVIEWS = """
     missing deleted vmid_uses vmids past_of archived site files backup_contents configurations
-    migrations node_limits ha_rules balancer replication token_rights
+    migrations node_limits ha_rules balancer replication token_rights mappings
 """
 
 

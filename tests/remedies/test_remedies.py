@@ -108,7 +108,9 @@ CASES = {
     "config/allowed_changes: qlop break-glass": Case("reboot-waits-for-its-window"),
     "config/disk_growth: pct rescan": Case("container-disk-rescanned"),
     "config/node_check: pvesh create": web(add("pool: wards")),
-    "config/root_only: qm set": web(add("hookScript: local:snippets/vendor.yaml")),
+    "config/root_only: commands": web(
+        add("args: -cpu 'host,kvm=off'\n  hookScript: local:snippets/vendor.yaml")
+    ),
     "restore_tests/closed: qm set": Case(
         "test-copy-for-an-hour",
         (

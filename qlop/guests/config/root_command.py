@@ -5,10 +5,17 @@ from collections.abc import Mapping
 
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import base_of
+from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 
-_DELETE_LINES = r"1,/^\[/{/^lxc\.environment\.runtime/!{/^lxc\./d}}"
-"""For sed: snapshots and pending changes follow the first ``[``. The variables are the option ``env``."""
+_FILES = {
+    GuestKind.VM: ("/var/lock/qemu-server/lock-{}.conf", "/etc/pve/qemu-server/{}.conf"),
+    GuestKind.CONTAINER: ("/run/lock/lxc/pve-config-{}.lock", "/etc/pve/lxc/{}.conf"),
+}
+"""PVE's lock of a configuration (``config_file_lock``), and its file."""
+
+_DELETE_RAW_LINES = r"/^lxc\.environment\.runtime/!{/^lxc\./d}"
+"""For sed. The variables are the option ``env``."""
 
 
 def line(words: list[str], options: Mapping[str, str]) -> str:
@@ -21,30 +28,36 @@ def line(words: list[str], options: Mapping[str, str]) -> str:
 def set_options(guest: ObservedGuest, have: GuestConfig, values: Mapping[str, str]) -> str:
     """Return the commands that write options. An empty value removes its option."""
     words = ["qm" if guest.kind is GuestKind.VM else "pct", "set", str(guest.vmid)]
-    options = {key: value for key, value in values.items() if value and key != "lxc"}
-    if removed := sorted(values.keys() - options.keys() - {"lxc"}):
+    in_file = {key: value for key, value in values.items() if needs_edit(key, value)}
+    options = {key: value for key, value in values.items() if value and key not in in_file}
+    if removed := sorted(values.keys() - options.keys() - in_file.keys()):
         options["delete"] = ",".join(removed)
     commands = [line(words, options)] if options else []
     if have.options.get("protection") == "1" and "mp" in map(base_of, options):
         # PVE refuses changes of the volumes of a protected container.
         commands = [line(words, {"protection": "0"}), line(words, {**options, "protection": "1"})]
-    if "lxc" in values:
-        commands.append(_set_lines(guest, values["lxc"]))
-    return " && ".join(commands)
+    return " && ".join([*commands, _edit(guest, in_file)] if in_file else commands)
 
 
-def _set_lines(guest: ObservedGuest, lines: str) -> str:
-    """Return the command that replaces the ``lxc.*`` lines, for which ``pct`` has no option.
+def needs_edit(key: str, value: str) -> bool:
+    """Return whether only the file takes an option: ``lxc.*`` lines, and an ISO file as a disk."""
+    is_iso = ":iso/" in value and "media=disk" in value.split(",")
+    return key == "lxc" or (is_iso and base_of(key) in DISK_BASES[GuestKind.VM])
 
-    It holds PVE's lock of the file (``config_file_lock`` in PVE/LXC/Config.pm). PVE moves the lines
-    to the end of their section when it writes the file again.
+
+def _edit(guest: ObservedGuest, values: Mapping[str, str]) -> str:
+    """Return the command that replaces options in the file, while it holds PVE's lock.
+
+    Snapshots and pending changes follow the first ``[``, and stay as they are. PVE sorts the lines
+    when it writes the file again.
     """
-    texts = (one.replace(" =", ":", 1).replace("\\", "\\\\") for one in lines.splitlines())
-    scripts = [*(f"1i {text}" for text in texts), _DELETE_LINES]
-    return shlex.join(
-        [
-            *("flock", f"/run/lock/lxc/pve-config-{guest.vmid}.lock", "sed", "-i"),
-            *(word for script in scripts for word in ("-e", script)),
-            f"/etc/pve/lxc/{guest.vmid}.conf",
-        ]
-    )
+    lines, deletions = [], []
+    for key, value in sorted(values.items()):
+        raw = [one.replace(" =", ":", 1) for one in value.splitlines()]
+        lines += raw if key == "lxc" else [f"{key}: {value}"]
+        deletions.append(_DELETE_RAW_LINES if key == "lxc" else f"/^{key}:/d")
+    scripts = ["1i " + one.replace("\\", "\\\\") for one in lines]
+    scripts += [rf"1,/^\[/{{{deletion}}}" for deletion in deletions]
+    lock, file = (path.format(guest.vmid) for path in _FILES[guest.kind])
+    arguments = (word for script in scripts for word in ("-e", script))
+    return shlex.join(["flock", lock, "sed", "-i", *arguments, file])

@@ -23,6 +23,9 @@ ALWAYS = frozenset(
 )
 """The options that a token can't write with any value."""
 
+NOT_STARTED = Held(reason=Hold.DENIED, message="The guest is not started until then.", remedy="")
+"""The hold of a first start, after the hold that has the command."""
+
 
 def hold_back(
     diff: ConfigDiff, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
@@ -42,7 +45,8 @@ def hold_back(
         if change.field in keys
     ]
     these, them = ("this change", "it") if len(keys) == 1 else ("these changes", "them")
-    later = " The lxc.* lines take effect at the next start." if "lxc" in keys else ""
+    is_later = diff.is_running and any(root_command.needs_edit(*item) for item in values.items())
+    later = " Then restart the guest." if is_later else ""
     command = root_command.set_options(guest, have, values)
     diff.hold_back(
         keys,
@@ -50,7 +54,7 @@ def hold_back(
             reason=Hold.DENIED,
             message=f"{' '.join(differences)} PVE allows {these} to root@pam only, not to API"
             " tokens.",
-            remedy=f"As root on {guest.node}: `{command}`.{later if diff.is_running else ''} Or"
+            remedy=f"As root on {guest.node}: `{command}`.{later} Or"
             f" remove {them} from the manifest.",
         ),
     )
@@ -98,8 +102,8 @@ def missing(want: DesiredGuest, have: GuestConfig | None) -> tuple[str, ...]:
         and _is_reserved(want, key, value, have)
     ]
     for disk in want.disks:
-        is_lun = disk.existing_volume and node_device.owner_of(disk.existing_volume) is None
-        if not is_lun and not (disk.volume or "").startswith("/"):
+        has_no_owner = disk.existing_volume and node_device.owner_of(disk.existing_volume) is None
+        if not has_no_owner and not (disk.volume or "").startswith("/"):
             continue  # A token may use a volume with a VMID in its name.
         current = have.disks.get(disk.slot) if have is not None else None
         if current is None or not is_met(

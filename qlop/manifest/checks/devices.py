@@ -67,8 +67,11 @@ def _check_volume(origins: ValueOrigins, path: Path, part: Disk | MountPoint) ->
         if other != key and values.get(other, False) is not False:
             message = f"{other} is not possible together with {key}"
             yield origins.error((*path, other), "either-or", message, "remove one of them")
-    if ":iso/" in (part.volume or ""):
-        message, hint = "PVE attaches an ISO file only as a CD", "write it in cdDrives"
+    if ":iso/" in (part.volume or "") and not is_disk:
+        message, hint = (
+            "a container can't mount an ISO file",
+            "mount it on the node; write hostPath",
+        )
         yield origins.error((*path, "volume"), "malformed", message, hint)
 
 

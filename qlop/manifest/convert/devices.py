@@ -77,7 +77,8 @@ def vm_disks(spec: ServiceSpec) -> tuple[DesiredDisk, ...]:
     efi, tpm, drive = spec.efi_disk, spec.tpm, spec.cloud_init
     if efi is not None:
         storage = efi.storage or default_storage
-        found.append(_disk("efidisk0", efi, option_map.EFI_DISK, storage))
+        disk = _disk("efidisk0", efi, option_map.EFI_DISK, storage)
+        found.append(replace(disk, format=efi.format))
     if tpm is not None:
         found.append(_disk("tpmstate0", tpm, option_map.TPM, tpm.storage or default_storage))
     if drive is not None and (drive.storage or default_storage):
@@ -189,9 +190,12 @@ def _disk(
     storage: str | None,
     size_bytes: int | None = None,
 ) -> DesiredDisk:
+    values = values_of(part)
+    # PVE starts a VM with an ISO file as a disk only if this is explicit.
+    media = {"media": "disk"} if ":iso/" in values.get("volume", "") else {}
     return DesiredDisk(
         slot=slot,
         size_bytes=size_bytes,
         storage=None if storage is None else StorageId(storage),
-        properties=option_map.to_options(values_of(part), table),
+        properties=option_map.to_options(values, table) | media,
     )

@@ -19,6 +19,7 @@ from qlop.model.units import format_size
 
 _Device = TypeVar("_Device")
 
+_FORMAT: Table = {"format": ("format", option_map.TEXT)}
 _FILE_FORMAT = re.compile(r"\.(qcow2|raw|vmdk)$")
 
 
@@ -28,11 +29,11 @@ def export_vm_disks(reader: OptionReader, config: GuestConfig) -> None:
     drives: list[Yaml] = []
     for slot, disk in _sorted(config.disks):
         if slot == "efidisk0":
-            reader.spec["efiDisk"] = _values(reader, disk, option_map.EFI_DISK)
+            reader.spec["efiDisk"] = _values(reader, disk, {**_FORMAT, **option_map.EFI_DISK})
         elif slot == "tpmstate0":
             reader.spec["tpm"] = _values(reader, disk, option_map.TPM)
         elif not disk.is_cdrom and _is_own(reader, disk):
-            table = {"format": ("format", option_map.TEXT), **option_map.DISK}
+            table = {**_FORMAT, **option_map.DISK}
             disks.append({"slot": slot, **_values(reader, disk, table, _size(reader, disk))})
         elif not disk.is_cdrom and (disk.storage is not None or is_local_path(disk)):
             disks.append({"slot": slot, **_attached(reader, disk, option_map.DISK)})
@@ -132,9 +133,9 @@ def _values(
 def _attached(reader: OptionReader, disk: Disk, table: Table) -> dict[str, Yaml]:
     """Return the manifest keys of a path of the node, or of a volume that is not the guest's."""
     values: dict[str, Yaml] = {"hostPath" if disk.storage is None else "volume": disk.volume}
-    reader.note(
-        disk.slot, disk.properties, option_map.from_options(disk.properties, table, values)
-    )
+    rest = option_map.from_options(disk.properties, table, values)
+    is_raw = disk.properties.get("format") == "raw"
+    reader.note(disk.slot, disk.properties, rest - {"format"} if is_raw else rest)
     return values
 
 

@@ -137,18 +137,17 @@ def test_options_have_the_units_of_manifests(
 
 def test_unsupported_options_are_named_without_their_values() -> None:
     guest = unmanaged(
-        options={"cipassword": "geheim", "hostpci0": {"host": "01:00"}},
+        options={"cipassword": "geheim", "ivshmem": "size=32"},
         disks=(
             b.disk("scsi0", volume="nas:vm-100-disk-0", wwn="0x1", ssd="1"),
-            b.disk("ide2", volume="nas:iso/x.iso", media="cdrom"),
-            b.disk("scsi5", volume="/dev/sdb"),
+            b.disk("ide2", volume="cdrom", media="cdrom"),
         ),
     )
 
     found = exported(guest)
 
     head = " ".join(found.manifests[0].text.split("apiVersion")[0].replace("#", "").split())
-    assert "cipassword; hostpci0; ide2; scsi0: wwn; scsi5" in head
+    assert "cipassword; ide2; ivshmem; scsi0: wwn" in head
     assert "geheim" not in head
     assert spec_of(found)["disks"] == [
         {"slot": "scsi0", "storage": "nas", "size": "3GiB", "ssd": True}
@@ -160,8 +159,7 @@ def test_privileged_container_says_so() -> None:
 
     found = exported(guest)
 
-    assert spec_of(found)["container"] == {"unprivileged": False}
-    assert comments_of(found).endswith("unchanged: lxc.idmap")
+    assert spec_of(found)["container"] == {"unprivileged": False, "lxc": ["lxc.idmap = u 0 1 1"]}
 
 
 def test_facts_in_the_name_of_a_volume_are_written_or_named() -> None:
@@ -175,12 +173,11 @@ def test_facts_in_the_name_of_a_volume_are_written_or_named() -> None:
 
     found = exported(replace(unmanaged(disks=disks, options={"parent": "x"}), ha_state="started"))
 
-    formats = [
-        disk.get("format") for disk in yaml.safe_load(found.manifests[0].text)["spec"]["disks"]
-    ]
-    assert formats == ["qcow2", "raw", None, None]
+    spec = yaml.safe_load(found.manifests[0].text)["spec"]
+    facts = [disk.get("format") or disk["volume"] for disk in (*spec["disks"], spec["efiDisk"])]
+    assert facts == ["qcow2", "raw", "san:0.0.1.scsi-36001", "thin:vm-101-disk-0", "qcow2"]
     assert comments_of(found).endswith(
-        "unchanged: efidisk0: format; scsi1: size; scsi2: volume; scsi3: volume"
+        "unchanged: scsi1: size"
         " Left out, so qlop leaves it unchanged: snapshots"
         " Left out, so qlop leaves it unchanged: HA resource"
     )
@@ -286,8 +283,8 @@ def test_list_without_supported_items_is_left_out() -> None:
             "networks", "networks: bridge is missing", id="all-networks-if-one-is-refused",
         ),
         pytest.param(
-            unmanaged(options={"boot": {"order": "usb0"}}),
-            "bootOrder", "'usb0' is not a valid disk or NIC", id="list-with-an-unknown-device",
+            unmanaged(options={"boot": {"order": "floppy0"}}),
+            "bootOrder", "'floppy0' is not a valid disk, NIC", id="list-with-an-unknown-device",
         ),
         pytest.param(
             unmanaged(options={"description": "y" * 8000}),

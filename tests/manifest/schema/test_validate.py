@@ -10,10 +10,11 @@ from tests.manifest.trees import CLUSTER, VM, codes, loaded, only, profile, serv
     ("spec", "field", "hint"),
     [
         (
-            "usb0: x\n",
-            "spec.usb0",
-            "usb0 is not supported in manifests. Set it in PVE: qlop leaves it as it is.",
+            "parallel0: x\n",
+            "spec.parallel0",
+            "parallel0 is not supported in manifests. Set it in PVE: qlop leaves it as it is.",
         ),
+        ("usb0: x\n", "spec.usb0", "did you mean usbDevices?"),
         ("core: 2\n", "spec.core", "did you mean `cpu.cores`?"),
         ("cores: 2\n", "spec.cores", "did you mean `cpu.cores`?"),
         ("cpu: {core: 2}\n", "spec.cpu.core", "did you mean `cores`?"),

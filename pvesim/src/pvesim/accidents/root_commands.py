@@ -14,10 +14,11 @@ HELP = """\
 root NODE COMMAND [&& COMMAND]                   as root: qmrestore, qm create | set, pct restore | set,
                                                  ha-manager add | set | remove | rules set,
                                                  pvesr create-local-job | delete,
-                                                 flock LOCK sed -i ... /etc/pve/lxc/VMID.conf (as the last one)
+                                                 flock LOCK sed -i ... CONFIG_FILE (as the last one)
 """
 
-_DELETE_RAW_LINES = r"1,/^\[/{/^lxc\.environment\.runtime/!{/^lxc\./d}}"
+_RAW_LINES = re.escape(r"/^lxc\.environment\.runtime/!{/^lxc\./d}")
+_DELETION = re.compile(rf"1,/\^\\\[/\{{(?:/\^(\w+):/d|{_RAW_LINES})\}}")
 
 _Call = tuple[str, str, dict[str, str], list[str]]
 """The method, the path, the arguments of the command, and its options."""
@@ -40,24 +41,25 @@ def root(cluster: Cluster, words: list[str]) -> str:
     except ApiError as error:
         raise ScriptError(f"PVE refuses: {error}") from error
     if edit is not None:
-        _replace_raw_lines(cluster, words[0], edit)
+        _edit_file(cluster, words[0], edit)
     return f"root runs the command on {words[0]}"
 
 
-def _replace_raw_lines(cluster: Cluster, node: str, words: list[str]) -> None:
-    """Run the sed that inserts lines, and deletes the ``lxc.*`` lines of the first section."""
-    file = re.fullmatch(r"/etc/pve/lxc/(\d+)\.conf", words[-1])
-    *inserts, delete = words[5:-1:2] or [""]
-    is_known = words[2:4] == ["sed", "-i"] and delete == _DELETE_RAW_LINES
-    if file is None or not is_known or not all(one.startswith("1i lxc.") for one in inserts):
+def _edit_file(cluster: Cluster, node: str, words: list[str]) -> None:
+    """Run a sed that inserts options, and deletes their old lines from the first section."""
+    file = re.fullmatch(r"/etc/pve/(?:lxc|qemu-server)/(\d+)\.conf", words[-1])
+    inserts = [one.removeprefix("1i ") for one in words[5:-1:2] if one.startswith("1i ")]
+    deletions = [_DELETION.fullmatch(one) for one in words[5:-1:2] if not one.startswith("1i ")]
+    if file is None or words[2:4] != ["sed", "-i"] or not all(deletions):
         raise ScriptError(f"'{' '.join(words)}' is unknown. See 'help'.")
     guest = cluster.world.guests.get(int(file[1]))
     if guest is None or guest.node != node:
         raise ScriptError(f"sed: can't read {words[-1]}: No such file or directory")
-    text = "\n".join(re.sub(r"\\(.)", r"\1", one.removeprefix("1i ")) for one in inserts)
-    for key in [key for key in guest.config if re.match(r"lxc\.(?!environment\.runtime)", key)]:
-        del guest.config[key]
-    guest.config |= conffile.parse(text)[0]
+    for deletion in filter(None, deletions):
+        pattern = deletion[1] or r"lxc\.(?!environment\.runtime).*"
+        for key in [key for key in guest.config if re.fullmatch(pattern, key)]:
+            del guest.config[key]
+    guest.config |= conffile.parse(re.sub(r"\\(.)", r"\1", "\n".join(inserts)))[0]
     write(cluster.world, guest)
 
 

@@ -338,7 +338,10 @@ def _set_one(
             option_rules.check_tpm(guest.config[option], value)
         if option in guest.pending:
             qemu_disks.register_unused(call.world, guest, guest.pending[option])
-        qemu_disks.create(call.world, guest.node, guest.vmid, {option: value}, created)
+        if (drive := drives.parse(value)).get("file", "").startswith("/dev/"):
+            created.values[option] = drives.show(drive)  # A node has every disk that root names.
+        else:
+            qemu_disks.create(call.world, guest.node, guest.vmid, {option: value}, created)
         guest.pending[option] = created.values[option]
     elif option == "tags":
         guest.pending[option] = tags.unique(call.world, value) or " "

@@ -66,6 +66,9 @@ class EfiDisk(ManifestModel):
     """The disk with the UEFI variables. It needs `bios: ovmf`."""
 
     storage: field_types.StorageRef | None = Field(None, description="Storage.")
+    format: pve_limits.DiskFormat | None = Field(
+        None, description="Format on file-based storage, for a new disk."
+    )
     type: pve_limits.EfiType | None = Field(
         None, description="Type; `4m` is required for Secure Boot. Fixed at creation."
     )
