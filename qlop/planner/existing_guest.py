@@ -145,7 +145,10 @@ def _changes(
     if any(held.reason is Hold.DENIED for held in parts.holds):
         builder.reread.add(guest.vmid)  # No log shows that root has changed a container.
         start_hold = start_hold and root_only.NOT_STARTED
-    if is_new and start_hold is None:
+    has_taken_over = (
+        guest.power is Power.STOPPED and want.replica in builder.ownership.predecessors
+    )
+    if start_hold is None and (is_new or has_taken_over):
         start_hold = existing_volumes.start_hold(want, have, parts.steps)
     parts.add(Proposal(held=start_hold) if start_hold else _power(builder, want, guest, have))
     parts.add(reboot.plan_reboot(builder, want, guest, have, parts))

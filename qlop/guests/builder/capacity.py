@@ -104,7 +104,7 @@ class Capacity:
         for name, count in sorted(self._services[node].items()):
             service = self._desired.services.get(name)
             want = self._desired.guests.get(service.guests[0]) if service else None
-            users += [name] * count * promised_devices(want)[device]
+            users += [f"service {name}"] * count * promised_devices(want)[device]
         for vmid, guest in sorted(self._observed.guests.items()):
             if guest.node == node and guest.power is not Power.STOPPED:
                 more = used_devices(guest) - promised_devices(self.manifests.get(vmid))

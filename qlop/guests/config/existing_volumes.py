@@ -8,13 +8,19 @@ from collections.abc import Collection, Iterable
 
 from qlop.guests.builder.capacity import Capacity, storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.config.config_diff import ConfigDiff
+from qlop.guests.builder.proposal import on_guest, precondition_of
+from qlop.guests.config.config_diff import ConfigDiff, change_of
 from qlop.guests.ownership import ownership
+from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import ConfigureGuest
-from qlop.model.desired.state import Desired, DesiredGuest
+from qlop.model.desired.state import BackupSource, Desired, DesiredGuest
 from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
 from qlop.model.guest.node_device import owner_of
-from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.guest.option import base_of
+from qlop.model.guest.option_table import DISK_BASES
+from qlop.model.history.records import EXPECTS_DIGEST
+from qlop.model.ids import GuestName, NodeName, StorageId, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -25,6 +31,8 @@ _RENAME = "rename the volume, so that its name has a VMID that no guest uses"
 
 def creation_hold(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> Held | None:
     """Return why a new guest must not get one of its existing volumes, None if it may."""
+    if isinstance(want.source, BackupSource):
+        return None  # A restore attaches none.
     holds = (_hold(builder, want, vmid, volume) for volume in _volumes(want).values())
     return next(filter(None, holds), None)
 
@@ -79,13 +87,47 @@ def hold_back(
 def start_hold(
     want: DesiredGuest, have: GuestConfig, steps: Iterable[ProposedAction]
 ) -> Held | None:
-    """Return the hold of a first start without an existing volume, which ``steps`` do not attach."""
+    """Return the hold of a start without an existing volume, which ``steps`` do not attach."""
     writes = (step.action.set for step in steps if isinstance(step.action, ConfigureGuest))
     lacking = _volumes(want).keys() - have.disks.keys() - {key for one in writes for key in one}
     if not lacking or want.power is not Power.RUNNING:
         return None
     message = f"Not started: {', '.join(sorted(lacking))} is not attached yet."
     return Held(reason=Hold.NO_STORAGE, message=message, remedy="")
+
+
+def handed_over(want: DesiredGuest, guest: ObservedGuest) -> tuple[str, ...]:
+    """Return the slots of the existing volumes that a guest gives to its successor.
+
+    PVE detaches nothing from a protected guest.
+    """
+    have = config_of(guest)
+    if have.options.get("protection") == "1":
+        return ()
+    return tuple(
+        slot
+        for slot, volume in sorted(_volumes(want).items())
+        if slot in have.disks and have.disks[slot].volume == volume
+        if owner_of(volume) != guest.vmid
+    )
+
+
+def detach(
+    name: GuestName, want: DesiredGuest, old: ObservedGuest, active: ObservedGuest
+) -> ProposedAction | None:
+    """Return the write that frees the existing volumes of a stopped predecessor, if it has some."""
+    have = config_of(old)
+    slots = tuple(slot for slot in handed_over(want, old) if slot not in config_of(active).disks)
+    if not slots:
+        return None
+    return ProposedAction(
+        action=ConfigureGuest(**on_guest(name, old), digest=have.digest, set={}, delete=slots),
+        reason=f"guest {active.vmid} gets the existing volume in {', '.join(slots)}",
+        impact=Impact.NONE,
+        precondition=precondition_of(have, Power.STOPPED),
+        expects={EXPECTS_DIGEST: have.digest},
+        changes=tuple(change_of(slot, have.disks[slot].volume, "", Impact.NONE) for slot in slots),
+    )
 
 
 def removal_hold(desired: Desired, guest: ObservedGuest) -> Held | None:
@@ -106,27 +148,43 @@ def _volumes(want: DesiredGuest) -> dict[str, str]:
 
 
 def _hold(builder: PlanBuilder, want: DesiredGuest, vmid: VmId, volume: str) -> Held | None:
-    """Return why a guest must not get a volume.
-
-    The guests of one replica may all have it, because qlop starts one only after the other stops.
-    """
+    """Return why a guest must not get a volume."""
     owners, guests, owner = builder.ownership, builder.source.observed.guests, owner_of(volume)
-    line = (owners.owned.get(want.replica), *owners.predecessors.get(want.replica, ()))
-    own = {vmid, *(guest.vmid for guest in line if guest is not None)}
-    users = [other for other in sorted(guests.keys() - own) if _has(guests[other], volume)]
+    earlier = {guest.vmid for guest in owners.predecessors.get(want.replica, ())}
+    users = [
+        other
+        for other, guest in sorted(guests.items())
+        if other != vmid and _has(guest, volume, or_unused=other not in earlier)
+    ]
+    leaving = [other for other, guest in sorted(guests.items()) if _removes_disk(guest)]
     if owner is not None and (owner == vmid or owner in guests):
-        why = f"its name has the VMID of guest {owner}, and PVE would delete it with this guest"
+        why = f"its name has the VMID of guest {owner}, and PVE would delete it with that guest"
         remedy = f"Move it in PVE (Disk Action, Reassign Owner) and write its size, or {_RENAME}."
     elif users:
         why = f"guest {users[0]} has it too"
         remedy = f"Remove it from guest {users[0]} in PVE, also from the unused disks."
+    elif leaving:
+        why = (
+            f"guest {leaving[0]} may still use it, because the removal of a disk is pending there"
+        )
+        remedy = f"Restart guest {leaving[0]}, or revert the removal in PVE."
     else:
         return ownership.unread_hold(owners, f"One of them may use {volume}.")
+    builder.reread.update(users or leaving)  # No log shows the change of a container.
     return Held(reason=Hold.DATA_LOSS, message=f"{volume} is not attached: {why}.", remedy=remedy)
 
 
-def _has(guest: ObservedGuest, volume: str) -> bool:
+def _has(guest: ObservedGuest, volume: str, *, or_unused: bool = True) -> bool:
     if not isinstance(guest.config, Known):
         return False
     have = guest.config.value
-    return volume in {*have.unused.values(), *(disk.volume for disk in have.disks.values())}
+    unused = have.unused.values() if or_unused else ()
+    return volume in {*unused, *(disk.volume for disk in have.disks.values())}
+
+
+def _removes_disk(guest: ObservedGuest) -> bool:
+    """Return whether a running guest has a disk that its configuration no longer shows."""
+    if not isinstance(guest.config, Known):
+        return False
+    have = guest.config.value
+    return any(base_of(key) in DISK_BASES[guest.kind] for key in have.pending - have.disks.keys())

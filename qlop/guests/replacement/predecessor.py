@@ -8,6 +8,7 @@ from dataclasses import replace
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, precondition_of, unchanged_guest
 from qlop.guests.changes import power
+from qlop.guests.config import existing_volumes
 from qlop.guests.ownership.line import was_used
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import previous
@@ -173,6 +174,9 @@ def retire(
         held = missing_disk_hold(builder, want, builder.ownership.owned[want.replica])
         if held is not None:
             return Proposal(held=held)
+        active = builder.ownership.owned[want.replica]
+        if detach := existing_volumes.detach(name, want, guest, active):
+            return Proposal(steps=(detach,))
         if want.power is not Power.RUNNING or condition is Condition.HEALTHY:
             return None
         return _waiting(want, f"The guest was {replaced}. It is kept", why)

@@ -25,7 +25,7 @@ from qlop.guests.builder.proposal import (
     unchanged_guest,
 )
 from qlop.guests.changes import power
-from qlop.guests.config import allowed_changes, select_fields
+from qlop.guests.config import allowed_changes, existing_volumes, select_fields
 from qlop.guests.creation import create_guest
 from qlop.guests.ownership.marks import config_of, disks_to_move, mark_of
 from qlop.guests.ownership.ownership import generations, needs_hardware_id
@@ -174,12 +174,13 @@ def _create_successor(
     is_stop_first = _order(builder, want) is ReplacementOrder.STOP_FIRST
     if is_stop_first:
         builder.capacity.remove_guest(guest.node, want.service, promised_bytes(guest, want))
+    later = (*moved_disks, *existing_volumes.handed_over(want, guest))
     creation = create_guest.creation(
         builder,
-        _until_active(want, moved_disks),
+        _until_active(want, later),
         generation=generation,
         reason=f"it replaces guest {guest.vmid}",
-        only_on=guest.node if moved_disks else None,
+        only_on=guest.node if later else None,
     )
     if not creation.steps or not is_stop_first or creation.held is not None:
         return creation  # The old guest keeps running until the successor is ready to start.
@@ -199,8 +200,8 @@ def _create_successor(
 def _until_active(want: DesiredGuest, moved_disks: Sequence[str]) -> DesiredGuest:
     """Return the desired state of a successor until it is active.
 
-    It has no persistent disks yet, and does not start with its node, whatever its template
-    says.
+    It has no persistent disks and existing volumes yet, and does not start with its node,
+    whatever its template says.
     """
     disks = tuple(disk for disk in want.disks if disk.slot not in moved_disks)
     return replace(want, disks=disks, options={**want.options, "onboot": "0"})
@@ -218,7 +219,8 @@ def _with_successor(
     if held is not None:
         return Proposal(held=held)
     slots = disks_to_move(guest)
-    present = replace(_until_active(want, slots), change_policy=UNUSED_GUEST_POLICY)
+    later = (*slots, *existing_volumes.handed_over(want, guest))
+    present = replace(_until_active(want, later), change_policy=UNUSED_GUEST_POLICY)
     if isinstance(want.source, BackupSource):
         # A person may have chosen another storage. That is reported when the guest is in use.
         restored = config_of(successor).disks

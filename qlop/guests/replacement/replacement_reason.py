@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.config import config_diff
+from qlop.guests.config import config_diff, existing_volumes
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.source_name import is_same_source, source_name, source_text
@@ -98,8 +98,10 @@ def reason_text(
     why: ReplacementReason, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> str:
     """Return the differences, which disks stay, and which disks move, as text for people."""
-    moving = moved_disks(want, guest, have)
-    staying = [*_with_sizes(have, _staying(want, guest, have)), *sorted(have.unused.values())]
+    existing = existing_volumes.handed_over(want, guest)
+    moving = (*moved_disks(want, guest, have), *existing)
+    own = (slot for slot in _staying(want, guest, have) if slot not in existing)
+    staying = [*_with_sizes(have, own), *sorted(have.unused.values())]
     parts = [f"{changes_text(why)}: this requires a new guest"]
     if staying:
         parts.append(
@@ -185,9 +187,7 @@ def _needs_rebuild(want: DesiredGuest, key: str, have: GuestConfig) -> bool:
 
 def _with_sizes(have: GuestConfig, slots: Iterable[str]) -> list[str]:
     sizes = {slot: have.disks[slot].size_bytes for slot in slots}
-    return [
-        slot if size is None else f"{slot} ({format_size(size)})" for slot, size in sizes.items()
-    ]
+    return [slot if not size else f"{slot} ({format_size(size)})" for slot, size in sizes.items()]
 
 
 def _text(value: OptionValue | None) -> str:

@@ -19,7 +19,7 @@ OF_VMS = [
     ("cpu: {affinity: 3-1}", "cpu.affinity", "like 0-3,8"),
     ('args: "-a\\nreboot"', "args", "one line"),
     ("networks: [{bridge: vmbr0, trunks: [1-4095]}]", "networks[0].trunks[0]", "1 and 4094"),
-    (DATA.replace("}]", ", persistent: true}]"), "disks[0].persistent", "together with volume"),
+    (DATA.replace("}]", ", size: 1GiB}]"), "disks[0].size", "together with volume"),
     (f"{DATA}\nreplicas: 2", "disks[0].volume", "without replicas"),
     (f"{DATA}\nhealth: []\nupdate: {{order: start-first}}", "disks[0].volume", "stop-first"),
 ]

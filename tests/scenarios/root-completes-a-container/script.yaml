@@ -5,4 +5,4 @@ script:
   - {at: 300, sim: "guest 10100 set lxc.cgroup2.devices.allow=a"}
   - {at: 900, as_root: media}
 until: 1000
-expect: {ready: 2, sent: {"POST */lxc": 1, "PUT */lxc/*": 0, "*/start": 2}}
+expect: {ready: 2, sent: {"POST */lxc": 1, "PUT */lxc/*": 1, "*/start": 2}}
