@@ -8,9 +8,12 @@ from qlop.guests.config import config_diff, device_check, existing_volumes, root
 from qlop.model.guest import node_device
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
+from qlop.model.ids import NodeName
+from qlop.model.observed.mappings import ResourceMapping
+from qlop.model.observed.reading import Known
 from qlop.model.plan.verdict import Hold
 from qlop.model.privileges import Feature
-from qlop.planner import required_privileges
+from qlop.planner import live_check, required_privileges
 from tests import builders as b
 from tests.guests.config.building import CLONE, CONTAINER, build
 from tests.manifest import trees
@@ -171,3 +174,12 @@ def test_mount_point_has_no_limit_only_where_the_storage_allows_it():
 
     assert config["mp0"] == "tank:subvol-10000-disk-0,mp=/data,size=0T"
     assert "write a size" in build(spec % "local-lvm", kind="container").refusal()
+
+
+def test_check_of_the_cluster_names_a_mapping_that_the_node_lacks():
+    gpu = ResourceMapping(devices={NodeName("pve2"): 1})
+    observed = replace(b.observed(b.template()), mappings={"pci": Known({"gpu": gpu})})
+
+    findings = live_check.check(desired("pciDevices: [{mapping: gpu}]"), observed)
+
+    assert "web: node pve1 is not in the PCI mapping gpu" in [one.message for one in findings]
