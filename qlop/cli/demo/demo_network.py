@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from qlop.cli.support.terminal import CommandError
+from qlop.model.guest.template_boot import TEST_USER
 
 if TYPE_CHECKING:
     from pvesim.core.engine import World
@@ -65,14 +66,17 @@ def simulated(world: "World", directory: Path) -> Iterator[Mapping[str, int]]:
 
 @contextmanager
 def real(world: "World", directory: Path) -> Iterator[Mapping[str, int]]:
-    """Make all VMs real. Yield for each place a local port that leads from there to the balancer."""
+    """Make all VMs real. Yield for each place a local port that leads from there to the balancer.
+
+    The clones that test a template stay simulated, because real guests have no cloud-init.
+    """
     from pvesim.real.guests import RealGuests
     from pvesim.real.network import Network
     from pvesim.serve import guest_network
 
     with (
         closing(Network(_OWN_ADDRESS)) as network,
-        closing(RealGuests(world, network)),
+        closing(RealGuests(world, network, lambda vm: vm.config.get("ciuser") != TEST_USER)),
         guest_network.unix_socket(directory / _SOCKET, network.dial),
         ExitStack() as stack,
     ):

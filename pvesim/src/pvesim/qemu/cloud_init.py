@@ -133,6 +133,8 @@ def _configure(session: Session, seed: Mapping[str, bytes]) -> Iterator[str]:
         try:
             module()
         except (AttributeError, KeyError, OSError, RuntimeError, TypeError, ValueError) as error:
+            warning = f"cloud-init[WARNING]: Failed to run module {name}\n"
+            _write(session, system_programs.CLOUD_LOG, warning, appends=True)
             yield str((name, error))
 
 

@@ -20,6 +20,7 @@ from pvesim.real.inside.channel import BYTES
 from pvesim.real.inside.systemctl import REBOOT
 from pvesim.real.machine import Machine
 from pvesim.real.network import Card, Network
+from pvesim.shell import packages
 
 _SHUTDOWN_S = 3.0
 """Real seconds that services still get to stop when the simulated shutdown has ended."""
@@ -219,6 +220,8 @@ def _files_script(software: Software) -> str:
             f"echo {base64.b64encode(content).decode()} | base64 -d | install -Dm{mode} /dev/stdin"
         )
         lines.append(f"{'mkdir -p' if path.endswith('/') else write} {shlex.quote(path)}\n")
+    if software.has_cloud_init:
+        lines += [f"apt-get install {name}\n" for name in packages.installed(software)]
     enabled = shlex.join(
         unit.name
         for unit in software.units

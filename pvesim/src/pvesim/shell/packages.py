@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
-from pvesim.core.software import Os, Unit
+from pvesim.core.software import Os, Software, Unit
 from pvesim.guests import files, power, units
 from pvesim.shell.session import Session, Streams
 
@@ -45,6 +45,11 @@ _CONTENTS: Mapping[str, tuple[str, ...]] = {
 def provides(session: Session, program: str) -> bool:
     """Return whether an installed package has this program."""
     return any(program in found and _has(session, name) for name, found in _CONTENTS.items())
+
+
+def installed(software: Software) -> list[str]:
+    """Return the packages that ``apt-get`` has installed."""
+    return [name for name in _CONTENTS if _folder(name) in software.files]
 
 
 def apt_get(session: Session, words: list[str], streams: Streams) -> int:
