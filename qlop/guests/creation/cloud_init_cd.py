@@ -14,12 +14,15 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.apt import APT_GET, NO_RESTARTS
 from qlop.model.guest.guest import Properties
 
+_NO_USER_DATA = "#cloud-config\nusers: []\n"
+"""Without the default user of the image, the user of a clone is the first and gets the id 1000."""
+
 
 def cd(want: DesiredGuest, user_data: str, vendor_data: str) -> DesiredImage:
     """Return the CD of a VM. Each of its NICs must have a MAC."""
     name = str(want.options.get("name", want.name))
     files = (
-        ("user-data", user_data or "#cloud-config\n{}\n"),
+        ("user-data", user_data or _NO_USER_DATA),
         ("vendor-data", vendor_data),
         ("network-config", json.dumps({"version": 1, "config": [*_network(want)]})),
     )
