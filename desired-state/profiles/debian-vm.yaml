@@ -1,4 +1,4 @@
-# A Debian 12 VM, cloned from a cloud-init template.
+# A Debian 13 VM, cloned from the template that qlop builds (template.yaml).
 apiVersion: qlop/v1
 kind: Profile
 metadata:
@@ -7,8 +7,7 @@ spec:
   type: vm
   source:
     clone:
-      # By name: qlop uses a copy on the node of the new guest, or else the one on the NAS.
-      template: debian-12-cloud
+      template: debian
       full: true
       storage: local-lvm
   cpu:
@@ -33,7 +32,7 @@ spec:
       - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOUQSN2lFGLYMcyV0Z/6r1oSGt4RLTyxfXh1hKckkCQ8 it@rsu-queen-latifa
   bootOrder: [scsi0]
 ---
-# A Debian 12 container. It starts in half a second and needs little memory. A migration
+# A Debian 13 container. It starts in half a second and needs little memory. A migration
 # restarts it.
 apiVersion: qlop/v1
 kind: Profile
@@ -42,7 +41,8 @@ metadata:
 spec:
   type: container
   source:
-    archive: local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst
+    # qlop lets PVE download the archive.
+    archive: debian-13
   cpu: {cores: 1}
   swap: 512MiB
   rootfs: {storage: local-lvm, size: 8GiB}

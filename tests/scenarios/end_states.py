@@ -18,10 +18,14 @@ def whole_example_site(played):
         assert f"service={want.service} index={want.index}" in config["description"]
         assert config["memory"] == want.options["memory"]
     assert len({guests[f"simrs-{index}"].node for index in (1, 2, 3)}) == 3
+    templates = [one for one in world.guests.values() if one.config.get("template")]
+    assert sorted(one.node for one in templates) == ["pve1", "pve2", "pve3"]
+    assert len(world.guests) == len(desired.guests) + len(templates), "the tests leave no VM"
     assert guests["lb-1"].node != guests["lb-2"].node
     assert [one.name for one in status.objects if not isinstance(one.verdict, Converged)] == []
     assert Counter(str(one.name).partition("/")[0] for one in status.objects) == {
         "file": 38, "os-updates": 6, "access": 4, "provision": 4, "route": 4, "backup-job": 3,
+        "template": 1, "image": 2,
     }  # fmt: skip
     enforced = [one for one in status.access if one.is_enforced]
     assert [one.service for one in enforced] == ["apm-registration", "lb", "simrs"]

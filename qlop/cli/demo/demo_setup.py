@@ -9,14 +9,14 @@ import sys
 import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, nullcontext
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import yaml
 
 from qlop import paths, workers
-from qlop.cli.demo import demo_administrator, demo_monitoring, demo_network
+from qlop.cli.demo import demo_administrator, demo_cluster, demo_monitoring, demo_network
 from qlop.cli.demo.demo_monitoring import Changes, Monitoring
 from qlop.cli.support import simulator, terminal
 from qlop.cli.support.terminal import CommandError
@@ -24,6 +24,7 @@ from qlop.settings.values import DEFAULT_LISTEN_PORT, Address
 from qlop.text.line import line
 
 if TYPE_CHECKING:
+    from pvesim.cluster_spec import ClusterSpec
     from pvesim.serve.connection import Connection
 
 DEMO_INTERVAL = "5s"
@@ -45,6 +46,8 @@ class DemoSetup:
     listen: Address
     daemon: subprocess.Popen[bytes]
     log: Path
+    starts_empty: bool = False
+    """The cluster had no templates and no files at the start."""
     monitoring: Monitoring | None = None
     ports_by_network: Mapping[str, int] = field(default_factory=dict)
     """With real guests: for each place, the local port that leads from there to the balancer."""
@@ -101,7 +104,8 @@ def set_up(
             shutil.copytree(manifests, copied)
             demo_administrator.adapt_manifests(copied, directory / SECRETS)
         before = _contents(copied)
-        with _cluster(directory, speed, real=real) as (connection, ports_by_network):
+        spec = demo_cluster.spec_for(copied)
+        with _cluster(spec, directory, speed, real=real) as (connection, ports_by_network):
             listen = Address(host="127.0.0.1", port=_free_port(port))
             servers = demo_monitoring.running(
                 directory / "monitoring", listen.authority, Changes()
@@ -117,6 +121,7 @@ def set_up(
                     listen=listen,
                     daemon=daemon,
                     log=directory / "daemon.log",
+                    starts_empty=not spec.guests,
                     monitoring=started,
                     ports_by_network=ports_by_network,
                 )
@@ -144,16 +149,12 @@ def _remove(directory: Path, manifests: Path, before: dict[Path, bytes]) -> None
 
 @contextmanager
 def _cluster(
-    directory: Path, speed: float, *, real: bool
+    spec: "ClusterSpec", directory: Path, speed: float, *, real: bool
 ) -> Iterator[tuple["Connection", Mapping[str, int]]]:
     """Run a simulated cluster. Write its address to ``directory`` and for ``qlop sim do``."""
-    from pvesim import cluster_spec
     from pvesim.serve import background, running
 
-    quick = cluster_spec.Timing(boot_s=4, copy_s_per_gib=1)
-    server = background.server_for(
-        replace(cluster_spec.hospital(), timing=quick), directory, speed=speed
-    )
+    server = background.server_for(spec, directory, speed=speed)
     demo_administrator.prepare_cluster(server.cluster.world)
     network = demo_network.real if real else demo_network.simulated
     default_directory = running.private(running.default_directory())

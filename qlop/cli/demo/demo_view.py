@@ -1,5 +1,6 @@
 """Show the demo: a dashboard on a terminal, a line per event elsewhere."""
 
+import re
 import sys
 from collections import deque
 from collections.abc import Iterator
@@ -21,6 +22,8 @@ from qlop.text.line import Line, Span, Tone, line
 EVENTS_SHOWN = 12
 EVENTS_SHOWN_MIN = 2
 """On a small terminal the guests and the commands to try need the rows."""
+_OF_A_TEMPLATE = re.compile(r"@v\d")
+"""In the names of the VMs that build, test or copy a template: ``debian@v1-test-2``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,8 +44,9 @@ def parse_status(reply: DaemonReply) -> DemoStatus | None:
     document = reply.document
     if not isinstance(document, dict):
         return None
-    ready, wanted = _number(document, "ready"), _number(document, "wanted")
-    guests, objects = documents_in(document.get("guests")), documents_in(document.get("objects"))
+    vms, objects = documents_in(document.get("guests")), documents_in(document.get("objects"))
+    guests = [one for one in vms if not _OF_A_TEMPLATE.search(str(one.get("name")))]
+    ready, wanted = _number(document, "ready"), len(guests)
     waiting = sum(item.get("verdict") != "converged" for item in objects)
     rest = (
         f", but not {waiting} of {len(objects)} other objects"
@@ -54,7 +58,7 @@ def parse_status(reply: DaemonReply) -> DemoStatus | None:
         lines=reply.lines,
         headline=f"converged: {ready}/{wanted} guests{rest}",
         is_converged=bool(wanted) and ready == wanted and not (waiting or document.get("stalled")),
-        is_acting=any(guest.get("inflight") for guest in guests),
+        is_acting=any(one.get("inflight") for one in (*vms, *objects)),
         running_vmid=next((vmid for vmid in running if isinstance(vmid, int)), None),
         waiting_rules=tuple(
             str(ask["id"])

@@ -14,6 +14,7 @@ from qlop.cli.demo import demo_view
 from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.demo.demo_view import Dashboard, DemoStatus, EventLines
 from qlop.cli.support.daemon_client import DaemonReply
+from qlop.model.plan.verdict import Act
 from qlop.render import event, status
 from qlop.settings.values import Address
 from qlop.text.json_value import Plain
@@ -55,6 +56,18 @@ def test_status_has_a_headline_and_a_running_guest() -> None:
     assert not found.is_converged
     assert found.is_acting
     assert found.running_vmid == 10002
+
+
+def test_vm_of_a_build_is_not_counted_and_not_offered_for_accidents() -> None:
+    build = replace(
+        worlds.STATUS.subjects[2], name="debian@v1", vmid=10000, verdict=Act(actions=())
+    )
+    building = replace(worlds.STATUS, subjects=(build, *worlds.STATUS.subjects))
+
+    found = demo_view.parse_status(reply(status.status_document(building)))
+
+    assert found is not None
+    assert (found.headline, found.running_vmid) == ("converged: 1/4 guests", 10002)
 
 
 def test_stalled_cluster_is_not_converged() -> None:

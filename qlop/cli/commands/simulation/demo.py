@@ -22,6 +22,10 @@ ONCE_LIMIT_S = 900.0
 """With ``--once`` the demo takes a few minutes."""
 HELD_TIMEOUT_S = 90.0
 """If nothing happens for so long, the remaining guests are held until a person acts."""
+EMPTY_START = (
+    "The cluster has no templates and no files. qlop downloads them from a simulated mirror.",
+    "Containers start first. VMs wait until their template is built, tested and copied.",
+)
 
 Once = Annotated[bool, typer.Option("--once", help="End when all guests are converged.")]
 Keep = Annotated[bool, typer.Option("--keep", help="Keep the working directory.")]
@@ -108,6 +112,8 @@ def _interrupt(_signal: int, _frame: object) -> None:
 def _run(setup: DemoSetup, view: View, *, once: bool) -> tuple[int, str]:
     """Show the demo until it ends, and return the exit code and a message."""
     progress = _Progress()
+    for text in EMPTY_START if setup.starts_empty else ():
+        view.event(line(text))
     while True:
         if setup.daemon.poll() is not None:
             return options.ERROR, f"the daemon ended by itself:\n{setup.log_end()}"

@@ -1,0 +1,39 @@
+"""Choose the simulated cluster of the demo."""
+
+import re
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from pvesim.cluster_spec import ClusterSpec
+
+_TEMPLATE = re.compile(r"""(?m)^kind: *["']?Template\b""")
+
+
+def spec_for(manifests: Path) -> "ClusterSpec":
+    """Return a quick hospital. It is empty for manifests that build their own template.
+
+    Other manifests may need the templates and files of the hospital, so they find them there.
+    """
+    from pvesim import cluster_spec
+
+    quick = cluster_spec.Timing(
+        boot_s=2,
+        start_s=0.5,
+        stop_s=0.5,
+        guest_shutdown_s=1,
+        linked_clone_s=0.5,
+        unpack_s=2,
+        copy_s_per_gib=1,
+    )
+    hospital = replace(cluster_spec.hospital(), timing=quick)
+    files = (path for path in manifests.rglob("*.y*ml") if path.is_file())
+    text = "\n".join(path.read_text(encoding="utf-8", errors="replace") for path in files)
+    names = (
+        *(volume.volid for volume in hospital.volumes),
+        *(name for one in hospital.guests for name in (str(one.vmid), one.config["name"])),
+    )
+    if not _TEMPLATE.search(text) or any(name in text for name in names):
+        return hospital
+    return replace(hospital, guests=(), volumes=())

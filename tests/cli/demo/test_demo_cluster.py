@@ -1,0 +1,36 @@
+"""The demo's cluster is empty, unless the manifests may need the templates of the hospital."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from pvesim import cluster_spec
+from qlop.cli.demo import demo_cluster
+
+EXAMPLE = Path(__file__).parents[3] / "desired-state"
+
+
+def test_example_starts_without_templates_and_files():
+    spec = demo_cluster.spec_for(EXAMPLE)
+
+    assert (spec.guests, spec.volumes) == ((), ())
+
+
+@pytest.mark.parametrize(
+    ("source", "builds"),
+    [
+        ("empty: true", False),
+        ("clone: {template: debian-12-cloud}", True),
+        ("clone: {template: 9001}", True),
+        ("archive: local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst", True),
+    ],
+)
+def test_other_manifests_find_the_templates_and_files_of_the_hospital(tmp_path, source, builds):
+    (tmp_path / "web.yml").write_text(f"spec:\n  source:\n    {source}\n")
+    if builds:
+        shutil.copy(EXAMPLE / "template.yaml", tmp_path)
+
+    spec, hospital = demo_cluster.spec_for(tmp_path), cluster_spec.hospital()
+
+    assert (spec.guests, spec.volumes) == (hospital.guests, hospital.volumes)
