@@ -31,6 +31,7 @@ PARTS = {
     "experiment": "50 users during a rollout, a node drain and a power cut",
     "git": "git push to commit in force, with a webhook",
     "health": "health checks of 3,000 guests every 10 s, and restarts of hung services",
+    "images": "unpacking and uploading a 4 GiB image, against `xz -dc | curl`",
     "makespan": "creating guests, in simulated time",
     "manifests": "memory of the largest manifests that are accepted",
     "page": "the page in Chromium",
@@ -50,12 +51,16 @@ def main() -> None:
             serve.serve_spec(cluster_spec.fleet(int(nodes), int(guests)), Path(directory))
         case ["idle", guests]:
             _print_json(idle.measure(int(guests)))
+        case ["images", mib]:
+            _print_json(importlib.import_module("bench.images").measure(int(mib)))
         case [name] if name in PARTS:
             _print_json(importlib.import_module(f"bench.{name}").measure())
         case []:
             _all()
         case _:
-            raise SystemExit(f"usage: scripts/bench [idle GUESTS | {' | '.join(PARTS)}]")
+            raise SystemExit(
+                f"usage: scripts/bench [idle GUESTS | images MIB | {' | '.join(PARTS)}]"
+            )
 
 
 def _all() -> None:

@@ -2,7 +2,7 @@
 
 import re
 import shlex
-from urllib.parse import unquote
+from urllib.parse import quote, unquote
 
 from pvesim.accidents import colleague, root_commands
 from pvesim.accidents.colleague import Step
@@ -48,9 +48,25 @@ def _guest_command(cluster: Cluster, node: str, words: list[str]) -> None:
             _call(cluster, "POST", f"{path}/snapshot", {"snapname": name})
         case ["ha-manager", "migrate", sid, target]:
             _call(cluster, "POST", f"/cluster/ha/resources/{sid}/migrate", {"node": target})
-        case ["pveam", "download", storage, name]:  # pvesim has no catalogue of archives.
+        case _:
+            _storage_command(cluster, node, words)
+
+
+def _storage_command(cluster: Cluster, node: str, words: list[str]) -> None:
+    match words:
+        case ["pveam", "download", storage, name]:  # The index of pvesim has few archives.
             file = {"content": "vztmpl", "filename": name, "url": f"https://example.org/{name}"}
             _call(cluster, "POST", f"/nodes/{node}/storage/{storage}/download-url", file)
+        case ["pveam", "update"]:
+            cluster.mirror.faults.pop("aplinfo", None)
+        case ["pvesm", "free", volume]:
+            storage = volume.partition(":")[0]
+            _call(
+                cluster,
+                "DELETE",
+                f"/nodes/{node}/storage/{storage}/content/{quote(volume, safe='')}",
+                {},
+            )
         case ["pvesm", "set", storage, "--content", types]:
             cluster.world.storages[storage].content = types.split(",")
         case ["pvesm", "set", storage, "--disable", "1"]:

@@ -1,7 +1,9 @@
 """Decide whether a node has a file that qlop fetches, and note that the plan needs it."""
 
 from collections.abc import Collection
+from dataclasses import replace
 
+from qlop.guests.builder import backoff
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import AddObject
@@ -95,14 +97,20 @@ def wait(builder: PlanBuilder, image: DesiredImage, node: NodeName) -> Held | No
     if is_listed and not is_busy and not may_be_incomplete(builder, image, action):
         return None
     builder.replan_at(source.now)
-    return (
-        held
-        or builder.backoff_hold(action_id(action))
-        or Held(
-            reason=Hold.DEPENDENCY,
-            message=f"Waiting for the file {image.name} on {node}.",
-            remedy=f"For details: `qlop explain {action.subject}`.",
-        )
+    return held or builder.backoff_hold(action_id(action)) or _waiting(builder, image, action)
+
+
+def _waiting(builder: PlanBuilder, image: DesiredImage, action: AddObject) -> Held:
+    """Return the hold during an attempt. After a failure its reason stays, so that it is steady."""
+    source = builder.source
+    failed = backoff.hold(action_id(action), source.history, source.desired.cluster.policy)
+    if failed is not None and action_id(action) in source.history.failures:
+        cure = failed[0].remedy.partition("Next attempt")[0]
+        return replace(failed[0], remedy=f"{cure}qlop is trying again now.")
+    return Held(
+        reason=Hold.DEPENDENCY,
+        message=f"Waiting for the file {image.name} on {action.options[images.NODE]}.",
+        remedy="No action needed. `qlop status` shows the progress.",
     )
 
 

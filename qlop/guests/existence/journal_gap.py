@@ -43,7 +43,8 @@ def hold(builder: PlanBuilder) -> None:
     # The backups under a fixed VMID may be those of the very guest that seems to be new.
     holds = (held_in(found.verdict) for found in builder.verdicts.values())
     lacks_vmid = any(held is not None and held.reason is Hold.NO_FREE_VMID for held in holds)
-    evidence = _evidence(builder, is_needed=bool(waiting) or lacks_vmid)
+    # A guest that waits for its file is created next, and the prediction of that needs the data.
+    evidence = _evidence(builder, is_needed=bool(waiting or builder.needed_images) or lacks_vmid)
     if not evidence or _is_confirmed(builder, waiting):
         return
     held = _held(evidence)

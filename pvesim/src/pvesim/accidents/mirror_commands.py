@@ -6,6 +6,7 @@ from pvesim.messages import ScriptError
 
 HELP = """\
 mirror TEXT down | corrupt | missing | up        break all URLs that contain TEXT, or repair them
+mirror aplinfo missing | up                      empty the nodes' index of archives, or renew it
 mirror TEXT publish [none | plain | agent]       new content for these files, or for a new URL
 """
 

@@ -12,7 +12,8 @@ from pvesim.storage.download import Download
 
 def _rows(call: Call) -> list[Row]:
     rows: list[Row] = []
-    for url, file in call.mirror.files.items():
+    has_index = call.mirror.faults.get("aplinfo") != "missing"
+    for url, file in call.mirror.files.items() if has_index else ():
         folder, _, name = url.rpartition("/")
         parts = name.partition(".tar")[0].split("_")
         if folder == ARCHIVES and len(parts) == 3:

@@ -20,7 +20,7 @@ _BLOCK_IMAGE = re.compile(r"(?:\S+/)?(?:vm|base|subvol|basevol)-(\d+)-\S+")
 _BACKUP = r"backup/[^/]+\.(?:tgz|(?:tar|vma)(?:\.(?:gz|lzo|zst|bz2?))?)"
 _FILES = (
     ("iso", re.compile(r"iso/[^/]+\.(?:iso|img)", re.IGNORECASE)),
-    ("vztmpl", re.compile(r"vztmpl/[^/]+\.tar\.(?:gz|xz|zst|bz2)")),
+    ("vztmpl", re.compile(r"vztmpl/[^/]+\.tar(?:\.(?:gz|xz|zst|bz2))?")),
     ("backup", re.compile(_BACKUP)),
     ("snippets", re.compile(r"snippets/[^/]+")),
     ("import", re.compile(r"import/[^/]+\.(?:ova(?:/.+)?|ovf|qcow2|raw|vmdk)")),

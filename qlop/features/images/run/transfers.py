@@ -57,11 +57,11 @@ class Transfers:
                 async with self._unpacker.unpacked(
                     url, checksum, image.compression, meter
                 ) as file:
-                    await self._check_space(node, volume, file.size)
+                    await self._check_space(node, volume, file.size, "no space left")
                     yield image_calls.upload(node, volume, file)
         else:
             url, checksum = await self._origin(image, node)
-            await self._check_space(node, volume, await self._size(node, url))
+            await self._check_space(node, volume, await self._size(node, url), "no space")
             yield image_calls.download(node, volume, url, checksum)
 
     def following(
@@ -129,13 +129,16 @@ class Transfers:
             return value_of(parse_bytes(await self._api.call(image_calls.head(node, url)), "size"))
         return 0
 
-    async def _check_space(self, node: NodeName, volume: str, size: int) -> None:
-        """Refuse a file that does not fit. PVE would fill the storage, often the node's root."""
+    async def _check_space(self, node: NodeName, volume: str, size: int, error: str) -> None:
+        """Refuse a file that does not fit. PVE would fill the storage, often the node's root.
+
+        The text of the ``error`` decides whether the next attempt comes soon.
+        """
         status = await self._api.call(image_calls.storage_status(node, volume))
         free = value_of(parse_bytes(status, "avail"))
         if size > free and value_of(parse_bytes(status, "total")):
             message = (
-                f"no space on storage {volume.partition(':')[0]} of {node}: the file has"
+                f"{error} on storage {volume.partition(':')[0]} of {node}: the file has"
                 f" {size >> 20} MiB, and {free >> 20} MiB are free"
             )
             raise PortError(ErrorKind.TRANSIENT, message)

@@ -1,0 +1,3 @@
+base: hospital
+mirror:
+  - {url: "https://files.example/router/router-1.img.xz"}
