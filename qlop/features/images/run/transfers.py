@@ -80,6 +80,7 @@ class Transfers:
         storage, _, path = volume.partition(":")
         call = read_calls.storage_volumes(node, StorageId(storage), path.partition("/")[0])
         is_added = intended.verb is Verb.ADD
+        kind, problem = ErrorKind.AMBIGUOUS, ""
         for pause_s in _PAUSES_S:
             try:
                 if (volume in value_of(parse_files(await self._api.call(call)))) is is_added:
