@@ -60,6 +60,8 @@ class CloneSource:
     """The guest has no data, and is replaced when the template has a new version."""
     version: str = ""
     """The current version of a template that qlop builds. Only the planner sets it."""
+    user_data: str = field(default="", repr=False)
+    """Text that cloud-init runs at the first boot. Another text needs another guest."""
 
     def means(self, vmid: VmId | None, name: str | None) -> bool:
         """Return whether this is the template. Its name may be a number too, such as 2404."""
@@ -87,6 +89,9 @@ class ImageSource(FileSource):
 
     ``volume`` is its volume id: ``local:import/debian-12-generic-amd64.qcow2``.
     """
+
+    user_data: str = field(default="", repr=False)
+    """Text that cloud-init runs at the first boot. Another text needs another guest."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -159,6 +164,11 @@ Source = (
     | EmptySource
     | ExistingSource
 )
+
+
+def user_data_of(source: Source) -> str:
+    """Return the user data for the first boot, empty if there is none or if it is a snippet."""
+    return source.user_data if isinstance(source, CloneSource | ImageSource) else ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
