@@ -23,6 +23,7 @@ COMMANDS: Final[Mapping[str, str]] = {
     "token": "installation.token.token",
     "notify": "installation.notify.application",
     "secret": "installation.secret.application",
+    "new": "manifests.new.new",
     "validate": "manifests.validate.validate",
     "plan": "manifests.plan.plan",
     "apply": "manifests.apply.apply",

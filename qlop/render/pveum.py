@@ -32,13 +32,16 @@ def role_commands(
     the commands try both.
     """
     by_role: dict[tuple[str, str, bool], list[str]] = {}
-    leases: list[str] = []
+    first: list[str] = []
     for grant in grants:
+        above, _, name = grant.path.rpartition("/")
         if grant.feature is Feature.LEASE:
-            leases.append(_new_lease(grant.path.rpartition("/")[2]))
+            first.append(_new_lease(name))
+        elif grant.feature is Feature.IMAGES and above == "/storage":
+            first.append(_allow_disk_images(name))
         key = (grant.role, grant.path, grant.propagates)
         by_role.setdefault(key, []).extend(grant.privileges)
-    return leases + [
+    return first + [
         command
         for (role, path, propagates), names in by_role.items()
         for command in _role(role, path, names, token_id, before_9=before_9, propagates=propagates)
@@ -98,6 +101,15 @@ def _new_lease(mapping: str) -> str:
     return (
         f"pvesh create /cluster/mapping/dir --id {mapping} --map {privileges.LEASE_MAP}"
         f" --description {privileges.LEASE_FREE} 2>/dev/null || true"
+    )
+
+
+def _allow_disk_images(storage: str) -> str:
+    """Return the command that adds the content type ``import``. PVE replaces the whole list."""
+    return (
+        f"types=$(pvesh get /storage/{storage} --output-format json"
+        r""" | grep -Po '"content": ?"\K[^"]+' | grep -v import)"""
+        f' && pvesm set {storage} --content "$types,import"'
     )
 
 

@@ -1,6 +1,6 @@
 """Run ``pveum`` commands as root on a node of a simulated cluster, with a real shell.
 
-The programs ``pveum`` and ``pvesh`` are this module. It calls the API of the simulated cluster.
+The programs ``pveum``, ``pvesh`` and ``pvesm`` are this module. It calls the API of the simulated cluster.
 """
 
 import http.client
@@ -26,7 +26,8 @@ def run(server: "SimServer", directory: Path, commands: list[str]) -> str:
     program.parent.mkdir(parents=True, exist_ok=True)
     program.write_text(f'#!/bin/sh\nexec {sys.executable} -S {Path(__file__)} "$@"\n')
     program.chmod(0o755)
-    shutil.copy(program, program.with_name("pvesh"))
+    for other in ("pvesh", "pvesm"):
+        shutil.copy(program, program.with_name(other))
     own = directory / "pve" / "nodes" / "pve1"
     own.mkdir(parents=True, exist_ok=True)
     (own / "pve-ssl.pem").write_bytes(server.ca_file.read_bytes())
@@ -58,8 +59,9 @@ def request_of(words: list[str]) -> tuple[str, str] | None:
             return "PUT", f"/access/{kind}s/{quote(name)}"
         case ["acl", "modify", _]:
             return "PUT", "/access/acl"
-        case ["create" | "set" as verb, path]:
-            return "POST" if verb == "create" else "PUT", path
+        case ["create" | "get" | "set" as verb, name]:  # Only pvesm has no path.
+            path = name if name.startswith("/") else f"/storage/{name}"
+            return {"create": "POST", "get": "GET", "set": "PUT"}[verb], path
         case _:
             return None
 

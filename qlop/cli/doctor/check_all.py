@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-from dataclasses import replace
 
 from qlop.cli.doctor import (
     cluster,
@@ -11,6 +10,7 @@ from qlop.cli.doctor import (
     firewall,
     fleet,
     guest_agents,
+    images,
     lease,
     machine,
     node_ssh,
@@ -28,15 +28,10 @@ from qlop.model.finding import Finding
 from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import Observed
 from qlop.ports import PortError
-from qlop.pve.calls import read_calls
 from qlop.pve.http.client import ProxmoxerApi
-from qlop.pve.parsers import parse
-from qlop.pve.reads import api_reads
 from qlop.settings.settings import Settings
 from qlop.sources import tree_process
 from qlop.wiring import manifest_sources
-
-FIRST_VERSION_WITH_AGENT_PRIVILEGES = 9
 
 
 async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
@@ -128,6 +123,9 @@ async def _cluster_areas(
         ),
         CheckedArea(name="the API token", results=tuple(privileges)),
     ]
+    if manifests.desired is not None and connected.version is not None:
+        results = images.check(manifests.desired, observed, connected.version)
+        areas += [CheckedArea(name="images", results=results)] if results else []
     if rules:
         areas.append(CheckedArea(name="the firewall", results=tuple(rules)))
     if agents:
@@ -151,18 +149,9 @@ def _endpoint_results(connected: Connection, observed: Observed) -> list[CheckRe
 async def _privilege_results(
     api: ProxmoxerApi, settings: Settings, connected: Connection, manifests: ActiveManifests
 ) -> list[CheckResult]:
-    listed = await api_reads.ask(api, read_calls.permissions(), parse.parse_permissions)
-    if isinstance(listed, Unknown):
-        return [skipped(f"The privileges of the token could not be read: {listed.reason}")]
     assert connected.version is not None, "an endpoint has answered"
-    user = settings.api.token_id.partition("!")[0]
-    call = replace(read_calls.permissions(), params={"userid": user})
-    of_user = await api_reads.ask(api, call, parse.parse_permissions)
-    rights = token.Rights(
-        token_id=settings.api.token_id,
-        of_token=listed.value,
-        of_user=listed.value if isinstance(of_user, Unknown) else of_user.value,
-        before_9=connected.version[0] < FIRST_VERSION_WITH_AGENT_PRIVILEGES,
-    )
+    rights = await token.read_rights(api, settings.api.token_id, connected.version)
+    if isinstance(rights, Unknown):
+        return [skipped(f"The privileges of the token could not be read: {rights.reason}")]
     results = token.check(manifests.desired, rights)
     return results + await lease.check(api, settings, rights, connected.version)

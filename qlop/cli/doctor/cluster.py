@@ -85,7 +85,8 @@ def check_manifests(
         return [
             skipped(
                 "There are no manifests yet, so qlop changes nothing.",
-                "Create them from your guests: qlop import --all --out DIRECTORY",
+                "Create them from your guests: qlop import --all --out DIRECTORY\n"
+                "Or describe a new guest: qlop new NAME",
             )
         ]
     results = [_result(finding) for finding in findings]

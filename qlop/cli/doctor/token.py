@@ -6,10 +6,17 @@ from dataclasses import dataclass, replace
 from qlop.model import privileges
 from qlop.model.check_result import CheckResult, failure, passed, warning
 from qlop.model.desired.state import Desired
+from qlop.model.observed.reading import Unknown
 from qlop.model.privileges import Feature, Grant
 from qlop.planner import required_privileges
 from qlop.planner.required_privileges import PrivilegeCheck
+from qlop.ports import PveApi
+from qlop.pve.calls import read_calls
+from qlop.pve.parsers import parse
+from qlop.pve.reads import api_reads
 from qlop.render import pveum
+
+FIRST_VERSION_WITH_AGENT_PRIVILEGES = 9
 
 _BASIC = frozenset({Feature.READ, Feature.GUESTS})
 
@@ -20,6 +27,11 @@ _WORKS_WITHOUT = {
     Feature.POOLS: "Guests that need it are held until you grant it.",
 }
 """Features that few sites need, or that have a replacement. Without them there is a warning."""
+
+_OPENS = {
+    Feature.AGENT_COMMANDS: "These privileges make it root in every VM with a guest agent.",
+    Feature.IMAGES: "These privileges allow it to delete every file on the storage for images, also backups.",
+}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,6 +53,38 @@ class Rights:
             before_9=self.before_9,
         )
         return "\n".join([title, *commands])
+
+
+async def read_rights(api: PveApi, token_id: str, version: tuple[int, ...]) -> Rights | Unknown:
+    """Return the privileges of the token and of its user."""
+    listed = await api_reads.ask(api, read_calls.permissions(), parse.parse_permissions)
+    if isinstance(listed, Unknown):
+        return listed
+    call = replace(read_calls.permissions(), params={"userid": token_id.partition("!")[0]})
+    of_user = await api_reads.ask(api, call, parse.parse_permissions)
+    return Rights(
+        token_id=token_id,
+        of_token=listed.value,
+        of_user=listed.value if isinstance(of_user, Unknown) else of_user.value,
+        before_9=version[0] < FIRST_VERSION_WITH_AGENT_PRIVILEGES,
+    )
+
+
+def check_together(
+    features: Iterable[Feature], desired: Desired | None, rights: Rights
+) -> list[CheckResult]:
+    """Return one failure with the commands for all features that the token lacks, or nothing."""
+    checks = required_privileges.check_features(
+        features, desired, rights.of_token, before_9=rights.before_9
+    )
+    missing = [grant for one in checks for grant in one.missing]
+    if not missing:
+        return []
+    lacking = ", or ".join(one.feature.value for one in checks if one.missing)
+    basic = [grant for grant in missing if grant.feature in _BASIC]
+    commands = rights.commands([*privileges.repeated_below(basic, missing), *missing])
+    opened = (_OPENS[one.feature] for one in checks if one.missing and one.feature in _OPENS)
+    return [failure(f"The token can't {lacking}.", "\n".join([*opened, commands]))]
 
 
 def check(desired: Desired | None, rights: Rights) -> list[CheckResult]:

@@ -2,7 +2,7 @@
 
 import asyncio
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -16,9 +16,11 @@ from qlop.cli.setup.join_cluster import Cluster, TokenRefusedError
 from qlop.cli.support import terminal
 from qlop.cli.support.terminal import CommandError
 from qlop.model.local_time import utc_text
+from qlop.model.privileges import Grant
 from qlop.ports import PortError
 from qlop.pve.http import certificate, no_answer
 from qlop.pve.http.certificate import ServerCertificate
+from qlop.render import pveum
 from qlop.secrets.secret_file import SecretFile, read
 from qlop.settings.connections import ApiSettings
 from qlop.settings.values import Address, Endpoint
@@ -27,6 +29,15 @@ from qlop.text.line import Span, Tone, line
 ATTEMPTS = 3
 FORBIDDEN = 403
 _SECRET = "api.token_secret"  # noqa: S105 - the name of a setting
+_ABOUT_IMAGES = (
+    "qlop can download Debian and other systems, and create guests from them (`qlop new`).",
+    "For this, its token gets three more rights:",
+    "  - run commands as root in every VM with a guest agent: to clean and test templates",
+    "  - add and delete files on the storage for images (local): this includes its backups",
+    "  - let the nodes download from any address",
+    "That storage also gets the content type import.",
+    "Existing guests need none of this. You can allow it later: qlop setup NODE --images",
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,10 +52,10 @@ class Request:
     """The file in which the secret is kept, as soon as PVE accepts it."""
     kept_ca: Path
     """The CA of the cluster, if an earlier setup has verified it."""
-    commands: Sequence[str]
-    """The commands that create the token, and give it its privileges."""
-    grants: Sequence[str]
-    """The part of these commands that gives it its privileges."""
+    grants: tuple[Grant, ...]
+    """The privileges of a new token."""
+    with_images: tuple[Grant, ...] = ()
+    """The same with those for images, if a person may choose them."""
 
 
 def connect(request: Request, dialog: Dialog, environ: Mapping[str, str]) -> Cluster:
@@ -79,6 +90,8 @@ def _ask(
     request: Request, found: ServerCertificate, dialog: Dialog, *, is_verified: bool
 ) -> Cluster:
     """Show the commands that create a token, and ask for its secret until PVE accepts it."""
+    if request.with_images and dialog.can_ask and _allows_images(dialog):
+        request = replace(request, grants=request.with_images)
     _show_commands(request)
     everything = ""
     for attempt in range(1, ATTEMPTS + 1):
@@ -155,8 +168,16 @@ def _show_certificate(server: Address, found: ServerCertificate) -> None:
     )
 
 
+def _allows_images(dialog: Dialog) -> bool:
+    terminal.show(map(line, _ABOUT_IMAGES))
+    answer = dialog.confirm("Let qlop create guests from images?", default=None)
+    terminal.say("")
+    return answer
+
+
 def _show_commands(request: Request) -> None:
     user, _, name = request.token_id.partition("!")
+    commands = pveum.setup_commands(request.grants, request.token_id)
     terminal.show(
         [
             line("Run these commands as root on any node of the cluster. They create the user"),
@@ -164,7 +185,7 @@ def _show_commands(request: Request) -> None:
             line("Messages that something already exists are no problem, except for the token."),
             line(f"If it exists, remove it first: pveum user token remove {user} {name}"),
             line(""),
-            *(line(Span(command, Tone.CHANGE)) for command in request.commands),
+            *(line(Span(command, Tone.CHANGE)) for command in commands),
             line(""),
         ]
     )
@@ -229,9 +250,10 @@ def _join(request: Request, found: ServerCertificate, secret: str) -> Cluster:
         if error.status != FORBIDDEN:
             raise
         files.write(request.kept_secret, f"{secret}\n", files.SECRET_MODE)
+        commands = pveum.role_commands(request.grants, request.token_id)
         raise CommandError(
             f"PVE accepts the token, but it lacks privileges: {error}",
-            "\n".join(["Run this as root on any node, then qlop setup again:", *request.grants]),
+            "\n".join(["Run this as root on any node, then qlop setup again:", *commands]),
         ) from None
     files.write(request.kept_secret, f"{secret}\n", files.SECRET_MODE)
     return cluster

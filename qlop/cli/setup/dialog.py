@@ -24,8 +24,13 @@ class Dialog:
 
     says_yes: bool
 
-    def confirm(self, question: str, *, default: bool = True) -> bool:
-        """Return whether the answer is yes.
+    @property
+    def can_ask(self) -> bool:
+        """Return whether a person answers the questions."""
+        return not self.says_yes and sys.stdin.isatty()
+
+    def confirm(self, question: str, *, default: bool | None = True) -> bool:
+        """Return whether the answer is yes. Without a ``default``, Enter is no answer.
 
         Raises:
             CommandError: if there is no terminal.

@@ -6,7 +6,7 @@ import socket
 import tempfile
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from qlop.cli.doctor.connection import REFUSED, UNAUTHORIZED
@@ -45,6 +45,8 @@ class Cluster:
     fingerprints: tuple[str, ...] = ()
     left_out: tuple[str, ...] = ()
     """Nodes that can't be endpoints now, because this machine does not reach or trust them."""
+    is_empty: bool = False
+    """Whether PVE lists no guest, except templates."""
 
 
 async def read(api_settings: ApiSettings, servers: Sequence[Address]) -> Cluster:
@@ -67,10 +69,12 @@ async def read(api_settings: ApiSettings, servers: Sequence[Address]) -> Cluster
         answers = await asyncio.gather(
             *(_certificates(api, node) for node in sorted(members.value.online))
         )
+        guests = await api_reads.ask(api, read_calls.resources(), parse_members.parse_guest_count)
     known = [answer.value for answer in answers if isinstance(answer, Known)]
     pins = frozenset(api_settings.fingerprints).union(*(node.fingerprints for node in known))
     ca = next((node.ca for node in known if node.ca), "")
-    return await asyncio.to_thread(_choose, members.value, servers, ca, pins)
+    cluster = await asyncio.to_thread(_choose, members.value, servers, ca, pins)
+    return replace(cluster, is_empty=guests == Known(0))
 
 
 async def _certificates(

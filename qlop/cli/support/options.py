@@ -7,6 +7,7 @@ are imported only where they are used.
 import functools
 import inspect
 import os
+import shlex
 from collections.abc import Callable
 from dataclasses import is_dataclass
 from pathlib import Path
@@ -104,6 +105,14 @@ def settings_of(config: Path | None, overrides: list[str] | None) -> "Settings":
     # A command prints its errors itself. The daemon sets up its own log.
     log.set_up(level=LogLevel.ERROR)
     return loaded.settings
+
+
+def command_text(words: str, config: Path | None) -> str:
+    """Return a command to recommend. It names the settings file if it would not find it."""
+    usual = Path(os.environ.get("QLOP_CONFIG") or paths.SETTINGS)
+    if config is None or config.absolute() == usual.absolute():
+        return f"qlop {words}"
+    return f"qlop {words} --config {shlex.quote(str(config))}"
 
 
 def overrides_of(values: list[str] | None) -> dict[str, str]:

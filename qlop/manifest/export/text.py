@@ -1,5 +1,6 @@
 """Write a YAML document, with quotes only where they are needed."""
 
+import io
 import textwrap
 from collections.abc import Iterable, Mapping
 
@@ -34,6 +35,20 @@ def document_text(
         default_flow_style=False,
         width=2**20,
     )
+
+
+def short_text(kind: str, name: str, spec: Mapping[str, Yaml]) -> str:
+    """Return the text of a document, with one line for each key of ``spec``."""
+    head = f"apiVersion: {API_VERSION}\nkind: {kind}\nmetadata: {_flow({'name': name})}\nspec:\n"
+    return head + "".join(f"  {key}: {_flow(value)}\n" for key, value in spec.items())
+
+
+def _flow(value: Yaml) -> str:
+    node = _Dumper(io.StringIO(), sort_keys=False).represent_data([value])
+    assert isinstance(node, yaml.SequenceNode), "the value is in a list"
+    node.flow_style = True  # This also applies to everything in it.
+    text: str = yaml.serialize(node, Dumper=_Dumper, allow_unicode=True, width=2**20)
+    return text.strip()[1:-1]
 
 
 def _comment(paragraph: str) -> list[str]:

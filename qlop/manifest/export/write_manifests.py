@@ -19,6 +19,7 @@ from qlop.manifest.load import Loaded, load
 from qlop.manifest.schema.validate import Entry
 from qlop.manifest.yaml.paths import value_at, without
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
+from qlop.model.desired.features.images import DEFAULT_STORAGE
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.finding import Finding, Severity
 from qlop.model.guest.guest import GuestKind
@@ -147,7 +148,7 @@ def export(
     changed if they are not valid in DNS or not unique.
     """
     loaded = load(tree)
-    entries = _entries(loaded)
+    entries = entries_of(loaded)
     taken = frozenset(entry.name for entry in entries if entry.kind == "Service")
     if loaded.desired is not None:
         taken |= {*loaded.desired.guests, *loaded.desired.services}
@@ -194,24 +195,31 @@ def fixed_vmids(loaded: Loaded) -> Mapping[VmId, GuestName]:
 
 def cluster_name(loaded: Loaded) -> str:
     """Return the name in the Cluster document, or an empty text if there is none."""
-    return next((entry.name for entry in _entries(loaded) if entry.kind == "Cluster"), "")
+    return next((entry.name for entry in entries_of(loaded) if entry.kind == "Cluster"), "")
 
 
 def cluster_text(name: ClusterName, observed: Observed) -> str:
     """Return a new Cluster document for an existing cluster."""
     comment = (
         "The cluster as it was found. Its name becomes part of the owner mark of"
-        " every adopted guest, so choose it now."
+        " every managed guest, so choose it now."
     )
-    return document_text("Cluster", name, {"nodes": [*sorted(observed.nodes)]}, [comment])
+    spec: dict[str, Yaml] = {"nodes": [*sorted(observed.nodes)]}
+    for_files = {
+        one.storage for one in observed.storages.values() if one.active and "iso" in one.content
+    }
+    if for_files and DEFAULT_STORAGE not in for_files:  # The installer disables it with Btrfs.
+        spec["imageStorage"] = min(for_files)
+    return document_text("Cluster", name, spec, [comment])
 
 
 def profile_names(loaded: Loaded) -> tuple[str, ...]:
     """Return the names of all profiles."""
-    return tuple(sorted(entry.name for entry in _entries(loaded) if entry.kind == "Profile"))
+    return tuple(sorted(entry.name for entry in entries_of(loaded) if entry.kind == "Profile"))
 
 
-def _entries(loaded: Loaded) -> list[Entry]:
+def entries_of(loaded: Loaded) -> list[Entry]:
+    """Return all documents, also those with errors."""
     return [entry for file in loaded.memory.files.values() for entry in file.entries]
 
 

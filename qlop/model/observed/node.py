@@ -33,6 +33,11 @@ class ObservedStorage:
     used_bytes: int = 0
 
     @property
+    def holds_files(self) -> bool:
+        """Return whether its type can have images, ISO files and archives."""
+        return self.plugin in {"dir", "nfs", "cifs", "cephfs", "btrfs", "glusterfs"}
+
+    @property
     def free_bytes(self) -> int:
         """Return the free space, at least 0."""
         return max(0, self.total_bytes - self.used_bytes)

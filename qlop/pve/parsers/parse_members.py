@@ -48,6 +48,13 @@ def parse_members(payload: Json) -> Members:
     )
 
 
+@reading_of("resources")
+def parse_guest_count(payload: Json) -> int:
+    """Return how many guests ``GET /cluster/resources`` lists, without templates."""
+    guests = (row for row in rows_of(payload) if row.get("type") in {"qemu", "lxc"})
+    return sum(not flag(row, "template") for row in guests)
+
+
 @reading_of("certificates")
 def parse_certificates(payload: Json) -> NodeCertificates:
     """Return the certificates from ``GET /nodes/{node}/certificates/info``."""

@@ -32,6 +32,17 @@ def parse_bridges(payload: Json) -> dict[str, Bridge]:
     return {bridge.name: bridge for bridge in found if bridge.name}
 
 
+@reading_of("network")
+def parse_node_addresses(payload: Json) -> tuple[tuple[str, str, str], ...]:
+    """Return each interface of a node with its IPv4 address and prefix, and its gateway."""
+    rows, _ = objects_of(payload)
+    return tuple(
+        (text(row, "iface"), text(row, "cidr"), text(row, "gateway"))
+        for row in rows
+        if row.get("cidr")
+    )
+
+
 @reading_of("storage content")
 def parse_files(payload: Json) -> frozenset[str]:
     """Return the names of the volumes on a storage."""

@@ -89,8 +89,11 @@ def network(call: Call) -> Json:
     rows: list[Json] = []
     node = call.world.nodes[call.node]
     mtus = option_rules.set_mtus(call.world, call.node)
+    gateway = f"{node.ip.rpartition('.')[0]}.1"
+    own = {"address": node.ip, "netmask": "24", "cidr": f"{node.ip}/24", "gateway": gateway}
     for index, bridge in enumerate(node.bridges):
         is_aware = bridge in node.vlan_aware
+        has_address = index == 0 and bridge not in node.isolated and "." in node.ip
         rows.append(
             {
                 "iface": bridge,
@@ -104,6 +107,7 @@ def network(call: Call) -> Json:
                 "bridge_ports": "" if bridge in node.isolated else f"eno{index + 1}",
                 "bridge_stp": "off",
                 "bridge_fd": "0",
+                **(own if has_address else {}),
                 **({"bridge_vlan_aware": 1, "bridge_vids": "2-4094"} if is_aware else {}),
                 **({"mtu": str(mtus[bridge])} if bridge in mtus else {}),
             }

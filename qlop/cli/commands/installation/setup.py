@@ -13,6 +13,7 @@ from pydantic import TypeAdapter, ValidationError
 from qlop import paths
 from qlop.cli.commands.installation import doctor
 from qlop.cli.commands.ownership import import_
+from qlop.cli.doctor import images
 from qlop.cli.setup import connect, files, high_availability, settings_text, unit
 from qlop.cli.setup.connect import Request
 from qlop.cli.setup.dialog import Dialog
@@ -22,6 +23,8 @@ from qlop.cli.support import options, terminal
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.manifests import reader_process
 from qlop.model import privileges
+from qlop.model.check_result import CheckedArea
+from qlop.model.desired.state import Desired
 from qlop.model.privileges import Feature, Grant
 from qlop.planner import required_privileges
 from qlop.render import pveum
@@ -55,6 +58,16 @@ class ConnectionOptions:
         bool,
         typer.Option("--read-only", help="Only ask for the privileges that `qlop plan` needs."),
     ] = False
+    images: Annotated[
+        bool | None,
+        typer.Option(
+            "--images/--no-images",
+            help="Also ask for the privileges to create guests from images: root in all VMs with"
+            " a guest agent, all files on the storage for images, and downloads by the nodes."
+            " --yes does not imply this.",
+            show_default=False,
+        ),
+    ] = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -104,6 +117,8 @@ def setup(
         return 0
     if not hosts:
         raise typer.BadParameter("The name of a node is required, for example: qlop setup pve1")
+    if connection.images and connection.read_only:
+        raise typer.BadParameter("--images can't be used with --read-only")
     config = (config or paths.SETTINGS).absolute()
     dialog = Dialog(says_yes=steps.yes)
     _check_writable(config)
@@ -112,15 +127,21 @@ def setup(
         question = f"{config} exists. Change its connection to the cluster? A copy is kept."
         if not dialog.confirm(question):
             raise CommandError("Nothing was changed.", "To check the settings: qlop doctor")
-    cluster = connect.connect(_request(hosts, connection, config), dialog, os.environ)
+    desired = _manifests(config)
+    cluster = connect.connect(_request(hosts, connection, config, desired), dialog, os.environ)
     _write_settings(config, cluster, connection.token_id)
-    if steps.imports:
+    if steps.imports and not (cluster.is_empty and dialog.can_ask):
         _offer_import(config, cluster, dialog)
     if steps.starts and not connection.read_only:
-        _offer_service(config, dialog)
+        _offer_service(config, dialog, default=not cluster.is_empty)
     areas = doctor.results_of(config, None)
+    if connection.images:
+        results = asyncio.run(images.problems(options.settings_of(config, None), desired))
+        areas += (CheckedArea(name="images", results=results),) if results else ()
     terminal.say("")
     doctor.show(areas)
+    if cluster.is_empty and not connection.read_only:
+        terminal.say(f"\nNext, describe the first VM: {options.command_text('new web', config)}")
     return doctor.exit_code(areas)
 
 
@@ -136,7 +157,9 @@ def _check_writable(config: Path) -> None:
         )
 
 
-def _request(hosts: list[str], given: ConnectionOptions, config: Path) -> Request:
+def _request(
+    hosts: list[str], given: ConnectionOptions, config: Path, desired: Desired | None
+) -> Request:
     try:
         token_id: str = TypeAdapter(TokenId).validate_python(given.token_id)
         fingerprint = given.fingerprint and TypeAdapter(Fingerprint).validate_python(
@@ -145,7 +168,7 @@ def _request(hosts: list[str], given: ConnectionOptions, config: Path) -> Reques
     except ValidationError as error:
         message = error.errors()[0]["msg"].removeprefix("Value error, ")
         raise typer.BadParameter(message) from None
-    grants = _grants(config, read_only=given.read_only)
+    grants, with_images = _grants(given, desired)
     return Request(
         servers=tuple(map(connect.parse_server, hosts)),
         token_id=token_id,
@@ -153,18 +176,28 @@ def _request(hosts: list[str], given: ConnectionOptions, config: Path) -> Reques
         secret_file=given.secret_file,
         kept_secret=config.with_name(SECRET_NAME),
         kept_ca=config.with_name(settings_text.CA_NAME),
-        commands=pveum.setup_commands(grants, token_id),
-        grants=pveum.role_commands(grants, token_id),
+        grants=grants,
+        with_images=with_images,
     )
 
 
-def _grants(config: Path, *, read_only: bool) -> tuple[Grant, ...]:
-    """Return the privileges for the features that the manifests use."""
-    if read_only:
-        return privileges.grants_of([Feature.READ])
+def _manifests(config: Path) -> Desired | None:
     root = settings_text.desired_state(config)
-    desired = asyncio.run(reader_process.read_once(root)).desired if root.is_dir() else None
-    return required_privileges.setup_grants(required_privileges.setup_features(desired), desired)
+    return asyncio.run(reader_process.read_once(root)).desired if root.is_dir() else None
+
+
+def _grants(
+    given: ConnectionOptions, desired: Desired | None
+) -> tuple[tuple[Grant, ...], tuple[Grant, ...]]:
+    """Return the privileges for the manifests, and the wider ones that a person may choose."""
+    if given.read_only:
+        return privileges.grants_of([Feature.READ]), ()
+    features = required_privileges.setup_features(desired)
+    wider = required_privileges.setup_grants(features | images.FEATURES, desired)
+    if given.images or features >= images.FEATURES:
+        return wider, ()
+    grants = required_privileges.setup_grants(features, desired)
+    return grants, wider if given.images is None else ()
 
 
 def _write_settings(config: Path, cluster: Cluster, token_id: str) -> None:
@@ -200,7 +233,7 @@ def _offer_import(config: Path, cluster: Cluster, dialog: Dialog) -> None:
         terminal.show_error(str(error), error.remedy)
 
 
-def _offer_service(config: Path, dialog: Dialog) -> None:
+def _offer_service(config: Path, dialog: Dialog, *, default: bool) -> None:
     """Install and start the systemd service, if it is possible and a person wants it."""
     installation = Installation(config=config, secret=config.with_name(SECRET_NAME))
     if reason := unit.obstacle(installation):
@@ -208,8 +241,10 @@ def _offer_service(config: Path, dialog: Dialog) -> None:
         return
     root = settings_text.git_url(config) or settings_text.desired_state(config)
     terminal.say(f"The service applies the manifests in {root}. It changes no imported")
-    terminal.say("guest before you adopt it (`qlop adopt`).")
-    if not dialog.confirm("Install and start the service?"):
+    terminal.say(
+        "guest before you adopt it (`qlop adopt`). Without the service, run `qlop apply`."
+    )
+    if not dialog.confirm("Install and start the service?", default=default):
         return
     copy = unit.install(installation, datetime.now().astimezone())
     if copy is not None:

@@ -1,0 +1,119 @@
+"""``qlop new``: write the manifest of a new VM or container."""
+
+import re
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from qlop.cli.new.wishes import Wishes
+from qlop.cli.support import options, terminal
+from qlop.cli.support.terminal import CommandError
+from qlop.text.line import line
+
+if TYPE_CHECKING:
+    from qlop.cli.new.read_offer import Offer
+    from qlop.model.desired.manifest_files import SourceTree
+
+Name = Annotated[str, typer.Argument(help="Name of the service and of its guest.")]
+Yes = Annotated[bool, typer.Option("--yes", "-y", help="Ask nothing, and use the defaults.")]
+DryRun = Annotated[bool, typer.Option("--dry-run", help="Only print the manifest.")]
+
+
+def new(
+    name: Name,
+    directory: options.Directory = None,
+    *,
+    wishes: Wishes,
+    yes: Yes = False,
+    dry_run: DryRun = False,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+) -> int:
+    """Write a short manifest for a new VM or container, from what the cluster has.
+
+    It asks for the address, and for an SSH key if it finds none. It checks the manifest, and
+    never replaces a file. `qlop apply` then creates the guest. A running daemon does it at once,
+    unless the manifests are in git: then run this command in your clone, and push.
+    """
+    import asyncio
+
+    from qlop.cli.new import addresses, checks, next_steps, read_offer
+    from qlop.cli.new import directory as folders
+    from qlop.cli.new.draft import Draft
+    from qlop.cli.setup.dialog import Dialog
+    from qlop.manifest.export.text import short_text
+    from qlop.manifest.export.write_manifests import entries_of
+    from qlop.manifest.load import load
+
+    _check_usage(name, wishes)
+    settings = options.settings_of(config, overrides)
+    root = folders.root_of(settings, directory)
+    path = str(folders.folder_of(root, directory) / f"{name}.yaml")
+    tree = _manifests(root, wishes)
+    offer = asyncio.run(read_offer.read(settings))
+    texts = _cluster_file(tree, offer)
+    if texts and settings.git is not None and directory is None:
+        raise CommandError(
+            f"{root} has no Cluster document, so it may be another repository.",
+            f"If it is the right one, give its directory: qlop new {name} {root}",
+        )
+    loaded = load(tree.with_files(texts))
+    checks.check_name(name, loaded, offer.observed)
+    folders.check_new(*(root / one for one in (*texts, path)))
+    draft = Draft(
+        wishes=wishes,
+        entries=entries_of(loaded),
+        observed=offer.observed,
+        addresses=addresses.find(offer, tree, loaded.desired),
+        dialog=Dialog(says_yes=yes),
+    )
+    text = short_text("Service", name, draft.spec())
+    texts[path] = f"{texts[path]}---\n{text}" if path in texts else text
+    loaded = load(tree.with_files(texts), loaded)
+    desired, want = checks.checked(name, text, loaded, offer.observed)
+    if not dry_run:
+        folders.write(root, texts)
+        terminal.show_note(f"Written: {', '.join(str(root / one) for one in texts)}")
+    terminal.show_text("---\n".join(texts.values()) if dry_run else text)
+    next_steps.warn_without_login(want)
+    next_steps.show_obstacles(settings, desired, want, offer.observed)
+    if not dry_run:
+        terminal.show_on_stderr([line(next_steps.text(settings, config, root, texts))])
+    return options.CONVERGED
+
+
+def _check_usage(name: str, wishes: Wishes) -> None:
+    from qlop.manifest.schema.values.pve_limits import LABEL_PATTERN
+
+    if not re.fullmatch(LABEL_PATTERN, name):
+        raise typer.BadParameter(
+            f"{name!r} is not a valid name. Write up to 63 lower-case letters, digits and hyphens."
+        )
+    if wishes.image and wishes.template:
+        raise typer.BadParameter("--image can't be used with --template")
+
+
+def _manifests(root: Path, wishes: Wishes) -> "SourceTree":
+    from qlop.cli.commands.ownership import import_
+    from qlop.render.finding import findings_lines
+
+    tree = import_.existing_manifests(root)
+    if errors := import_.manifest_errors(tree, wishes.profile or ()):
+        terminal.show_on_stderr(findings_lines(errors))
+        raise CommandError("Nothing was written. Correct these errors first.")
+    return tree
+
+
+def _cluster_file(tree: "SourceTree", offer: "Offer") -> dict[str, str]:
+    """Return a file with the Cluster document, if the manifests have none."""
+    from qlop.cli.commands.ownership.import_ import DEFAULT_CLUSTER
+    from qlop.cli.support.ownership.import_files import CLUSTER_FILE
+    from qlop.manifest.export import write_manifests
+    from qlop.manifest.load import load
+    from qlop.model.ids import ClusterName
+
+    if write_manifests.cluster_name(load(tree)):
+        return {}
+    name = ClusterName(offer.name.lower() or DEFAULT_CLUSTER)
+    return {CLUSTER_FILE: write_manifests.cluster_text(name, offer.observed)}

@@ -1,0 +1,171 @@
+"""Write the ``spec`` of a new service. It has only what the service does not inherit."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from qlop.cli.new import network, ssh_keys
+from qlop.cli.new.addresses import Addresses
+from qlop.cli.new.wishes import DEFAULT_IMAGE, Wishes
+from qlop.cli.setup.dialog import Dialog
+from qlop.cli.support.terminal import CommandError
+from qlop.manifest.inherit.resolve import Resolver
+from qlop.manifest.schema import suggestions
+from qlop.manifest.schema.guest.images import APPLIANCES, CLOUD_IMAGES
+from qlop.manifest.schema.validate import Entry
+from qlop.manifest.yaml.paths import value_at
+from qlop.manifest.yaml.positions import Yaml
+from qlop.model.guest.guest import GuestKind
+from qlop.model.observed.state import Observed
+
+Spec = dict[str, Yaml]
+
+_FIXED_VOLUMES = frozenset({"iscsi", "iscsidirect"})
+"""PVE can't create a disk on these storages."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Draft:
+    """The wishes for a service, and the site. ``entries`` have the Cluster document."""
+
+    wishes: Wishes
+    entries: Sequence[Entry]
+    observed: Observed
+    addresses: Addresses
+    dialog: Dialog
+
+    def spec(self) -> Spec:
+        """Return the keys of the service.
+
+        Raises:
+            CommandError: if a wish is not possible, or the cluster lacks something.
+        """
+        wishes, kind = self.wishes, self._kind()
+        base, is_vm = self._inherited(kind), kind == "vm"
+        spec: Spec = {"profiles": [*wishes.profile]} if wishes.profile else {}
+        if base.get("type") != kind:
+            spec["type"] = kind
+        if wishes.image or wishes.template or "source" not in base:
+            spec["source"] = self._source(kind)
+        if wishes.cores is not None or ("cpu" not in base and not wishes.profile):
+            spec["cpu"] = {"cores": 2 if wishes.cores is None else wishes.cores}
+        if wishes.memory or "memory" not in base:
+            spec["memory"] = wishes.memory or ("2GiB" if is_vm else "1GiB")
+        source = _mapping(spec.get("source") or base.get("source"))
+        spec |= self._disk(kind, base, source)
+        spec |= self._networks(base)
+        spec |= self._login(kind, base, source)
+        is_built = self._image_of(source) is not None
+        if is_vm and is_built and "agent" not in base:
+            spec["agent"] = True
+        return spec
+
+    def _named(self, kind: str) -> dict[str, Entry]:
+        return {entry.name: entry for entry in self.entries if entry.kind == kind}
+
+    @property
+    def _cluster(self) -> Entry:
+        return next(entry for entry in self.entries if entry.kind == "Cluster")
+
+    def _kind(self) -> str:
+        wishes, profiles = self.wishes, self._named("Profile")
+        if wishes.container:
+            return "container"
+        if wishes.template and wishes.template not in self._named("Template"):
+            for guest in self.observed.guests.values():
+                if guest.template and wishes.template in {guest.name, str(guest.vmid)}:
+                    return "vm" if guest.kind is GuestKind.VM else "container"
+        types = (profiles[name].spec.get("type") for name in reversed(wishes.profile or ()))
+        return str(next(filter(None, types), "vm"))
+
+    def _inherited(self, kind: str) -> Mapping[str, Yaml]:
+        resolver = Resolver(self._cluster, self._named("Profile"))
+        return resolver.base(tuple(self.wishes.profile or ()), kind).spec
+
+    def _source(self, kind: str) -> Spec:
+        if name := self.wishes.template:
+            clone: Spec = {"template": int(name) if name.isdecimal() else name}
+            if self.wishes.storage:
+                clone["storage"] = self.wishes.storage
+            return {"clone": clone}
+        key, names = ("image", CLOUD_IMAGES) if kind == "vm" else ("archive", APPLIANCES)
+        name = self.wishes.image or DEFAULT_IMAGE
+        if name not in names:
+            hint = suggestions.did_you_mean(name, names, f"known: {', '.join(names)}")
+            raise CommandError(f"{name} is not the short name of an {key}.", hint)
+        return {key: name}
+
+    def _image_of(self, source: Spec) -> Yaml:
+        """Return the image of the template that qlop builds for a source, None if it builds none."""
+        template = self._named("Template").get(str(value_at(source, ("clone", "template"))))
+        if template is not None:
+            return template.spec.get("image")
+        return source["image"] if str(source.get("image")) in CLOUD_IMAGES else None
+
+    def _disk(self, kind: str, base: Mapping[str, Yaml], source: Spec) -> Spec:
+        wishes, is_vm, is_clone = self.wishes, kind == "vm", "clone" in source
+        inherited = _mappings(base.get("disks")) if is_vm else [_mapping(base.get("rootfs"))]
+        before = inherited[0] if inherited else {}
+        disk = dict(before) or ({"slot": "scsi0"} if is_vm else {})
+        if wishes.storage or not (is_clone or "storage" in disk):
+            disk["storage"] = wishes.storage or self._storage("images" if is_vm else "rootdir")
+        is_foreign = is_clone and self._image_of(source) is None
+        if wishes.disk or not (is_foreign or "size" in disk):
+            disk["size"] = wishes.disk or ("20GiB" if is_vm else "8GiB")
+        if disk == before or disk.keys() <= {"slot"}:
+            return {}
+        return {"disks": [disk, *inherited[1:]]} if is_vm else {"rootfs": disk}
+
+    def _storage(self, content: str) -> str:
+        """Return the storage that most nodes have, with the most room on the fullest of them."""
+        nodes, allowed = (self._cluster.spec.get(key) for key in ("nodes", "storages"))
+        room: dict[str, list[int]] = {}
+        for (name, node), store in sorted(self.observed.storages.items()):
+            is_named = isinstance(nodes, list) and node in nodes
+            is_allowed = not isinstance(allowed, list) or name in allowed
+            is_usable = store.active and store.plugin not in _FIXED_VOLUMES
+            if is_named and is_allowed and is_usable and content in store.content:
+                room.setdefault(name, []).append(store.free_bytes)
+        if not room:
+            raise CommandError(
+                f"No active storage has the content type {content}.",
+                "Add one in PVE: Datacenter > Storage. If the Cluster document has storages,"
+                " add it there too.",
+            )
+        return max(room, key=lambda name: (len(room[name]), min(room[name])))
+
+    def _networks(self, base: Mapping[str, Yaml]) -> Spec:
+        wishes, inherited = self.wishes, _mappings(base.get("networks"))
+        first = inherited[0] if inherited else {}
+        is_wished = wishes.address or wishes.bridge or wishes.gateway or wishes.vlan is not None
+        if first.get("address") == network.DHCP and not is_wished:
+            return {}
+        chosen = network.choose(wishes, first, self.observed, self.addresses, self.dialog)
+        return {"networks": [chosen, *inherited[1:]]}
+
+    def _login(self, kind: str, base: Mapping[str, Yaml], source: Spec) -> Spec:
+        wishes, key = self.wishes, "cloudInit" if kind == "vm" else "container"
+        inherited = _mapping(base.get(key))
+        own: Spec = {}
+        if kind == "vm":
+            image = str(self._image_of(source))
+            usual = image.partition("-")[0] if image in CLOUD_IMAGES else ""
+            if wishes.user or (usual and "user" not in inherited):
+                own["user"] = wishes.user or usual
+        elif wishes.user:
+            raise CommandError("The SSH key of a container is for root.", "Leave out --user.")
+        elif "clone" in source:
+            return {}  # PVE takes keys only with an archive.
+        elif not inherited:
+            own |= {"unprivileged": True, "features": {"nesting": True}}  # As PVE's wizard does.
+        if wishes.ssh_key or not inherited.get("sshKeys"):
+            keys = ssh_keys.choose(wishes.ssh_key, self.dialog)
+            own |= {"sshKeys": [*keys]} if keys else {}
+        return {key: own} if own or key not in base else {}
+
+
+def _mapping(value: Yaml) -> Spec:
+    return value if isinstance(value, dict) else {}
+
+
+def _mappings(value: Yaml) -> list[Spec]:
+    return [*map(_mapping, value)] if isinstance(value, list) else []

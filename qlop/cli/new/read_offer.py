@@ -1,0 +1,62 @@
+"""Read what the cluster offers to a new guest."""
+
+import asyncio
+import contextlib
+from dataclasses import dataclass, replace
+
+from qlop.cli.support import read_site
+from qlop.cli.support.ownership import import_selection
+from qlop.cli.support.terminal import CommandError
+from qlop.model.ids import NodeName
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import Observed
+from qlop.pve.calls import read_calls
+from qlop.pve.http.client import ProxmoxerApi
+from qlop.pve.parsers import parse_members, parse_site
+from qlop.pve.reads import api_reads
+from qlop.settings.settings import Settings
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Offer:
+    """The cluster, with the addresses of its nodes."""
+
+    observed: Observed
+    name: str = ""
+    """Empty for a single node without a cluster."""
+    interfaces: tuple[tuple[str, str, str], ...] = ()
+    """Name, address with prefix, and gateway of each interface of the nodes."""
+    unread_nodes: tuple[NodeName, ...] = ()
+
+
+async def read(settings: Settings) -> Offer:
+    """Return the cluster.
+
+    Raises:
+        CommandError: if its list of guests is not complete.
+    """
+    observed = await read_site.read_site(settings, None)
+    if problem := import_selection.incomplete_reason(observed):
+        raise CommandError(
+            f"Nothing was written: {problem}.", "\n".join([*observed.gaps, "See: qlop doctor"])
+        )
+    nodes = [node for node in sorted(observed.nodes) if observed.is_online(node)]
+    with contextlib.closing(ProxmoxerApi(settings.api)) as api:
+        members = await api_reads.ask(
+            api, read_calls.cluster_status(), parse_members.parse_members
+        )
+        calls = (replace(read_calls.node_bridges(node), params={}) for node in nodes)
+        answers = await asyncio.gather(
+            *(api_reads.ask(api, call, parse_site.parse_node_addresses) for call in calls)
+        )
+    known = {
+        node: answer.value
+        for node, answer in zip(nodes, answers, strict=True)
+        if isinstance(answer, Known)
+    }
+    return Offer(
+        observed=observed,
+        name=members.value.name if isinstance(members, Known) else "",
+        interfaces=tuple(one for found in known.values() for one in found),
+        unread_nodes=tuple(sorted(observed.nodes.keys() - known.keys())),
+    )
