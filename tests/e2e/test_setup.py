@@ -48,6 +48,13 @@ def config(tmp_path: Path) -> Path:
     return tmp_path / "etc" / "qlop.yaml"
 
 
+def printed_commands(terminal: PseudoTerminal, images: str = "n") -> list[str]:
+    """Answer the question about images, and return the commands that ``qlop setup`` then shows."""
+    terminal.wait_for("Let qlop create guests from images?")
+    terminal.type(f"{images}\n")
+    return commands_in(terminal.wait_for("Paste the output here"))
+
+
 def commands_in(shown: str) -> list[str]:
     """Return the commands that a person copies from the output of ``qlop setup``."""
     block = shown.partition("pveum user token remove")[2].split("\n\n")[1]
@@ -59,9 +66,11 @@ def test_new_user_needs_one_command_and_one_paste(
 ) -> None:
     arguments = ("setup", server.url, "--config", str(config))
     with PseudoTerminal(clean_environment({"COLUMNS": "400"}), *arguments) as terminal:
-        shown = terminal.wait_for("Paste the output here")
-        assert server.fingerprint in shown
-        output = node_shell.run(server, tmp_path / "node", commands_in(shown))
+        printed = printed_commands(terminal)
+        assert server.fingerprint in terminal.text
+        assert "Unrestricted" not in str(printed)
+        assert "Datastore.Allocate'" not in str(printed)
+        output = node_shell.run(server, tmp_path / "node", printed)
         terminal.paste(output)
         terminal.wait_for("The certificate is that of a node of this cluster.")
         terminal.wait_for("Write manifests for all guests")
@@ -137,7 +146,7 @@ def test_refused_secret_is_asked_again(
     monkeypatch.delenv("QLOP_API_TOKEN_SECRET")
     arguments = ("setup", server.url, "--config", str(config), "--token-id", ROOT_TOKEN)
     with PseudoTerminal(clean_environment({}), *arguments) as terminal:
-        terminal.wait_for("Paste the output here")
+        printed_commands(terminal)
         terminal.paste("hello\n")
         terminal.wait_for("No secret found.")
         terminal.wait_for("Paste the output here")
@@ -166,7 +175,7 @@ def test_secret_is_not_sent_to_a_machine_outside_the_cluster(
 ) -> None:
     other = ":".join(["AB"] * 32)
     arguments = ("setup", server.url, "--config", str(config), "--token-id", ROOT_TOKEN)
-    with PseudoTerminal(clean_environment({}), *arguments) as terminal:
+    with PseudoTerminal(clean_environment({}), *arguments, "--no-images") as terminal:
         terminal.wait_for("Paste the output here")
         terminal.paste(f"sha256 Fingerprint={other}\n{SECRET}\n")
         terminal.wait_for("is not a node of this cluster")

@@ -10,7 +10,7 @@ from pvesim import cluster_spec
 from tests.e2e import node_shell, served
 from tests.e2e.pseudo_terminal import PseudoTerminal
 from tests.e2e.served import Site
-from tests.e2e.test_setup import commands_in
+from tests.e2e.test_setup import printed_commands
 from tests.guides import blocks
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell
@@ -52,8 +52,7 @@ def set_up(site: Site) -> None:
     config = site.home / "etc" / "qlop.yaml"
     arguments = ("setup", *site.server.urls, "--config", str(config), "--no-start")
     with PseudoTerminal(served.clean_environment({"COLUMNS": "400"}), *arguments) as terminal:
-        shown = terminal.wait_for("Paste the output here")
-        terminal.paste(node_shell.run(site.server, site.home, commands_in(shown)))
+        terminal.paste(node_shell.run(site.server, site.home, printed_commands(terminal)))
         terminal.wait_for("Write manifests for all guests")
         terminal.type("n\n")
         assert terminal.exit_code() == 0, terminal.text

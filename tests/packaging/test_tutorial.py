@@ -7,7 +7,7 @@ import pytest
 
 from tests.e2e.pseudo_terminal import PseudoTerminal
 from tests.e2e.served import wait_until
-from tests.e2e.test_setup import commands_in
+from tests.e2e.test_setup import printed_commands
 from tests.guides import blocks
 from tests.guides.guide import Guide
 from tests.packaging import pve1
@@ -22,7 +22,16 @@ CONFIGURATIONS = ["grep -v '^#' /etc/pve/*.conf"]
 """Prints all options of all guests, without their notes."""
 
 
-@pytest.mark.guide("tutorial.md")
+@pytest.mark.guide(
+    "tutorial.md",
+    "1. Install qlop",
+    "2. Connect it to the cluster",
+    "4. Put the manifests into git",
+    "5. Adopt the guests",
+    "6. Make a change by a commit",
+    "7. Open the page",
+    "8. See an alert",
+)
 @pytest.mark.guide("install.md", "2. Connect it to your cluster", "If something does not work")
 def test_first_hour(guide: Guide, machine: Machine, node: Callable[[list[str]], str]) -> None:
     before = node(CONFIGURATIONS)
@@ -58,7 +67,7 @@ def on_both_pages(guide: Guide, command: str) -> str:
 
 def set_up(machine: Machine, script: str, node: Callable[[list[str]], str]) -> None:
     with PseudoTerminal(ENVIRONMENT, program=machine.command(script)) as terminal:
-        terminal.paste(node(commands_in(terminal.wait_for("Paste the output here"))))
+        terminal.paste(node(printed_commands(terminal)))
         for question in ("Write manifests for all guests", "Install and start the service"):
             terminal.wait_for(question)
             terminal.type("y\n")

@@ -48,9 +48,7 @@ def show_obstacles(
 def text(settings: Settings, config: Path | None, root: Path, written: Iterable[str]) -> str:
     """Return how the manifest comes into force."""
     folder = shlex.quote(str(root))
-    is_running = (
-        daemon_client.ask(settings.socket_file, "status") is not None
-    )
+    is_running = daemon_client.ask(settings.socket_file, "status") is not None
     then = options.command_text("status --watch" if is_running else "apply", config)
     if settings.git is not None:
         added = f"git -C {folder} add {shlex.join(written)}"

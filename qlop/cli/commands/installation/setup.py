@@ -141,7 +141,8 @@ def setup(
     terminal.say("")
     doctor.show(areas)
     if cluster.is_empty and not connection.read_only:
-        terminal.say(f"\nNext, describe the first VM: {options.command_text('new web', config)}")
+        terminal.say("")
+        terminal.say(f"Next, describe the first VM: {options.command_text('new web', config)}")
     return doctor.exit_code(areas)
 
 

@@ -1,6 +1,7 @@
 """``qlop apply``: apply the manifests once, and print the result."""
 
 import asyncio
+import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
@@ -10,7 +11,7 @@ from typing import Annotated
 import typer
 
 from qlop.cli.support import options, terminal
-from qlop.cli.support.applying import apply_state, plan_file
+from qlop.cli.support.applying import apply_state, new_guests, plan_file
 from qlop.cli.support.applying.apply_state import ApplyState
 from qlop.cli.support.applying.plan_file import PlanFilter, SavedPlan
 from qlop.cli.support.progress import Progress
@@ -18,6 +19,7 @@ from qlop.cli.support.read_cluster import observe
 from qlop.controller.cycle import CycleResult
 from qlop.model.event import Event
 from qlop.model.finding import Severity
+from qlop.model.ids import GuestName
 from qlop.model.plan.verdict import held_in
 from qlop.render.finding import findings_lines
 from qlop.render.status import converged_text, status_document
@@ -55,6 +57,8 @@ class ApplyResult:
     left_out: list[str] = field(default_factory=list)
     """Actions that are not in the plan file."""
     errors: list[str] = field(default_factory=list)
+    were_absent: set[GuestName] = field(default_factory=set)
+    """The guests that did not exist in one of the cycles."""
 
 
 def apply(
@@ -81,6 +85,10 @@ def apply(
         )
     else:
         terminal.show(result_lines(result))
+        if result.last and (guests := new_guests.running(result.last, result.were_absent)):
+            terminal.show_note("Waiting until the new guests have booted. Ctrl-C ends only this.")
+            with contextlib.suppress(KeyboardInterrupt):
+                terminal.show(map(line, asyncio.run(new_guests.describe(settings.api, guests))))
     return EXIT_CODES[result.state]
 
 
@@ -132,6 +140,7 @@ async def run_cycles(
 
     def after_cycle(found: CycleResult, _: float) -> None:
         result.last = allowed = _allowed(found, plan_filter)
+        result.were_absent |= {one.name for one in found.status.subjects if one.power is None}
         on_cycle(allowed)
         if plan_filter is not None and plan_filter.differences:
             result.state, result.refused = ApplyState.FAILED, plan_filter.differences
