@@ -13,6 +13,7 @@ from qlop.guests.config.config_diff import ConfigDiff, change_of
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import ConfigureGuest
+from qlop.model.desired.features.images import CD_NAME
 from qlop.model.desired.state import BackupSource, Desired, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
@@ -51,11 +52,15 @@ def refusal(volumes: Iterable[str], node: NodeName, observed: Observed, capacity
 
 
 def required(want: DesiredGuest, slots: Collection[str] | None = None) -> list[str]:
-    """Return the existing volumes and the ISO files in the drives of a guest, or in ``slots``."""
+    """Return the existing volumes and the ISO files in the drives of a guest, or in ``slots``.
+
+    qlop uploads its CD for cloud-init after it has chosen the node, so no node has it before.
+    """
     return [
         disk.volume
         for disk in want.disks
         if disk.volume and (disk.existing_volume or (disk.is_cd_drive and ":" in disk.volume))
+        if not (disk.is_cd_drive and disk.volume.endswith(f"-{CD_NAME}"))
         if slots is None or disk.slot in slots
     ]
 
