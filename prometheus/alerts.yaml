@@ -152,11 +152,13 @@ groups:
           description: qlop keeps the messages and tries again. Run `qlop status` for the reason.
 
       - alert: QlopGuestsNotReady
-        # A guest that waits as planned is no problem.
+        # A guest that waits as planned is no problem. Neither is the build of a template.
         expr: >-
-          qlop_guest_ready == 0
+          qlop_guest_ready{guest!~".+@v[0-9]+(-.+)?"} == 0
           unless on (instance, guest) (qlop_guest_maintenance or qlop_guest_held{
-          reason=~"task-running|window|approval|rollout|verifying|suspended|frozen|tombstoned"})
+          reason=~"task-running|window|approval|rollout|verifying|suspended|frozen|tombstoned"}
+          or (qlop_guest_held{reason="dependency"}
+          and on (instance) qlop_template_held{reason=~"verifying|in-flight|dependency"}))
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -178,6 +180,16 @@ groups:
         annotations:
           summary: The software of guest {{ $labels.guest }} needs attention ({{ $labels.reason }}).
           description: Run `qlop explain {{ $labels.kind }}/{{ $labels.guest }}` for the reason.
+
+      - alert: QlopTemplateHeld
+        expr: qlop_template_held{reason!~"verifying|in-flight|dependency|task-running|suspended|frozen"}
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Template {{ $labels.template }} needs attention ({{ $labels.reason }}).
+          description: >-
+            New guests get its last good version, if there is one. Run `qlop explain
+            template/{{ $labels.template }}` for the reason.
 
       - alert: QlopDrainBlocked
         expr: qlop_drain_state{state="blocked"} == 1

@@ -17,12 +17,12 @@ from qlop.manifest.schema.guest.images import CLOUD_IMAGES, Download
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.validate import Entry, error
 from qlop.manifest.yaml.positions import Yaml
-from qlop.model.desired.contact_address import ip_config
 from qlop.model.desired.features.images import Content
 from qlop.model.desired.manifest_files import SourceFile
 from qlop.model.desired.schedule import parse_schedule
 from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredTemplate
 from qlop.model.finding import Finding
+from qlop.model.guest.guest import GuestKind
 
 NAME_CHARS_MAX = 50
 """The names of its VMs are longer, and a host name has at most 63 characters."""
@@ -39,7 +39,7 @@ _DEFAULTS: Mapping[str, Yaml] = {
 }
 _OWN_KEYS = frozenset({"image", "storage", "size", "packages", "userData", "renew"})
 """The other keys of a Template mean the same as in a service."""
-_NOT_ON_DISK = {"storage", "networks", "dns", "renew", "memory", "cpu", "provision"}
+_NOT_IN_DIGEST = frozenset({"networks", "dns", "renew", "provision"})
 """Keys that need no new version. ``provision`` counts with its own digest."""
 
 
@@ -58,7 +58,7 @@ def convert_templates(
     """Return all templates that qlop builds."""
     users = _users(site.services.values())
     found: dict[str, DesiredTemplate] = {}
-    findings: list[Finding] = []
+    findings = [*_check_users(site, sources)]
     digest = b""
     for entry, lender in _declarations(site, sources, users):
         spec = TemplateSpec.model_validate(entry.spec)
@@ -71,10 +71,9 @@ def convert_templates(
         )
         findings += () if lender is not None else built.findings
         if built.guests:
-            template = _template(spec, built, zone_of(site.cluster))
+            template = _template(spec, built, zone_of(site.cluster), is_implied=bool(lender))
             found[entry.name] = replace(
                 template,
-                guest=template.guest if lender is None else _borrowing(template.guest, lender),
                 users=tuple(users.get(entry.name, {}).values()),
                 lender=lender.replica if lender is not None else None,
             )
@@ -107,19 +106,13 @@ def _declarations(
         yield replace(entry, kind=Template.__name__, name=name, guest=spec), guest
 
 
-def _borrowing(want: DesiredGuest, lender: DesiredGuest) -> DesiredGuest:
-    """Return the VM of a build with the network, address and name servers of a guest."""
-    nic = lender.nics[0]
-    names = {
-        key: lender.options[key] for key in ("nameserver", "searchdomain") & lender.options.keys()
-    }
-    address = {key: value for key, value in ip_config(lender, nic).items() if value}
-    options = {**want.options, **names, "ipconfig0": address or {"ip": "dhcp"}}
-    kept = {key: nic.properties[key] for key in ("tag", "mtu") if nic.properties.get(key)}
-    own = want.nics[0]
-    return replace(
-        want, options=options, nics=(replace(own, properties={**own.properties, **kept}),)
-    )
+def _check_users(site: Site, sources: Sources) -> Iterator[Finding]:
+    for converted in site.services.values():
+        is_container = converted.guests and converted.guests[0].kind is GuestKind.CONTAINER
+        if is_container and str(converted.template) in sources.templates:
+            message = f"Template {converted.template} is a VM, so a container can't use it"
+            hint = "write type: vm, or source: {archive: debian-13}"
+            yield converted.origins.error(("source",), "contradiction", message, hint)
 
 
 def _check(entry: Entry, spec: TemplateSpec, site: Site) -> Iterator[Finding]:
@@ -137,6 +130,11 @@ def _check(entry: Entry, spec: TemplateSpec, site: Site) -> Iterator[Finding]:
     if spec.provision is not None and spec.provision.via == "ssh":
         message = "qlop reaches the VM of a Template only through the guest agent"
         yield origins.error(("provision", "via"), "contradiction", message, "remove via")
+    for position, check in enumerate(spec.health or ()):
+        if check.heal is not None:
+            message = "the clones that test a Template are not healed"
+            path = ("health", position, "heal")
+            yield origins.error(path, "contradiction", message, "remove heal")
 
 
 def _as_service(entry: Entry, spec: TemplateSpec, site: Site) -> Resolved:
@@ -169,9 +167,13 @@ def _as_service(entry: Entry, spec: TemplateSpec, site: Site) -> Resolved:
     return Resolved(origins=origins_of(entry), spec=service, findings=())
 
 
-def _template(spec: TemplateSpec, built: Converted, zone: str) -> DesiredTemplate:
-    provision = built.service.provision
-    content = spec.model_dump_json(exclude_none=True, exclude=_NOT_ON_DISK)
+def _template(
+    spec: TemplateSpec, built: Converted, zone: str, *, is_implied: bool
+) -> DesiredTemplate:
+    """Return a template. That of a short name is not built again for another service's storage."""
+    provision, left_out = built.service.provision, {*_NOT_IN_DIGEST}
+    left_out |= {"storage"} if is_implied else set()
+    content = spec.model_dump_json(exclude_none=True, exclude_unset=True, exclude=left_out)
     return DesiredTemplate(
         name=built.service.name,
         digest=sha256(f"{content}{provision and provision.digest}".encode()).hexdigest()[:8],

@@ -87,6 +87,8 @@ class ObjectStatus:
     name: ObjectId
     verdict: Verdict
     inflight: Inflight[ObjectIntended] | None = None
+    built_at: datetime | None = field(default=None, repr=False)
+    """When the current version of a template was built."""
 
     @property
     def is_ready(self) -> bool:

@@ -41,6 +41,7 @@ from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
 from qlop.safety import firewall_cut_off, restores
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import known_config, managed_guests
+from qlop.safety.templates import is_on_template
 
 _POWER_VERBS = frozenset({"shutdown", "start", "resume", "reboot", "rollback"})
 
@@ -62,6 +63,8 @@ def check_orders(source: PlanInput, plan: Plan) -> Iterator[Finding]:
                 yield refused(
                     planned, "suspended", f"changes {order.scope.text()}, which is suspended"
                 )
+        if is_on_template(planned):
+            continue  # Such a VM has no users.
         if isinstance(planned.action, RunAction) or _completes_update(source, planned):
             is_allowed = _is_run_allowed(source, orders, planned)
         elif _prunes_a_schedule(planned):

@@ -10,6 +10,7 @@ from qlop.model.action.action import (
     MakeTemplate,
     RunAction,
     StartGuest,
+    Verb,
 )
 from qlop.model.desired.site_policy import Prune
 from qlop.model.finding import Finding
@@ -18,6 +19,7 @@ from qlop.model.guest.template_mark import Build, Stage, template_of
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import broken, refused
+from qlop.safety.identity import only_marks
 from qlop.safety.managed_guests import known_config, managed_guests
 
 _STAGES = (
@@ -46,7 +48,8 @@ def check_templates(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         cloned = builds.get(action.source) if isinstance(action, CloneGuest) else None
         if cloned is not None and not cloned[1].has_passed and not is_on_template(planned):
             yield refused(planned, "untested", "clones a template that has not passed its test")
-        if isinstance(action, Creation):
+        config = known_config(source.observed.guests.get(action.vmid))
+        if isinstance(action, Creation) or (config and only_marks(source, planned, config)):
             continue
         if action.vmid not in builds or managed[action.vmid].mark.service != planned.service:
             yield broken(
@@ -62,28 +65,40 @@ def check_templates(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             declared is None or action.provision != declared.service.provision
         ):
             yield refused(planned, "unwanted", "runs software that no manifest declares")
-        if isinstance(action, DeleteCopy) and _is_needed(source, action.vmid, builds):
+        if isinstance(action, DeleteCopy) and _is_needed(source, plan, planned, builds):
             yield refused(planned, "needed", "deletes a template that is still needed")
 
 
-def _is_needed(source: PlanInput, vmid: VmId, builds: dict[VmId, tuple[str, Build]]) -> bool:
-    guests, (name, build) = source.observed.guests, builds[vmid]
+def _is_needed(
+    source: PlanInput, plan: Plan, deletion: PlannedAction, builds: dict[VmId, tuple[str, Build]]
+) -> bool:
+    vmid, guests = deletion.action.vmid, source.observed.guests
+    name, build = builds[vmid]
     if not guests[vmid].template:
         return False
-    configs = (known_config(guest) for guest in guests.values() if guest.vmid != vmid)
-    if any(
-        one is None or any(f"base-{vmid}-" in volume for volume in one.volumes) for one in configs
-    ):
+    if _has_clones(source, plan, vmid):
         return True
-    has_successor = any(
-        other_name == name
-        and other.has_passed
-        and other.version > build.version
-        and guests[at].template
+    others = [
+        other.version
         for at, (other_name, other) in builds.items()
-    )
+        if other_name == name and at != vmid and other.has_passed and guests[at].template
+    ]
+    conversion = f"{deletion.action.subject}/{Verb.MAKE_TEMPLATE.value}/"
+    is_incomplete = any(action.startswith(conversion) for action in source.history.failures)
     is_pruned = (
         name not in source.desired.templates
         and source.desired.cluster.policy.prune.mode is Prune.DESTROY
     )
-    return build.has_passed and not has_successor and not is_pruned
+    is_replaced = max(others, default=0) > build.version
+    return build.has_passed and not (is_replaced or is_pruned or is_incomplete)
+
+
+def _has_clones(source: PlanInput, plan: Plan, vmid: VmId) -> bool:
+    """Return whether a guest may be linked to a template, or is being cloned from it."""
+    planned = (one.action for one in plan.on_guests)
+    configs = (known_config(one) for one in source.observed.guests.values() if one.vmid != vmid)
+    return (
+        any(isinstance(action, CloneGuest) and action.source == vmid for action in planned)
+        or any(one.intended.source == vmid for one in source.history.inflight.values())
+        or any(one is None or f"base-{vmid}-" in " ".join(one.volumes) for one in configs)
+    )

@@ -26,6 +26,7 @@ from qlop.features.load_tests.run.runner import LoadTestRunner
 from qlop.features.load_tests.show import in_daemon as load_tests
 from qlop.features.restore_tests.show import in_daemon as restore_tests
 from qlop.features.software.show import in_daemon as software
+from qlop.features.templates.show import in_daemon as templates
 from qlop.model.history.firewall import AccessProbed
 from qlop.model.history.load_tests import LoadTested
 from qlop.model.plan.firewall import AccessStatus
@@ -126,6 +127,7 @@ FEATURES = (
     Feature("drain", drain.GAUGES, drain.problems, {}, None),
     Feature("balancer", balancer.GAUGES, None, {}, None),
     Feature("software", software.GAUGES, None, {}, None),
+    Feature("templates", templates.GAUGES, None, {}, None),
     Feature("healing", (), None, healing.ROUTES, None),
     Feature("files", (), None, {}, None),
     Feature("objects", (), None, {}, None),

@@ -99,6 +99,7 @@ def objects(history: History, plan: Plan) -> tuple[ObjectStatus, ...]:
             name=name,
             verdict=verdict.verdict,
             inflight=history.objects_in_flight.get(name),
+            built_at=plan.built_at.get(name),
         )
         for name, verdict in sorted(plan.object_verdicts.items())
     )

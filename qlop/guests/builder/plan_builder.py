@@ -170,7 +170,12 @@ class PlanBuilder:
     @cached_property
     def built(self) -> Mapping[str, tuple[built_templates.TemplateVm, ...]]:
         """Return the VMs of the templates that qlop builds, by the name of the template."""
-        return built_templates.by_template(self.ownership)
+        return built_templates.by_template(self.ownership, self.source.history)
+
+    @cached_property
+    def built_at(self) -> dict[ObjectId, datetime]:
+        """Return when the current version of each template was built. Rules add to this."""
+        return {}
 
     @cached_property
     def awaited_templates(self) -> dict[str, Held]:
@@ -442,6 +447,7 @@ class PlanBuilder:
             verdicts=self.verdicts,
             access=tuple(self.access),
             object_verdicts=self._object_verdicts,
+            built_at=self.built_at,
             unmanaged=unmanaged,
             unknown=unknown,
             trial_results=tuple(self.trial_results),

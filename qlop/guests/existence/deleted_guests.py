@@ -11,8 +11,9 @@ from datetime import datetime
 from qlop.guests.ownership.renames import Renames
 from qlop.model.active_orders import in_force
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.restore_test_copy import purpose_of
 from qlop.model.ids import ClusterName, VmId
-from qlop.model.observed.last_known import KnownGuest
+from qlop.model.observed.last_known import ArchivedGuest, KnownGuest
 from qlop.model.observed.state import ObservedTask
 from qlop.model.plan.plan import PlanInput
 
@@ -39,9 +40,7 @@ def archived(source: PlanInput) -> tuple[KnownGuest, ...]:
     Backups from before a rename contain the old name.
     """
     renames = Renames(in_force(source.orders, source.now).renames)
-    marks = (
-        (found.guest, renames.current(found.mark)) for found in source.observed.archived or ()
-    )
+    marks = ((found.guest, renames.current(found.mark)) for found in _in_backups(source))
     return tuple(
         replace(guest, replica=(mark.service, mark.index))
         for guest, mark in marks
@@ -54,7 +53,7 @@ def unnamed(source: PlanInput) -> tuple[DeletedGuest, ...]:
     wanted = {want.replica for want in source.desired.guests.values()}
     matched = {guest.vmid for guest in archived(source) if guest.replica in wanted}
     deleted = {guest.vmid: guest for guest in _started(source)}
-    for found in source.observed.archived or ():
+    for found in _in_backups(source):
         guest = found.guest
         deleted[guest.vmid] = DeletedGuest(
             vmid=guest.vmid,
@@ -64,6 +63,11 @@ def unnamed(source: PlanInput) -> tuple[DeletedGuest, ...]:
             started_at=deleted[guest.vmid].started_at if guest.vmid in deleted else None,
         )
     return tuple(guest for vmid, guest in sorted(deleted.items()) if vmid not in matched)
+
+
+def _in_backups(source: PlanInput) -> Iterator[ArchivedGuest]:
+    """Yield the guests in backups. A job for all guests also saves templates and test copies."""
+    return (one for one in source.observed.archived or () if not purpose_of(one.mark.service))
 
 
 def _started(source: PlanInput) -> Iterator[DeletedGuest]:

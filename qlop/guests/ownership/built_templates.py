@@ -3,11 +3,14 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
-from qlop.guests.ownership.marks import mark_of
+from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import Ownership
+from qlop.model.action.action import Verb
+from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.state import name_in_pve
-from qlop.model.guest.template_mark import Build, template_of
-from qlop.model.ids import ReplicaId
+from qlop.model.guest.template_mark import Build, name_for, template_of
+from qlop.model.history.records import History
+from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 
@@ -18,24 +21,50 @@ class TemplateVm:
 
     replica: ReplicaId
     guest: ObservedGuest
+    template: str
     build: Build
+    is_half_converted: bool = False
+    """PVE marks a VM as a template before it converts the disks, also if that fails."""
+
+    @property
+    def name(self) -> GuestName:
+        """Return the name in plans and in the journal."""
+        return name_for(self.template, self.build)
 
     @property
     def is_usable(self) -> bool:
         """Return whether it is a template that has passed its test."""
-        return self.build.has_passed and self.guest.template
+        return self.build.has_passed and self.guest.template and not self.is_half_converted
 
 
-def by_template(ownership: Ownership) -> Mapping[str, tuple[TemplateVm, ...]]:
+def by_template(ownership: Ownership, history: History) -> Mapping[str, tuple[TemplateVm, ...]]:
     """Return the VMs of each template, by VMID."""
     found: dict[str, tuple[TemplateVm, ...]] = {}
     for replica, guest in ownership.copies.items():
-        if (parts := template_of(mark_of(guest))) is not None:
+        if (parts := template_of(mark_of(guest))) is None:
+            continue
+        name, build = parts
+        vm = TemplateVm(
+            replica=replica,
             # PVE's list shows a new name only after some seconds, and people may change it.
-            named = replace(guest, name=name_in_pve(parts[0])) if parts[1].has_passed else guest
-            vm = TemplateVm(replica=replica, guest=named, build=parts[1])
-            found[parts[0]] = (*found.get(parts[0], ()), vm)
+            guest=replace(guest, name=name_in_pve(name)) if build.has_passed else guest,
+            template=name,
+            build=build,
+            is_half_converted=_is_half_converted(guest, name_for(name, build), history),
+        )
+        found[name] = (*found.get(name, ()), vm)
     return found
+
+
+def _is_half_converted(guest: ObservedGuest, name: GuestName, history: History) -> bool:
+    """Return whether a conversion runs, or has failed. Some storages never rename a disk."""
+    if not guest.template:
+        return False
+    if (running := history.inflight.get(name)) and running.intended.verb is Verb.MAKE_TEMPLATE:
+        return True
+    disks = (one for one in config_of(guest).disks.values() if not one.is_cdrom)
+    has_failed = (name, Verb.MAKE_TEMPLATE.value) in map(subject_and_verb, history.failures)
+    return has_failed and any(f"base-{guest.vmid}-" not in one.volume for one in disks)
 
 
 def current(vms: Iterable[TemplateVm]) -> tuple[TemplateVm, ...]:

@@ -111,11 +111,14 @@ def _copies(
     found: dict[ReplicaId, ObservedGuest] = {}
     for guest in _by_vmid(observed):
         config = guest.config.value if isinstance(guest.config, Known) else None
-        if config is None or not is_ours(config.mark, cluster, guest.vmid):
+        if config is None or config.mark is None:
             continue
-        mark, purpose = config.mark, purpose_of(config.mark.service)
-        is_new_clone = purpose is Purpose.TEMPLATE and history.is_new_clone(mark)
-        if purpose is not None and (mark.hardware_id == config.hardware_id or is_new_clone):
+        purpose = purpose_of(config.mark.service)
+        mark = renames.current(config.mark) if purpose is Purpose.TEMPLATE else config.mark
+        if purpose is None or not is_ours(mark, cluster, guest.vmid):
+            continue
+        is_new = purpose is Purpose.TEMPLATE and not guest.template and history.is_new_clone(mark)
+        if mark.hardware_id == config.hardware_id or is_new:
             found.setdefault(renames.copy(mark, history), guest)
     return found
 

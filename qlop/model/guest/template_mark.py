@@ -53,17 +53,21 @@ class Build:
         return self.stage in {Stage.TESTED, Stage.COPY}
 
 
+def parse_build(text: str) -> Build | None:
+    """Return the build with this text form, None if the text is not valid."""
+    found = _BUILD.fullmatch(text)
+    if found is None or found[3] not in {stage.value for stage in Stage}:
+        return None
+    version, digest, stage, detail = found.groups("")
+    return Build(version=int(version), digest=digest, stage=Stage(stage), detail=detail)
+
+
 def template_of(mark: OwnerMark | None) -> tuple[str, Build] | None:
     """Return the name of the template and the build in a mark, None for other marks."""
     if mark is None or purpose_of(mark.service) is not Purpose.TEMPLATE:
         return None
-    found = _BUILD.fullmatch(mark.build)
-    if found is None or found[3] not in {stage.value for stage in Stage}:
-        return None
-    build = Build(
-        version=int(found[1]), digest=found[2], stage=Stage(found[3]), detail=found[4] or ""
-    )
-    return original_service(mark.service), build
+    build = parse_build(mark.build)
+    return (original_service(mark.service), build) if build is not None else None
 
 
 def name_for(template: str, build: Build) -> GuestName:

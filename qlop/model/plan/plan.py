@@ -256,6 +256,8 @@ class Plan:
     actions: tuple[Planned, ...]
     verdicts: Mapping[GuestName, SubjectVerdict]
     object_verdicts: Mapping[ObjectId, SubjectVerdict] = field(default_factory=dict)
+    built_at: Mapping[ObjectId, datetime] = field(default_factory=dict, repr=False)
+    """When the current version of each template was built."""
     unmanaged: tuple[Unmanaged, ...] = ()
     """Unmanaged guests, by VMID."""
     unknown: tuple[Unmanaged, ...] = ()

@@ -155,6 +155,8 @@ def make_template(call: Call) -> Json:
 def _make_template(call: Call, task: Task) -> Worker:
     yield from call.world.hold(task, guest_lock(call.vmid))
     guest = call.guest()
+    guest.config["template"] = "1"  # PVE does not take this back if the task fails.
+    write(call.world, guest)
     yield call.world.spec.timing.config_s
     completion.turn_into_template(call, guest, only=call.text("disk"))
 

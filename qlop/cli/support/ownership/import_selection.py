@@ -131,6 +131,8 @@ def _managed(found: Ownership) -> dict[VmId, str]:
     for (service, index), guests in found.predecessors.items():
         for guest in guests:
             managed[guest.vmid] = f"the predecessor of guest {index} of {service}"
+    for (service, _), guest in found.copies.items():
+        managed[guest.vmid] = f"a temporary guest of {service}"
     return managed
 
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from qlop.features.software.plan.run_steps import RunGuest, run_step
-from qlop.features.templates.plan import vm_steps
+from qlop.features.templates.plan import network, vm_steps
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest
 from qlop.guests.config import drives
@@ -17,7 +17,6 @@ from qlop.model.guest.device import CLOUD_INIT_VOLUME, nic_text
 from qlop.model.guest.guest import Power
 from qlop.model.guest.software_run import RunKind, RunState
 from qlop.model.guest.template_mark import Stage
-from qlop.model.history.restore_tests import CopyRun
 from qlop.model.observed.reading import Known
 from qlop.model.plan.questions import Questions
 from qlop.model.units import format_span
@@ -26,31 +25,31 @@ INSTALL_MAX = timedelta(minutes=30)
 """How long the boot and the installation may take, without playbooks."""
 SHUTDOWN_S = 180
 
-_OF_THE_BUILD = ("nameserver", "searchdomain")
+_STOPPED = (
+    "the VM has stopped. It does this if it can't install the guest agent from its package mirror"
+)
 
 
-def install(
-    builder: PlanBuilder, template: DesiredTemplate, vm: TemplateVm, run: CopyRun
-) -> Proposal:
+def install(builder: PlanBuilder, template: DesiredTemplate, vm: TemplateVm) -> Proposal:
     """Return the next step of a VM whose software is being installed."""
-    if vm.guest.power is Power.STOPPED and run.started_at is None:
+    if vm.guest.power is Power.STOPPED and not vm_steps.was_started(builder, vm):
         system = drives.image_disk(template.guest)
         assert system is not None, "a template has an image"
         want = replace(
             template.guest, options={}, disks=(system,), nics=(), networks_declared=False
         )
-        return vm_steps.configured(builder, vm, want) or vm_steps.start(
-            vm, "cloud-init installs the software"
+        return vm_steps.configured(builder, vm, want) or network.start(
+            builder, vm, "cloud-init installs the software"
         )
     if vm.guest.power is Power.STOPPED:
-        return _failed(vm, "the VM has stopped. It does this if it can't install the guest agent")
+        return failed(vm, _STOPPED)
     provision = template.service.provision
     limit = INSTALL_MAX + (provision.timeout if provision is not None else timedelta())
     found = _next_step(builder, template, vm)
     if isinstance(found, Proposal):
         return found
-    wait = vm_steps.waiting(builder, vm, found, (run.started_at or run.begun_at) + limit)
-    return wait or _failed(vm, f"{found}, {format_span(limit)} after the start")
+    wait = vm_steps.waiting(builder, vm, found, limit)
+    return wait or failed(vm, f"{found}, after {format_span(limit)}")
 
 
 def _next_step(builder: PlanBuilder, template: DesiredTemplate, vm: TemplateVm) -> Proposal | str:
@@ -63,8 +62,8 @@ def _next_step(builder: PlanBuilder, template: DesiredTemplate, vm: TemplateVm) 
             vm, Stage.CLEANED, "the VM is cleaned", detail=str(report.root_bytes)
         )
     if report.errors:
-        return _failed(vm, f"cloud-init has failed: {'; '.join(report.errors)}")
-    clean = CleanIdentity(**on_guest(vm_steps.name_of(vm), vm.guest))
+        return failed(vm, f"cloud-init has failed: {'; '.join(report.errors)}")
+    clean = CleanIdentity(**on_guest(vm.name, vm.guest))
     return _provision(builder, template, vm) or vm_steps.step(
         vm, clean, "each clone needs its own"
     )
@@ -82,12 +81,12 @@ def _provision(builder: PlanBuilder, template: DesiredTemplate, vm: TemplateVm) 
     own_id, last = config_of(vm.guest).hardware_id, runs.value.get(RunKind.PROVISION)
     if last is not None and last.hardware_id == own_id:
         if last.state is RunState.FAILED:
-            return _failed(vm, f"{provision.title} has failed: {last.error}")
+            return failed(vm, f"{provision.title} has failed: {last.error}")
         return f"{provision.title} is running" if last.state is RunState.RUNNING else ""
     for _, secret in provision.secrets:
         if reason := builder.source.unusable_secrets.get(secret):
             return reason.rstrip(".")
-    want = replace(template.guest, name=vm_steps.name_of(vm))
+    want = replace(template.guest, name=vm.name)
     one = RunGuest(
         want=want,
         service=template.service,
@@ -103,13 +102,14 @@ def _provision(builder: PlanBuilder, template: DesiredTemplate, vm: TemplateVm) 
     )
 
 
-def _failed(vm: TemplateVm, why: str) -> Proposal:
+def failed(vm: TemplateVm, why: str) -> Proposal:
+    """Return the write that ends a build, with the reason."""
     return vm_steps.advance(vm, Stage.FAILED, f"The build has failed: {why.rstrip('.')}.")
 
 
 def convert(vm: TemplateVm) -> Proposal:
     """Return the next step of a cleaned VM. Its clones must not inherit the network of the build."""
-    have, where = config_of(vm.guest), on_guest(vm_steps.name_of(vm), vm.guest)
+    have, where = config_of(vm.guest), on_guest(vm.name, vm.guest)
     if vm.guest.power is not Power.STOPPED:
         shutdown = ShutdownGuest(**where, grace_s=SHUTDOWN_S, force_stop=True)
         return vm_steps.step(vm, shutdown, "the VM becomes a template")
@@ -120,5 +120,5 @@ def convert(vm: TemplateVm) -> Proposal:
     for name, nic in have.nics.items():
         kept = {key: value for key, value in nic.properties.items() if key in {"model", "bridge"}}
         options[name] = nic_text(vm.guest.kind, nic.mac, kept)
-    delete = tuple(key for key in _OF_THE_BUILD if key in have.options)
+    delete = tuple(key for key in vm_steps.DNS_OPTIONS if key in have.options)
     return vm_steps.write(vm, options, "clones get their settings from the drive of PVE", delete)

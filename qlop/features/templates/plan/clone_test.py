@@ -5,7 +5,7 @@ from datetime import timedelta
 from hashlib import sha256
 from ipaddress import ip_interface
 
-from qlop.features.templates.plan import vm_steps
+from qlop.features.templates.plan import network, vm_steps
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.ownership.built_templates import TemplateVm
@@ -21,7 +21,6 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.template_boot import TEST_KEY, TEST_USER, BootReport
 from qlop.model.guest.template_mark import Stage
-from qlop.model.history.restore_tests import CopyRun
 from qlop.model.units import GIB, format_span
 
 BOOT_MAX = timedelta(minutes=15)
@@ -33,10 +32,11 @@ NUMBERS = {Stage.CLEANED: "1", Stage.HALF_TESTED: "2"}
 
 def clone_of(template: DesiredTemplate, want: DesiredGuest, tested: TemplateVm) -> DesiredGuest:
     """Return a clone that tests a template. ``want`` has the network."""
-    size = config_of(tested.guest).disks["scsi0"].size_bytes or 0
+    disk = config_of(tested.guest).disks.get("scsi0")
+    size = (disk and disk.size_bytes) or 0
     kept = {
         key: want.options[key]
-        for key in want.options.keys() & {"ipconfig0", "nameserver", "searchdomain"}
+        for key in want.options.keys() & {"ipconfig0", *vm_steps.DNS_OPTIONS}
     }
     login = {"ciuser": TEST_USER, "sshkeys": TEST_KEY, "ciupgrade": "0"}
     return replace(
@@ -47,39 +47,42 @@ def clone_of(template: DesiredTemplate, want: DesiredGuest, tested: TemplateVm) 
     )
 
 
+def tested_by(clone: TemplateVm, vms: tuple[TemplateVm, ...]) -> TemplateVm | None:
+    """Return the template that waits for the result of a clone, None if there is none."""
+    key = (clone.build.version, clone.build.detail)
+    return next((vm for vm in vms if (vm.build.version, NUMBERS.get(vm.build.stage)) == key), None)
+
+
 def next_step(
-    builder: PlanBuilder,
-    template: DesiredTemplate,
-    want: DesiredGuest,
-    vms: tuple[TemplateVm, TemplateVm],
-    run: CopyRun,
-) -> tuple[TemplateVm, Proposal]:
-    """Return the next step of a clone, or the result for its template, with the VM of the step."""
-    clone, tested = vms
-    if clone.guest.power is Power.STOPPED and run.started_at is None:
-        step = vm_steps.configured(builder, clone, clone_of(template, want, tested))
-        return clone, step or vm_steps.start(
-            clone, "a clone must boot before the template is used"
-        )
-    if clone.guest.power is Power.STOPPED:
-        return tested, _failed(tested, "a clone has stopped")
+    builder: PlanBuilder, template: DesiredTemplate, clone: TemplateVm, vms: tuple[TemplateVm, ...]
+) -> Proposal:
+    """Return the next step of a clone, or the write of the result to its template."""
+    tested = tested_by(clone, vms)
+    assert tested is not None, "a clone is deleted when its test has ended"
+    if clone.guest.power is not Power.STOPPED:
+        return _result(builder, template, clone, tested)
+    if vm_steps.was_started(builder, clone):
+        return _failed(tested, "a clone has stopped")
+    want = clone_of(template, network.on_network(builder, template), tested)
+    reason = "a clone must boot before the template is used"
+    return vm_steps.configured(builder, clone, want) or network.start(builder, clone, reason)
+
+
+def _result(
+    builder: PlanBuilder, template: DesiredTemplate, clone: TemplateVm, tested: TemplateVm
+) -> Proposal:
     report = vm_steps.boot_of(builder, clone)
     if not isinstance(report, str) and (fault := _fault(report, clone, tested)):
-        return tested, _failed(tested, fault)
+        return _failed(tested, fault)
     missing = report if isinstance(report, str) else _missing_check(builder, template, clone)
     if missing or isinstance(report, str):
-        wait = vm_steps.waiting(
-            builder, clone, missing, (run.started_at or run.begun_at) + BOOT_MAX
-        )
         late = f"{missing}, {format_span(BOOT_MAX)} after the start of a clone"
-        return (clone, wait) if wait is not None else (tested, _failed(tested, late))
+        return vm_steps.waiting(builder, clone, missing, BOOT_MAX) or _failed(tested, late)
     if tested.build.stage is Stage.CLEANED:
-        detail = ",".join(_identity(report))
-        return tested, vm_steps.advance(
-            tested, Stage.HALF_TESTED, "the first clone has passed", detail=detail
-        )
+        identity, reason = ",".join(_identity(report)), "the first clone has passed"
+        return vm_steps.advance(tested, Stage.HALF_TESTED, reason, detail=identity)
     name = name_in_pve(template.name)
-    return tested, vm_steps.advance(tested, Stage.TESTED, "both clones have passed", name=name)
+    return vm_steps.advance(tested, Stage.TESTED, "both clones have passed", name=name)
 
 
 def _fault(report: BootReport, clone: TemplateVm, tested: TemplateVm) -> str:

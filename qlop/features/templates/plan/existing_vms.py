@@ -1,27 +1,21 @@
-"""Plan the next step of each VM of a template, and delete those that nothing needs."""
+"""Plan the next step of each VM of a template."""
 
 from dataclasses import replace
-from datetime import timedelta
 
-from qlop.features.templates.plan import build, clone_test, new_vms, vm_steps
-from qlop.guests.builder import approvals
+from qlop.features.templates.plan import build, clone_test, removal, vm_steps
+from qlop.guests.adoption import mark_write
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, in_sequence, on_guest
-from qlop.guests.ownership import built_templates
+from qlop.guests.builder.proposal import Proposal, on_guest
+from qlop.guests.ownership import ownership
 from qlop.guests.ownership.built_templates import TemplateVm
-from qlop.guests.placement import choose_node
+from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.action.action import MakeTemplate, MigrateGuest, MigrationMode
-from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import DesiredTemplate
 from qlop.model.guest.guest import Power
 from qlop.model.guest.template_mark import Stage
+from qlop.model.history.records import EXPECTS_HARDWARE_ID
 from qlop.model.ids import NodeName
-from qlop.model.local_time import utc_text
-from qlop.model.observed.reading import Known
-from qlop.model.plan.verdict import Held, Hold
-
-RETRY = timedelta(hours=6)
-"""The time from the beginning of a failed build to the next one."""
+from qlop.model.plan.verdict import Hold
 
 
 def next_step(
@@ -29,119 +23,71 @@ def next_step(
     template: DesiredTemplate | None,
     vm: TemplateVm,
     vms: tuple[TemplateVm, ...],
-) -> tuple[TemplateVm, Proposal]:
-    """Return what one of ``vms`` needs, and the VM on which this is done."""
-    why = _reason_to_delete(builder, template, vm, vms)
-    if why or template is None or vm.is_usable:
-        return vm, _removal(builder, vm, why) if why else Proposal()
-    run = builder.source.history.made_copy(vm.replica, vm.guest.vmid)
-    if vm.build.stage is Stage.FAILED:
-        return vm, _after_failure(builder, vm)
-    if vm.build.stage is Stage.COPY:
-        return vm, _copy(builder, template, vm)
-    if vm.build.stage not in {Stage.INSTALL, Stage.TEST}:
-        return vm, Proposal() if vm.guest.template else build.convert(vm)
-    if run is None:
-        return vm, _removal(builder, vm, "the journal does not have its creation")
-    if (tested := tested_by(vm, vms)) is None:
-        return vm, build.install(builder, template, vm, run)
-    want = new_vms.on_network(builder, template)
-    return clone_test.next_step(builder, template, want, (vm, tested), run)
-
-
-def tested_by(clone: TemplateVm, vms: tuple[TemplateVm, ...]) -> TemplateVm | None:
-    """Return the template that waits for the result of a clone, None if there is none."""
-    key = (Stage.TEST, clone.build.version, clone.build.detail)
-    return next(
-        (
-            vm
-            for vm in vms
-            if (clone.build.stage, vm.build.version, clone_test.NUMBERS.get(vm.build.stage)) == key
-        ),
-        None,
-    )
-
-
-def _reason_to_delete(
-    builder: PlanBuilder,
-    template: DesiredTemplate | None,
-    vm: TemplateVm,
-    vms: tuple[TemplateVm, ...],
-) -> str:
-    source, stage = builder.source, vm.build.stage
-    newest = max((one.build.version for one in built_templates.current(vms)), default=0)
-    if vm.build.version < newest:
-        return f"version {newest} has replaced it"
-    if stage is Stage.TEST and tested_by(vm, vms) is None:
-        return "its test has ended"
-    if template is None:
-        prune = source.desired.cluster.policy.prune
-        if vm.is_usable and prune.mode is not Prune.DESTROY:
-            return ""
-        if source.reads.is_steady(prune.settle):
-            return "the template is no longer in the manifests"
-        builder.awaits_manifests = True
-        builder.replan_at(source.now)
-    elif stage is Stage.COPY and not vm.is_usable:
-        why = choose_node.unavailable(NodeName(vm.build.detail), source.observed, builder.capacity)
-        return f"{vm.build.detail} {why}" if why else ""
-    elif not vm.is_usable and vm.build.digest != template.digest:
-        return "the Template has changed"
-    return ""
-
-
-def _removal(builder: PlanBuilder, vm: TemplateVm, why: str) -> Proposal:
-    """Return the deletion of a VM, unless a linked clone may depend on it."""
-    is_needed = vm.guest.template and any(
-        not isinstance(guest.config, Known)
-        or any(f"base-{vm.guest.vmid}-" in volume for volume in guest.config.value.volumes)
-        for guest in builder.source.observed.guests.values()
-        if guest.vmid != vm.guest.vmid
-    )
-    return Proposal() if is_needed else vm_steps.removal(vm, why)
-
-
-def _after_failure(builder: PlanBuilder, vm: TemplateVm) -> Proposal:
-    """Keep the VM of a failed version until the next attempt. People may start it to look inside."""
-    source, guest = builder.source, vm.guest
-    removal = _removal(builder, vm, "its version has failed")
-    retry_at = vm_steps.built_at(builder, vm) + RETRY - source.cluster_ahead
-    failed = Held(
-        reason=Hold.RUN_FAILED,
-        message=f"Version {vm.build.version} is not used. {vm_steps.notes_of(vm)}",
-        remedy=f"Correct the Template or its network. VM {guest.vmid} is kept until the next"
-        f" attempt at {utc_text(retry_at)}.",
-    )
-    if not removal.steps:
-        return Proposal(held=failed)
-    (planned,) = in_sequence(removal.steps, *vm.replica)
-    run, stopped = (
-        source.history.copies.get(vm.replica),
-        source.history.repetitions.get(planned.id),
-    )
-    is_first_stop = (
-        guest.power is not Power.STOPPED and run and not (stopped and stopped.at > run.begun_at)
-    )
-    if is_first_stop or retry_at <= source.now:
-        return removal
-    builder.replan_at(retry_at)
-    if guest.power is not Power.STOPPED:
-        return Proposal(held=failed)
-    held = approvals.approval_hold(builder, planned, "to build the template again")
-    if held is None or not held.approval:
-        return removal if held is None else Proposal(held=held)
-    remedy = f"{failed.remedy} To try again now: `qlop approve {held.approval}`."
-    return Proposal(held=replace(failed, remedy=remedy, approval=held.approval))
-
-
-def _copy(builder: PlanBuilder, template: DesiredTemplate, vm: TemplateVm) -> Proposal:
-    """Return the next step of a copy for a node: its hardware id, the move, the conversion."""
-    target, where = NodeName(vm.build.detail), on_guest(vm_steps.name_of(vm), vm.guest)
-    want = replace(template.guest, options={}, disks=(), nics=(), networks_declared=False)
-    if vm.guest.power is not Power.STOPPED:
-        return vm_steps.removal(vm, "a copy of a template must not run")
-    if step := vm_steps.configured(builder, vm, want):
+) -> Proposal:
+    """Return what one of ``vms`` needs. The result of a test is an action on its template."""
+    if (step := _renaming(builder, vm) or _hold(builder, vm)) is not None:
         return step
+    if why := removal.reason_to_delete(builder, template, vm, vms):
+        return _hardware_id(vm) or removal.removal(builder, vm, why)
+    if template is None or vm.is_usable:
+        return Proposal()
+    match vm.build.stage:
+        case Stage.INSTALL:
+            return build.install(builder, template, vm)
+        case Stage.TEST:
+            return clone_test.next_step(builder, template, vm, vms)
+        case Stage.COPY:
+            return _hardware_id(vm) or _copy(vm)
+        case Stage.FAILED:
+            return removal.after_failure(builder, template, vm)
+        case _ if vm.is_half_converted:
+            return build.failed(vm, "PVE could not convert its disks to those of a template")
+        case _:
+            return Proposal() if vm.guest.template else build.convert(vm)
+
+
+def _renaming(builder: PlanBuilder, vm: TemplateVm) -> Proposal | None:
+    """Return the write of the owner mark after a rename of the cluster, else None."""
+    old = mark_of(vm.guest)
+    new = builder.renames.current(old)
+    if new == old:
+        return None
+    reason = f"the cluster was renamed from {old.cluster} to {new.cluster}"
+    return Proposal(
+        steps=(mark_write.mark_step(vm.name, vm.guest, config_of(vm.guest), new, reason=reason),)
+    )
+
+
+def _hold(builder: PlanBuilder, vm: TemplateVm) -> Proposal | None:
+    """Return why qlop does nothing with a VM, None if it may."""
+    guest = vm.guest
+    has_base = any(f"base-{guest.vmid}-" in volume for volume in config_of(guest).volumes)
+    if not guest.template and (has_base or vm.build.stage in {Stage.HALF_TESTED, Stage.TESTED}):
+        return Proposal.hold(
+            Hold.IDENTITY_MISMATCH,
+            f"Somebody has turned template {guest.vmid} into a VM. It may have data now.",
+            "Delete the VM in PVE. To keep it, remove the last line of its notes.",
+        )
+    if guest.power is Power.UNKNOWN and not guest.template:
+        builder.replan_at(builder.source.now)
+        message = f"Node {guest.node} does not report yet whether VM {guest.vmid} is running."
+        return Proposal.hold(Hold.POWER_UNKNOWN, message, "No action needed.")
+    return None
+
+
+def _hardware_id(vm: TemplateVm) -> Proposal | None:
+    """Return the write that proves that a new clone is qlop's. No other action comes before it."""
+    if not ownership.needs_hardware_id(config_of(vm.guest)):
+        return None
+    wanted = mark_of(vm.guest).hardware_id
+    options = {"smbios1": wanted.replace(":", "=")}
+    (step,) = vm_steps.write(vm, options, "the clone needs its hardware id").steps
+    return Proposal(steps=(replace(step, expects={**step.expects, EXPECTS_HARDWARE_ID: wanted}),))
+
+
+def _copy(vm: TemplateVm) -> Proposal:
+    """Return the next step of a copy for a node: the move, then the conversion."""
+    target, where = NodeName(vm.build.detail), on_guest(vm.name, vm.guest)
     if vm.guest.node == target:
         return vm_steps.step(vm, MakeTemplate(**where), f"{target} needs the template")
     move = MigrateGuest(

@@ -37,14 +37,6 @@ from qlop.model.privileges import BEFORE_9
 _COMMANDS = "VM.GuestAgent.Unrestricted"
 
 
-def on_network(builder: PlanBuilder, template: DesiredTemplate) -> DesiredGuest:
-    """Return the VM of a build. It borrows the address of a guest only before that guest exists."""
-    want = template.guest
-    if template.lender in builder.ownership.owned:
-        return replace(want, options={**want.options, "ipconfig0": {"ip": "dhcp"}})
-    return want
-
-
 def named(
     builder: PlanBuilder, template: DesiredTemplate, want: DesiredGuest, build: Build
 ) -> DesiredGuest:
@@ -209,6 +201,18 @@ def _agent_hold(builder: PlanBuilder) -> Held | None:
     )
 
 
+def _leftover_hold(builder: PlanBuilder, service: ServiceName) -> Held | None:
+    """Return the hold while any creation of this template has left an incomplete VM."""
+    own = {guest.vmid for guest in builder.ownership.copies.values()}
+    for vmid, creation in sorted(builder.source.history.interrupted_creations.items()):
+        guest = builder.source.observed.guests.get(vmid)
+        if creation.service != service or guest is None or vmid in own:
+            continue
+        if (leftover := interrupted_creation.find_at(builder, guest)) is not None:
+            return interrupted_creation.hold(leftover)
+    return None
+
+
 def _request(
     builder: PlanBuilder,
     want: DesiredGuest,
@@ -216,9 +220,8 @@ def _request(
     reason: str,
     source: TemplateVm | None = None,
 ) -> CreationRequest | Held:
-    leftover = interrupted_creation.find(builder, want.replica)
     vmid = (
-        (interrupted_creation.hold(leftover) if leftover is not None else None)
+        _leftover_hold(builder, want.service)
         or unrecorded_creation.hold(builder, want)
         or ownership.unread_hold(builder.ownership, "One of them may be this template.")
         or choose_vmid.choose(builder, want)

@@ -6,25 +6,35 @@ A version is built in one VM, tested with two clones, and then copied to the nod
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
-from qlop.features.templates.plan import clone_test, existing_vms, new_vms, vm_steps
+from qlop.features.templates.plan import (
+    clone_test,
+    existing_vms,
+    network,
+    new_vms,
+    removal,
+    vm_steps,
+)
 from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
+from qlop.guests.gates import address_conflicts
 from qlop.guests.ownership import built_templates
 from qlop.guests.ownership.built_templates import TemplateVm
 from qlop.guests.placement import choose_node, find_template
 from qlop.guests.preconditions import availability, in_flight, suspend
 from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredTemplate
 from qlop.model.guest.restore_test_copy import Purpose, service_of_copy
-from qlop.model.guest.template_mark import Build, Stage, name_for
+from qlop.model.guest.template_mark import Build, Stage, name_for, parse_build
 from qlop.model.ids import GuestName, NodeName, ServiceName
 from qlop.model.local_time import utc_text
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, held_in
 from qlop.model.subject import Subject, SubjectKind
 
-_GOES_ON = frozenset(
-    {Hold.VERIFYING, Hold.DEPENDENCY, Hold.IN_FLIGHT, Hold.AMBIGUOUS, Hold.TASK_RUNNING}
-)
+_GOES_ON = frozenset({
+    Hold.VERIFYING, Hold.DEPENDENCY, Hold.IN_FLIGHT, Hold.AMBIGUOUS, Hold.TASK_RUNNING,
+    Hold.POWER_UNKNOWN,
+})  # fmt: skip
+"""With these holds, the work on a template continues without a person."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -39,6 +49,10 @@ class TemplatePlan:
     """The VMs that have a verdict."""
 
     @property
+    def _service(self) -> ServiceName:
+        return service_of_copy(Purpose.TEMPLATE, ServiceName(self.name))
+
+    @property
     def _current(self) -> tuple[TemplateVm, ...]:
         return built_templates.current(self.vms)
 
@@ -48,24 +62,48 @@ class TemplatePlan:
 
     def plan(self) -> None:
         """Plan the next step of each VM, and the creation of one more."""
-        builder, service = self.builder, service_of_copy(Purpose.TEMPLATE, ServiceName(self.name))
-        running = [one.intended for key, one in builder.in_flight.items() if key[0] == service]
-        for intended in running:
-            in_flight.hold(builder, intended.subject, intended.replica)
-            self._work.append(intended.subject)
-        for vm in () if running else self.vms:
+        if self._hold_in_flight():
+            return
+        for vm in self.vms:
             self._plan_vm(vm)
+        if self.template is not None and not self._plan_test_or_build(self.template):
+            self._plan_copy(self.template)
+
+    def hold_new_guests(self) -> None:
+        """Note why new guests wait. With a good version, they wait only for work that goes on."""
         if self.template is None:
             return
-        if not running:
-            self._plan_creation(self.template)
-        if (held := self._wait(self.template)) is not None:
-            builder.awaited_templates[self.name] = held
+        builder, current = self.builder, self._current
+        holds = {
+            name: suspend.hold_of(builder, builder.actions.get(name, ()))
+            or held_in(builder.verdicts[name].verdict)
+            for name in self._work
+        }
+        stuck = {name: one for name, one in holds.items() if one and one.reason not in _GOES_ON}
+        goes_on = len(stuck) < len(holds)
+        if current:
+            is_built = current[0].build.digest != self.template.digest and not stuck
+            if not (goes_on and (is_built or self._new_copies(self.template) - stuck.keys())):
+                return
+        held = Held(
+            reason=Hold.DEPENDENCY,
+            message=f"Waiting for template {self.name}, which qlop is preparing.",
+            remedy=f"No action needed. For details: `qlop explain template/{self.name}`.",
+        )
+        if stuck and not goes_on:
+            cause = next(iter(stuck.values()))
+            is_ordered = cause.reason in {Hold.FROZEN, Hold.SUSPENDED}
+            held = Held(
+                reason=cause.reason if is_ordered else Hold.NO_TEMPLATE,
+                message=f"Template {self.name} is not ready. {cause.message}",
+                remedy=cause.remedy,
+            )
+        builder.awaited_templates[self.name] = held
 
     def set_verdict(self) -> None:
         """Set the verdict on the template. Its VMs keep theirs only while they have an action."""
         builder, holds = self.builder, []
-        for subject in self._work:
+        for subject in dict.fromkeys(self._work):
             verdict = builder.verdicts[subject].verdict
             if isinstance(verdict, Act):
                 holds.append(Held(reason=Hold.VERIFYING, message=f"qlop is working on {subject}."))
@@ -76,46 +114,64 @@ class TemplatePlan:
         worst = min(holds, key=lambda held: held.reason in _GOES_ON, default=None)
         subject_id = Subject(SubjectKind.TEMPLATE, self.name).object_id
         builder.set_object_verdict(subject_id, worst or Converged(note=self._note()))
+        if self._current:
+            builder.built_at[subject_id] = vm_steps.built_at(builder, self._current[0])
+
+    def _hold_in_flight(self) -> bool:
+        """Return whether a VM has an action in flight. The steps of the others depend on it."""
+        builder = self.builder
+        running = [one for key, one in builder.in_flight.items() if key[0] == self._service]
+        for intended in (one.intended for one in running):
+            in_flight.hold(builder, intended.subject, intended.replica)
+            self._work.append(intended.subject)
+            if not builder.source.observed.is_online(intended.node):
+                message = f"Node {intended.node} went offline during '{intended.summary}'."
+                remedy = f"Bring {intended.node} back."
+                held = Held(reason=Hold.NODE_OFFLINE, message=message, remedy=remedy)
+                builder.hold(intended.subject, held)
+        return bool(running)
 
     def _plan_vm(self, vm: TemplateVm) -> None:
         builder = self.builder
-        target, proposal = existing_vms.next_step(builder, self.template, vm, self.vms)
-        name = vm_steps.name_of(target)
-        if name in self._work or not (proposal.steps or proposal.held):
+        proposal = existing_vms.next_step(builder, self.template, vm, self.vms)
+        changed = {step.action.vmid for step in proposal.steps}
+        target = next((one for one in self.vms if one.guest.vmid in changed), vm)
+        if target.name in self._work or not (proposal.steps or proposal.held):
             return
-        held = availability.hold(builder, vm_steps.name_of(vm), vm.guest)
-        held = held or availability.hold(builder, name, target.guest)
-        builder.add_actions(
-            name, target.guest.vmid, target.replica, Proposal(held=held) if held else proposal
-        )
-        self._work.append(name)
+        for one in (vm, target):
+            if held := availability.hold(builder, one.name, one.guest):
+                message = f"VM {one.guest.vmid} ({one.name}): {held.message}"
+                proposal = Proposal(held=replace(held, message=message))
+        builder.add_actions(target.name, target.guest.vmid, target.replica, proposal)
+        self._work.append(target.name)
 
-    def _plan_creation(self, template: DesiredTemplate) -> None:
-        """Plan a clone for a test, a new version, or a copy. A failed version stops no copy."""
+    def _plan_test_or_build(self, template: DesiredTemplate) -> bool:
+        """Return whether a clone for a test, or the VM for a new version, is created now."""
         builder = self.builder
         unfinished = [vm for vm in self.vms if not vm.is_usable]
-        is_testing = any(vm.build.stage is Stage.TEST for vm in unfinished)
-        untested = [
-            vm for vm in unfinished if vm.guest.template and vm_steps.name_of(vm) not in self._work
-        ]
-        network, is_planned = new_vms.on_network(builder, template), False
-        if (
-            untested
-            and not is_testing
-            and (number := clone_test.NUMBERS.get(untested[0].build.stage))
-        ):
-            build = replace(untested[0].build, stage=Stage.TEST, detail=number)
-            want = new_vms.named(builder, template, network, build)
-            is_planned = self._add(
-                want, new_vms.for_test(builder, template, want, build, untested[0])
-            )
-        elif not unfinished and (reason := self._reason_to_build(template)):
-            version = max((vm.build.version for vm in self.vms), default=0) + 1
-            build = Build(version=version, digest=template.digest, stage=Stage.INSTALL)
-            want = new_vms.named(builder, template, network, build)
-            is_planned = self._add(want, new_vms.for_build(builder, template, want, build, reason))
-        if not is_planned:
-            self._plan_copy(template)
+        if any(vm.name in self._work for vm in unfinished):
+            return False
+        for vm in unfinished:
+            number = clone_test.NUMBERS.get(vm.build.stage)
+            if number and not removal.reason_to_delete(builder, template, vm, self.vms):
+                build = replace(vm.build, stage=Stage.TEST, detail=number)
+                want = new_vms.named(
+                    builder, template, network.on_network(builder, template), build
+                )
+                return self._add(want, new_vms.for_test(builder, template, want, build, vm))
+        if not (reason := self._reason_to_build(template)):
+            return False
+        build = Build(version=self._next_version(), digest=template.digest, stage=Stage.INSTALL)
+        want = new_vms.named(builder, template, network.on_network(builder, template), build)
+        return self._add(want, new_vms.for_build(builder, template, want, build, reason))
+
+    def _next_version(self) -> int:
+        """Return a number that no VM has had. So each attempt has its own actions and approvals."""
+        versions = [1, *(vm.build.version + 1 for vm in self.vms)]
+        for (service, _), run in self.builder.source.history.copies.items():
+            if service == self._service and (build := parse_build(run.run)):
+                versions.append(build.version + (run.restored_at is not None))
+        return max(versions)
 
     def _plan_copy(self, template: DesiredTemplate) -> None:
         for original, node in self._missing_copies(template):
@@ -142,7 +198,11 @@ class TemplatePlan:
         if (later := schedule_times.next_due(template.renew, now)) is not None:
             builder.replan_at(later - builder.source.cluster_ahead)
         due = schedule_times.last_due(template.renew, now)
-        is_due = due is not None and vm_steps.built_at(builder, current[0]) < due
+        # The journal counts too. Otherwise a node with a slow clock would build again and again.
+        runs = (builder.source.history.made_copy(vm.replica, vm.guest.vmid) for vm in current)
+        made = [run.begun_at + builder.source.cluster_ahead for run in runs if run is not None]
+        built = vm_steps.built_at(builder, current[0])
+        is_due = due is not None and max(built, min(made, default=built)) < due
         return "its renewal is due" if is_due else ""
 
     def _missing_copies(self, template: DesiredTemplate) -> Iterator[tuple[TemplateVm, NodeName]]:
@@ -162,36 +222,13 @@ class TemplatePlan:
             if is_needed and new_vms.can_store(builder, template, original, node):
                 yield original, node
 
-    def _wait(self, template: DesiredTemplate) -> Held | None:
-        """Return why new guests wait. With a good version they wait only for work that goes on."""
-        builder, current = self.builder, self._current
-        holds = {
-            name: suspend.hold_of(builder, builder.actions.get(name, ()))
-            or held_in(builder.verdicts[name].verdict)
-            for name in self._work
-        }
-        stuck = {
-            name: held for name, held in holds.items() if held and held.reason not in _GOES_ON
-        }
-        if current:
-            nodes = (
-                *(vm.build.detail for vm in self._copying),
-                *(node for _, node in self._missing_copies(template)),
-            )
-            copies = (replace(current[0].build, stage=Stage.COPY, detail=node) for node in nodes)
-            is_copied = any(name_for(self.name, one) not in stuck for one in copies)
-            is_built = current[0].build.digest != template.digest and not stuck
-            if holds.keys() <= stuck.keys() or not (is_copied or is_built):
-                return None
-        elif stuck and len(stuck) == len(holds):
-            held = next(iter(stuck.values()))
-            message = f"Template {self.name} is not ready. {held.message}"
-            return Held(reason=Hold.NO_TEMPLATE, message=message, remedy=held.remedy)
-        return Held(
-            reason=Hold.DEPENDENCY,
-            message=f"Waiting for template {self.name}, which qlop is preparing.",
-            remedy=f"No action needed. For details: `qlop explain template/{self.name}`.",
+    def _new_copies(self, template: DesiredTemplate) -> set[GuestName]:
+        """Return the names of the copies that are missing or unfinished."""
+        missing = (
+            name_for(self.name, replace(original.build, stage=Stage.COPY, detail=node))
+            for original, node in self._missing_copies(template)
         )
+        return {*missing, *(vm.name for vm in self._copying)}
 
     def _note(self) -> str:
         current = self._current
@@ -222,4 +259,8 @@ def plan_templates(builder: PlanBuilder) -> list[TemplatePlan]:
     ]
     for one in plans:
         one.plan()
+    if builder.actions:  # New guests must not wait for a VM that may not start.
+        address_conflicts.hold_conflicts(builder)
+    for one in plans:
+        one.hold_new_guests()
     return plans

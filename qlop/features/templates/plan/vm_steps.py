@@ -2,24 +2,22 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.config import config_actions, config_diff
 from qlop.guests.ownership.built_templates import TemplateVm
 from qlop.guests.ownership.marks import config_of, mark_of
-from qlop.model.action.action import ConfigureGuest, DeleteCopy, GuestAction, StartGuest, StopCopy
+from qlop.model.action.action import ConfigureGuest, GuestAction
+from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import signed_description, strip_mark
-from qlop.model.guest.restore_test_copy import original_service
 from qlop.model.guest.software_run import RunPlace
 from qlop.model.guest.template_boot import BootReport
-from qlop.model.guest.template_mark import Stage, name_for
+from qlop.model.guest.template_mark import Stage
 from qlop.model.history.records import EXPECTS_DIGEST
-from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.plan.plan import ProposedAction
@@ -27,11 +25,10 @@ from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
 
 NOTES = "Built by qlop. Changes here are lost with the next version."
+DNS_OPTIONS = ("nameserver", "searchdomain")
 
-
-def name_of(vm: TemplateVm) -> GuestName:
-    """Return the name of an existing VM."""
-    return name_for(original_service(vm.replica[0]), vm.build)
+_REASON_CHARS = 1000
+"""PVE limits the length of notes."""
 
 
 def notes_of(vm: TemplateVm) -> str:
@@ -67,7 +64,7 @@ def write(
     """Return a change of the configuration."""
     digest = config_of(vm.guest).digest
     action = ConfigureGuest(
-        **on_guest(name_of(vm), vm.guest), digest=digest, set=options, delete=delete
+        **on_guest(vm.name, vm.guest), digest=digest, set=options, delete=delete
     )
     return step(vm, action, reason)
 
@@ -77,13 +74,14 @@ def advance(
 ) -> Proposal:
     """Return the write of the next stage into the owner mark. ``name`` renames the VM."""
     mark = replace(mark_of(vm.guest), build=str(replace(vm.build, stage=stage, detail=detail)))
-    notes = signed_description(" ".join(reason.split()) if stage is Stage.FAILED else NOTES, mark)
+    text = " ".join(reason.split())[:_REASON_CHARS] if stage is Stage.FAILED else NOTES
+    notes = signed_description(text, mark)
     return write(vm, {"description": notes, **({"name": name} if name else {})}, reason)
 
 
 def configured(builder: PlanBuilder, vm: TemplateVm, want: DesiredGuest) -> Proposal | None:
     """Return the next write that a new VM needs, None if it matches ``want``."""
-    have, want = config_of(vm.guest), replace(want, name=name_of(vm))
+    have, want = config_of(vm.guest), replace(want, name=vm.name)
     diff = config_diff.config_diff(want, vm.guest, have)
     steps = config_actions.steps_for(
         want, vm.guest, have, diff, builder.source.history, digest=have.digest
@@ -91,21 +89,10 @@ def configured(builder: PlanBuilder, vm: TemplateVm, want: DesiredGuest) -> Prop
     return Proposal(steps=steps[:1]) if steps else None
 
 
-def start(vm: TemplateVm, reason: str) -> Proposal:
-    """Return the start of a VM."""
-    return step(vm, StartGuest(**on_guest(name_of(vm), vm.guest)), reason)
-
-
-def removal(vm: TemplateVm, reason: str) -> Proposal:
-    """Return the stop of a running VM, or the deletion of a stopped one."""
-    remove = DeleteCopy if vm.guest.power is Power.STOPPED else StopCopy
-    return step(vm, remove(**on_guest(name_of(vm), vm.guest)), reason)
-
-
 def place_of(vm: TemplateVm) -> RunPlace:
     """Return how to reach the guest agent of a VM."""
     guest = vm.guest
-    return RunPlace(name=name_of(vm), vmid=guest.vmid, kind=guest.kind, node=guest.node)
+    return RunPlace(name=vm.name, vmid=guest.vmid, kind=guest.kind, node=guest.node)
 
 
 def boot_of(builder: PlanBuilder, vm: TemplateVm) -> BootReport | str:
@@ -119,11 +106,26 @@ def boot_of(builder: PlanBuilder, vm: TemplateVm) -> BootReport | str:
     return report if report.is_finished or report.is_cleaned else "cloud-init has not ended"
 
 
-def waiting(builder: PlanBuilder, vm: TemplateVm, why: str, end: datetime) -> Proposal | None:
-    """Return the wait for a running VM. None if its time is over, and it was read."""
-    if end <= builder.source.now and vm.guest.vmid in builder.source.observed.boots:
+def was_started(builder: PlanBuilder, vm: TemplateVm) -> bool:
+    """Return whether qlop has started a VM."""
+    run = builder.source.history.made_copy(vm.replica, vm.guest.vmid)
+    return run is not None and run.started_at is not None
+
+
+def waiting(builder: PlanBuilder, vm: TemplateVm, why: str, limit: timedelta) -> Proposal | None:
+    """Return the wait for a running VM. None if its time is over, and it was read.
+
+    The time begins again after each action and each start of qlop. Otherwise a freeze or a stop of
+    qlop would make a good image fail, before anything was read.
+    """
+    source = builder.source
+    run = source.history.copies[vm.replica]
+    actions = source.history.repetitions.items()
+    ends = (done.at for action, done in actions if subject_and_verb(action)[0] == vm.name)
+    end = max(run.started_at or run.begun_at, source.reads.steady_since, *ends) + limit
+    if end <= source.now and vm.guest.vmid in source.observed.boots:
         return None
-    builder.replan_at(builder.source.now)
+    builder.replan_at(source.now)
     doing = "tested" if vm.build.stage is Stage.TEST else "built"
     held = Held(
         reason=Hold.VERIFYING,

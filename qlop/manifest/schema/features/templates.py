@@ -2,6 +2,7 @@
 
 from typing import Annotated
 
+import yaml
 from pydantic import AfterValidator, Field
 
 from qlop.manifest.schema.base import ManifestModel
@@ -21,7 +22,22 @@ def _user_data(text: str) -> str:
     if not text.startswith(("#cloud-config", "#!")):
         hint = "begin it with the line #cloud-config, or with #!/bin/sh"
         raise invalid_value("malformed", "cloud-init would ignore this userData", hint)
+    if text.split(maxsplit=1)[0] == "#cloud-config":
+        _check_cloud_config(text)
     return text
+
+
+def _check_cloud_config(text: str) -> None:
+    """Refuse text that cloud-init would skip with a mere warning."""
+    hint = "correct it; `cloud-init schema --config-file FILE` checks it"
+    try:
+        top = yaml.compose(text, yaml.SafeLoader)
+    except (yaml.YAMLError, RecursionError) as error:
+        mark, problem = getattr(error, "problem_mark", None), getattr(error, "problem", "")
+        where = f" in its line {mark.line + 1}: {problem}" if mark is not None else ""
+        raise invalid_value("malformed", f"userData has invalid YAML{where}", hint) from None
+    if top is not None and not isinstance(top, yaml.MappingNode):
+        raise invalid_value("malformed", "#cloud-config must have keys, such as runcmd", hint)
 
 
 UserData = Annotated[str, AfterValidator(_user_data)]

@@ -1,0 +1,168 @@
+"""Delete the VMs of templates that nothing needs. A failed version stays for some time."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from qlop.features.templates.plan import clone_test, vm_steps
+from qlop.guests.builder import approvals
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, in_sequence, on_guest
+from qlop.guests.ownership import built_templates
+from qlop.guests.ownership.built_templates import TemplateVm
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.placement import choose_node
+from qlop.model.action.action import DeleteCopy, StopCopy
+from qlop.model.action.action_id import action_id
+from qlop.model.desired.site_policy import Prune
+from qlop.model.desired.state import CloneSource, DesiredTemplate
+from qlop.model.guest.guest import Power
+from qlop.model.guest.template_mark import Stage
+from qlop.model.ids import NodeName
+from qlop.model.local_time import utc_text
+from qlop.model.observed.reading import Known
+from qlop.model.plan.verdict import Held, Hold
+
+RETRY = timedelta(hours=6)
+"""The time from the beginning of a failed build to the next one."""
+
+
+def reason_to_delete(
+    builder: PlanBuilder,
+    template: DesiredTemplate | None,
+    vm: TemplateVm,
+    vms: tuple[TemplateVm, ...],
+) -> str:
+    """Return why one of ``vms`` is no longer needed, empty if it is."""
+    newest = max((one.build.version for one in built_templates.current(vms)), default=0)
+    if vm.build.version < newest:
+        return f"version {newest} has replaced it"
+    if vm.build.stage is Stage.TEST and clone_test.tested_by(vm, vms) is None:
+        return "its test has ended"
+    if template is None:
+        return "the template is no longer in the manifests" if _is_pruned(builder, vm) else ""
+    if vm.is_usable:
+        return ""
+    if vm.build.stage is Stage.COPY:
+        return _useless_copy(builder, vm)
+    if vm.build.digest != template.digest:
+        return "the Template has changed"
+    return _useless_build(builder, vm)
+
+
+def _is_pruned(builder: PlanBuilder, vm: TemplateVm) -> bool:
+    """Return whether a VM goes with its Template. A version that a service names stays."""
+    source = builder.source
+    prune, names = source.desired.cluster.policy.prune, (vm.template, vm.guest.name, vm.guest.vmid)
+    is_named = any(
+        isinstance(want.source, CloneSource) and want.source.template in names
+        for want in builder.wanted.values()
+    )
+    if vm.is_usable and (is_named or prune.mode is not Prune.DESTROY):
+        return False
+    if not source.reads.is_steady(prune.settle):
+        builder.awaits_manifests = True
+        builder.replan_at(source.now)
+        return False
+    return True
+
+
+def _useless_copy(builder: PlanBuilder, vm: TemplateVm) -> str:
+    """Return why an unfinished copy must not become a template, empty if it may."""
+    source, target = builder.source, NodeName(vm.build.detail)
+    if why := choose_node.unavailable(target, source.observed, builder.capacity):
+        return f"{target} {why}"
+    run = source.history.made_copy(vm.replica, vm.guest.vmid)
+    if run is None or run.restored_at is None:
+        return "the journal does not have its creation"
+    if vm.is_half_converted:
+        return "its conversion to a template has failed"
+    since = run.restored_at + source.cluster_ahead - timedelta(seconds=1)  # Tasks have seconds.
+    was_started = any(
+        (task.verb, task.vmid) == ("qmstart", vm.guest.vmid) and task.started_at >= since
+        for task in source.observed.tasks
+    )
+    return "somebody has started it" if was_started or vm.guest.power is Power.RUNNING else ""
+
+
+def _useless_build(builder: PlanBuilder, vm: TemplateVm) -> str:
+    """Return why a build or a test begins again, although the image is not to blame."""
+    source, guest = builder.source, vm.guest
+    node, is_failed = builder.capacity.node(guest.node), vm.build.stage is Stage.FAILED
+    is_drained = node.maintenance or guest.node in builder.capacity.drained
+    if is_drained and not (is_failed and guest.template):
+        return f"{guest.node} is in maintenance"
+    if "scsi0" not in config_of(guest).disks and not is_failed:
+        return "its disk is missing"
+    if vm.build.stage not in {Stage.INSTALL, Stage.TEST}:
+        return ""
+    run = source.history.made_copy(vm.replica, guest.vmid)
+    if run is None:
+        return "the journal does not have its creation"
+    booted_at = source.observed.taken_at - timedelta(seconds=node.uptime_s)
+    was_cut = guest.power is Power.STOPPED and run.started_at and run.started_at < booted_at
+    return f"{guest.node} has restarted" if was_cut else ""
+
+
+def has_linked_clones(builder: PlanBuilder, vm: TemplateVm) -> bool:
+    """Return whether another guest, also an unread or a new one, may depend on a template."""
+    source, vmid = builder.source, vm.guest.vmid
+    return vm.guest.template and (
+        any(one.intended.source == vmid for one in source.history.inflight.values())
+        or any(
+            not isinstance(guest.config, Known)
+            or any(f"base-{vmid}-" in volume for volume in guest.config.value.volumes)
+            for guest in source.observed.guests.values()
+            if guest.vmid != vmid
+        )
+    )
+
+
+def removal(builder: PlanBuilder, vm: TemplateVm, why: str) -> Proposal:
+    """Return the stop of a running VM, or the deletion of a stopped one. Empty if it is needed."""
+    guest = vm.guest
+    if guest.power is not Power.STOPPED:
+        return vm_steps.step(vm, StopCopy(**on_guest(vm.name, guest)), why)
+    if has_linked_clones(builder, vm):
+        return Proposal()
+    if config_of(guest).options.get("protection") == "1":
+        return Proposal.hold(
+            Hold.PROTECTED,
+            f"VM {guest.vmid} is protected, so qlop does not delete it, although {why}.",
+            "Switch its protection off in PVE, under Options.",
+        )
+    return vm_steps.step(vm, DeleteCopy(**on_guest(vm.name, guest)), why)
+
+
+def after_failure(builder: PlanBuilder, template: DesiredTemplate, vm: TemplateVm) -> Proposal:
+    """Keep the VM of a failed version until the next attempt.
+
+    qlop stops it once, to free its address. After that, people may start it to look inside.
+    """
+    source, where, why = builder.source, on_guest(vm.name, vm.guest), "its version has failed"
+    step = removal(builder, vm, why)
+    is_first_stop = (
+        vm.guest.power is not Power.STOPPED
+        and action_id(StopCopy(**where)) not in source.history.repetitions
+    )
+    retry_at = vm_steps.built_at(builder, vm) + RETRY - source.cluster_ahead
+    if is_first_stop or retry_at <= source.now:
+        return step
+    builder.replan_at(retry_at)
+    cure = "Correct the Template or its network."
+    if template.lender is not None:
+        cure = (
+            "Check the network of the service. If its guests exist and it has no DHCP, write a"
+            f" Template named {template.name} with a free address."
+        )
+    failed = Held(
+        reason=Hold.RUN_FAILED,
+        message=f"Version {vm.build.version} is not used. {vm_steps.notes_of(vm)}",
+        remedy=f"{cure} VM {vm.guest.vmid} is kept until the next attempt at"
+        f" {utc_text(retry_at)}.",
+    )
+    (deletion,) = in_sequence(vm_steps.step(vm, DeleteCopy(**where), why).steps, *vm.replica)
+    held = approvals.approval_hold(builder, deletion, "to build the template again")
+    if held is None or not held.approval:
+        return step if held is None else Proposal(held=held)
+    remedy = f"{failed.remedy} To try again now: `qlop approve {held.approval}`."
+    return Proposal(held=replace(failed, remedy=remedy, approval=held.approval))

@@ -1,0 +1,1 @@
+"""What qlop shows of templates."""
