@@ -145,7 +145,7 @@ def test_running_download_is_not_repeated_after_the_journal_is_lost():
     virtual_time.run(main())
 
 
-@pytest.mark.parametrize("fault", ["up", "missing"])
+@pytest.mark.parametrize("fault", ["up", "down"])
 def test_query_of_a_url_reaches_neither_the_journal_nor_a_guest(fault):
     site = Site(download("a.qcow2?key=sesame", checksum=f"{FOLDER}/SHA256SUMS?key=sesame"))
     mirror_commands.command(site.cluster, ["a.qcow2", fault])
@@ -153,5 +153,5 @@ def test_query_of_a_url_reaches_neither_the_journal_nor_a_guest(fault):
     virtual_time.run(site.run(60))
 
     guests = [one.text() for one in site.cluster.world.guests.values()]
-    assert site.transfers
+    assert ("a.qcow2?***" in repr(site.journal.records())) is (fault == "down")
     assert "sesame" not in repr((site.journal.records(), site.statuses, guests))
