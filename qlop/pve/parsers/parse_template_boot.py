@@ -8,7 +8,7 @@ from qlop.model.guest.template_boot import TEST_KEY, BootReport
 _ERRORS_MAX, _ERROR_CHARS = 3, 300
 _PACKAGE_MODULES = re.compile(r"\('(scripts.vendor|package.update.upgrade.install)'")
 _USER_MODULE = re.compile(r"\('scripts.user'")
-"""Old versions of cloud-init write the names of modules with hyphens."""
+"""The names of modules have hyphens or underscores, as in the settings of the image."""
 
 
 def parse_boot_report(output: str) -> BootReport:

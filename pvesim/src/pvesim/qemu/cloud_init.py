@@ -3,7 +3,7 @@
 import json
 import shlex
 from base64 import b64decode, b64encode
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from hashlib import sha256
@@ -121,7 +121,7 @@ def _configure(session: Session, seed: Mapping[str, bytes]) -> Iterator[str]:
     config: dict[str, Any] = {}
     for text in (vendor, user):
         config |= _mapping(text) if text.startswith(b"#cloud-config") else {}
-    for name, module in (
+    modules: tuple[tuple[str, Callable[[], None]], ...] = (
         ("write_files", lambda: _write_files(session, config)),
         ("ssh", lambda: _add_keys(session, config)),
         ("package_update_upgrade_install", lambda: _install(session, config)),
@@ -129,7 +129,8 @@ def _configure(session: Session, seed: Mapping[str, bytes]) -> Iterator[str]:
         ("scripts_user", lambda: _script(session, "part-001", user)),
         ("scripts_user", lambda: _script(session, "runcmd", _runcmd(config))),
         ("power_state_change", lambda: _change_power(session, config)),
-    ):
+    )
+    for name, module in modules:
         try:
             module()
         except (AttributeError, KeyError, OSError, RuntimeError, TypeError, ValueError) as error:
