@@ -40,14 +40,18 @@ class TemplateVm:
 def by_template(ownership: Ownership, history: History) -> Mapping[str, tuple[TemplateVm, ...]]:
     """Return the VMs of each template, by VMID."""
     found: dict[str, tuple[TemplateVm, ...]] = {}
-    for replica, guest in ownership.copies.items():
-        if (parts := template_of(mark_of(guest))) is None:
+    for replica, listed in ownership.copies.items():
+        if (parts := template_of(mark_of(listed))) is None:
             continue
         name, build = parts
+        guest = replace(
+            listed,  # The list of PVE is late, also after a VMID was used again.
+            name=name_in_pve(name) if build.has_passed else listed.name,
+            template=config_of(listed).options.get("template") == "1",
+        )
         vm = TemplateVm(
             replica=replica,
-            # PVE's list shows a new name only after some seconds, and people may change it.
-            guest=replace(guest, name=name_in_pve(name)) if build.has_passed else guest,
+            guest=guest,
             template=name,
             build=build,
             is_half_converted=_is_half_converted(guest, name_for(name, build), history),

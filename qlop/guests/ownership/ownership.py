@@ -117,7 +117,11 @@ def _copies(
         mark = renames.current(config.mark) if purpose is Purpose.TEMPLATE else config.mark
         if purpose is None or not is_ours(mark, cluster, guest.vmid):
             continue
-        is_new = purpose is Purpose.TEMPLATE and not guest.template and history.is_new_clone(mark)
+        is_new = (
+            purpose is Purpose.TEMPLATE
+            and config.options.get("template") != "1"
+            and history.is_new_clone(mark)
+        )
         if mark.hardware_id == config.hardware_id or is_new:
             found.setdefault(renames.copy(mark, history), guest)
     return found

@@ -7,7 +7,7 @@ from ipaddress import ip_interface
 
 from qlop.features.templates.plan import network, vm_steps
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal
+from qlop.guests.builder.proposal import Proposal, relying_on
 from qlop.guests.ownership.built_templates import TemplateVm
 from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.state import (
@@ -62,7 +62,9 @@ def next_step(
     if clone.guest.power is not Power.STOPPED:
         return _result(builder, template, clone, tested)
     if vm_steps.was_started(builder, clone):
-        return _failed(tested, "a clone has stopped")
+        # PVE's list may be some seconds old, so the executor checks the clone again.
+        (step,) = _failed(tested, "a clone has stopped").steps
+        return Proposal(steps=(relying_on(clone.guest, step),))
     want = clone_of(template, network.on_network(builder, template), tested)
     reason = "a clone must boot before the template is used"
     return vm_steps.configured(builder, clone, want) or network.start(builder, clone, reason)

@@ -14,6 +14,7 @@ from qlop.guests.creation.creation_actions import CreationRequest
 from qlop.guests.existence import interrupted_creation, unrecorded_creation
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.built_templates import TemplateVm
+from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node, find_template
 from qlop.model.desired.state import (
     CloneSource,
@@ -42,7 +43,9 @@ def named(
 ) -> DesiredGuest:
     """Return a new VM with its name, and with an index that no other VM of the template has."""
     service = service_of_copy(Purpose.TEMPLATE, ServiceName(template.name))
+    marks = (config_of(guest).mark for guest in builder.ownership.unmanaged)
     used = builder.ownership.copies.keys() | builder.in_flight.keys()
+    used |= {(mark.service, mark.index) for mark in marks if mark is not None}
     return replace(
         want,
         name=name_for(template.name, build),

@@ -71,17 +71,21 @@ def _useless_copy(builder: PlanBuilder, vm: TemplateVm) -> str:
     source, target = builder.source, NodeName(vm.build.detail)
     if why := choose_node.unavailable(target, source.observed, builder.capacity):
         return f"{target} {why}"
-    run = source.history.made_copy(vm.replica, vm.guest.vmid)
-    if run is None or run.restored_at is None:
+    if source.history.made_copy(vm.replica, vm.guest.vmid) is None:
         return "the journal does not have its creation"
     if vm.is_half_converted:
         return "its conversion to a template has failed"
-    since = run.restored_at + source.cluster_ahead - timedelta(seconds=1)  # Tasks have seconds.
-    was_started = any(
-        (task.verb, task.vmid) == ("qmstart", vm.guest.vmid) and task.started_at >= since
-        for task in source.observed.tasks
-    )
-    return "somebody has started it" if was_started or vm.guest.power is Power.RUNNING else ""
+    if vm.guest.power is not Power.STOPPED or _was_stopped(builder, vm):
+        return "somebody has started it"
+    return ""
+
+
+def _was_stopped(builder: PlanBuilder, vm: TemplateVm) -> bool:
+    """Return whether qlop has stopped a VM. An earlier one may have had its name and VMID."""
+    history = builder.source.history
+    run = history.made_copy(vm.replica, vm.guest.vmid)
+    stop = history.repetitions.get(action_id(StopCopy(**on_guest(vm.name, vm.guest))))
+    return stop is not None and (run is None or stop.at >= (run.restored_at or run.begun_at))
 
 
 def _useless_build(builder: PlanBuilder, vm: TemplateVm) -> str:
@@ -140,10 +144,7 @@ def after_failure(builder: PlanBuilder, template: DesiredTemplate, vm: TemplateV
     """
     source, where, why = builder.source, on_guest(vm.name, vm.guest), "its version has failed"
     step = removal(builder, vm, why)
-    is_first_stop = (
-        vm.guest.power is not Power.STOPPED
-        and action_id(StopCopy(**where)) not in source.history.repetitions
-    )
+    is_first_stop = vm.guest.power is not Power.STOPPED and not _was_stopped(builder, vm)
     retry_at = vm_steps.built_at(builder, vm) + RETRY - source.cluster_ahead
     if is_first_stop or retry_at <= source.now:
         return step

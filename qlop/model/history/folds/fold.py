@@ -57,8 +57,8 @@ from qlop.model.history.uptime import Heartbeat, Run, with_beat
 from qlop.model.ids import ActionId, GuestName, ReplicaId, Upid, VmId
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 
-_ENDS_INTERRUPTION = frozenset({Verb.RESTORE, Verb.DELETE_COPY})
-"""After these actions, nothing is left of an interrupted restore."""
+_ENDS_INTERRUPTION = frozenset({Verb.CREATE, Verb.CLONE, Verb.RESTORE, Verb.DELETE_COPY})
+"""After these actions, nothing is left of an interrupted creation."""
 
 
 def fold(records: Iterable[JournalRecord]) -> History:
