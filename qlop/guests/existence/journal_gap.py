@@ -15,6 +15,7 @@ from qlop.guests.existence import deleted_guests, unrecorded_creation
 from qlop.model.action.action import Creation, MarkForReplacement, RestoreGuest
 from qlop.model.action.traits import traits_of
 from qlop.model.desired.source_name import is_restored
+from qlop.model.guest.restore_test_copy import Purpose, purpose_of
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.local_time import utc_text
@@ -35,16 +36,22 @@ _SHOWN = 5
 def hold(builder: PlanBuilder) -> None:
     """Hold creations, replacements and destructions if the journal is incomplete.
 
-    Restores that a person ordered continue, because they create no empty guest.
+    Restores that a person ordered continue, because they create no empty guest. So do the builds
+    of templates, which have no data.
     """
     waiting = builder.first_actions(
-        lambda planned: traits_of(planned.action).is_final and not _is_ordered(builder, planned)
+        lambda planned: (
+            traits_of(planned.action).is_final
+            and not _is_ordered(builder, planned)
+            and purpose_of(planned.service) is not Purpose.TEMPLATE
+        )
     )
     # The backups under a fixed VMID may be those of the very guest that seems to be new.
     holds = (held_in(found.verdict) for found in builder.verdicts.values())
     lacks_vmid = any(held is not None and held.reason is Hold.NO_FREE_VMID for held in holds)
-    # A guest that waits for its file is created next, and the prediction of that needs the data.
-    evidence = _evidence(builder, is_needed=bool(waiting or builder.needed_images) or lacks_vmid)
+    # A guest that waits for its source is created next, and the prediction of that needs the data.
+    is_next = bool(builder.needed_images or builder.awaited_templates)
+    evidence = _evidence(builder, is_needed=bool(waiting) or is_next or lacks_vmid)
     if not evidence or _is_confirmed(builder, waiting):
         return
     held = _held(evidence)
