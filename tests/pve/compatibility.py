@@ -55,6 +55,7 @@ def _image_calls() -> Iterator[PveCall]:
     yield image_calls.storage_status(NODE, "local:import/a.raw")
     yield image_calls.appliances(NODE)
     yield image_calls.node_status(NODE)
+    yield image_calls.node_dns(NODE)
 
 
 def every_call() -> Iterator[PveCall]:
@@ -115,6 +116,7 @@ def every_call() -> Iterator[PveCall]:
 
 def optional_calls() -> Iterator[PveCall]:
     """Yield the calls that a supported version may lack. qlop then works without them."""
+    yield from map(read_calls.mappings, ("pci", "usb", "dir"))
     yield lease_calls.read("qlop-lease")
     yield lease_calls.write("qlop-lease", "free", "0a")
     for kind in GuestKind:

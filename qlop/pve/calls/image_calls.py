@@ -53,6 +53,11 @@ def appliances(node: NodeName) -> PveCall:
     return PveCall(method=Method.GET, route="/nodes/{node}/aplinfo", at={"node": node})
 
 
+def node_dns(node: NodeName) -> PveCall:
+    """Read the name servers of a node."""
+    return PveCall(method=Method.GET, route="/nodes/{node}/dns", at={"node": node})
+
+
 def node_status(node: NodeName) -> PveCall:
     """Read the status of a node, which has its architecture."""
     return PveCall(method=Method.GET, route="/nodes/{node}/status", at={"node": node})

@@ -46,3 +46,9 @@ def parse_architecture(payload: Json) -> str:
     """Return the architecture of a node, as the index names it."""
     machine = text(row_of(row_of(payload).get("current-kernel") or {}), "machine", "x86_64")
     return _ARCHITECTURES.get(machine, machine)
+
+
+@reading_of("name servers")
+def parse_name_servers(payload: Json) -> tuple[str, ...]:
+    """Return the name servers of a node."""
+    return tuple(filter(None, (text(row_of(payload), f"dns{number}", "") for number in (1, 2, 3))))

@@ -15,6 +15,7 @@ from pvesim.accidents import (
     guest_commands,
     image_commands,
     isolation,
+    mirror_commands,
     root_commands,
 )
 from pvesim.cluster import Cluster
@@ -32,6 +33,7 @@ _HELP = (
     + archive_commands.HELP
     + root_commands.HELP
     + image_commands.HELP
+    + mirror_commands.HELP
     + """\
 volume VOLID[@NODE] remove                       delete a volume from its storage
 volume VOLID[@NODE] write SIZE                   write data to a volume (900M): backups take longer
@@ -287,6 +289,7 @@ _COMMANDS: Mapping[str, Callable[[Cluster, list[str]], str]] = {
     "pbs": archive_commands.backup_server,
     "root": root_commands.root,
     "images": image_commands.images,
+    "mirror": mirror_commands.command,
     "packages": image_commands.packages,
     "wait": _wait,
 }

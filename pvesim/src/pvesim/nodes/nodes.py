@@ -140,6 +140,11 @@ def time(call: Call) -> Json:
     return {"time": now, "localtime": now, "timezone": "Etc/UTC"}
 
 
+def dns(_call: Call) -> Json:
+    """Answer ``GET /nodes/{node}/dns``."""
+    return {"search": "example.invalid", "dns1": "192.0.2.53"}
+
+
 def config(call: Call) -> Json:
     """Answer ``GET /nodes/{node}/config``."""
     stored = call.world.nodes[call.node].config
@@ -237,6 +242,7 @@ HANDLERS: Handlers = {
     "GET /nodes/{node}/status": node_status,
     "GET /nodes/{node}/network": network,
     "GET /nodes/{node}/time": time,
+    "GET /nodes/{node}/dns": dns,
     "GET /nodes/{node}/certificates/info": certificates,
     "GET /nodes/{node}/config": config,
     "PUT /nodes/{node}/config": set_config,

@@ -9,7 +9,7 @@ from functools import partial
 from qlop.features.images.run.checksum_file import read_checksum
 from qlop.features.images.run.progress import Meter, reporting
 from qlop.features.images.run.unpack import Unpacker
-from qlop.features.images.run.write_cd import cd_bytes
+from qlop.features.images.run.write_cd import cd_bytes, with_name_servers
 from qlop.model.action.action import Verb
 from qlop.model.desired.features.images import OCI, DesiredImage
 from qlop.model.history.records import ObjectIntended
@@ -18,7 +18,12 @@ from qlop.model.observed import images
 from qlop.model.plan.plan import PlannedObject
 from qlop.ports import Clock, ErrorKind, PortError, PveApi, PveCall, Upload
 from qlop.pve.calls import image_calls, read_calls
-from qlop.pve.parsers.parse_images import parse_appliances, parse_architecture, parse_bytes
+from qlop.pve.parsers.parse_images import (
+    parse_appliances,
+    parse_architecture,
+    parse_bytes,
+    parse_name_servers,
+)
 from qlop.pve.parsers.parse_site import parse_files
 from qlop.pve.reads.live_guest import value_of
 
@@ -46,7 +51,8 @@ class Transfers:
         if image is None:
             yield image_calls.delete(node, volume)
         elif image.cd_files:
-            data = cd_bytes(image.cd_files)
+            servers = parse_name_servers(await self._api.call(image_calls.node_dns(node)))
+            data = cd_bytes(with_name_servers(image.cd_files, value_of(servers)))
             yield image_calls.upload(node, volume, Upload(size=len(data), parts=lambda: [data]))
         elif image.url.startswith(OCI):
             yield image_calls.pull(node, volume, image.url.removeprefix(OCI))

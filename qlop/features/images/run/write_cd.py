@@ -1,7 +1,19 @@
 """Write the CD from which cloud-init reads the settings of a VM."""
 
 import io
-from collections.abc import Iterable
+import json
+from collections.abc import Iterable, Sequence
+
+
+def with_name_servers(
+    files: Iterable[tuple[str, str]], servers: Sequence[str]
+) -> Iterable[tuple[str, str]]:
+    """Return the files with ``servers``, unless they have their own. PVE's drive does the same."""
+    found = dict(files)
+    network = json.loads(found["network-config"])
+    if servers and all(part["type"] != "nameserver" for part in network["config"]):
+        network["config"].append({"type": "nameserver", "address": [*servers]})
+    return {**found, "network-config": json.dumps(network)}.items()
 
 
 def cd_bytes(files: Iterable[tuple[str, str]]) -> bytes:
