@@ -52,6 +52,8 @@ class Timing:
     """Time for data that passes through a guest agent: files and output of programs."""
     guest_s_per_mib: float = 0.002
     """Time for data that a program in a guest reads or writes."""
+    install_s: float = 5.0
+    """Time to install one package in a guest."""
     push_s: float = 10.0
     """Interval of each node's status daemon (``pvestatd``)."""
     detect_s: float = 7.5

@@ -25,6 +25,7 @@ def spec_for(manifests: Path) -> "ClusterSpec":
         guest_shutdown_s=1,
         linked_clone_s=0.5,
         unpack_s=2,
+        install_s=0.5,
         copy_s_per_gib=1,
     )
     hospital = replace(cluster_spec.hospital(), timing=quick)

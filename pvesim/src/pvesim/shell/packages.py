@@ -13,7 +13,6 @@ UPDATES = "/var/cache/updates"
 AGENT = "qemu-guest-agent"
 """Its service starts with the next boot, not with the installation."""
 
-_INSTALL_S = 5.0
 _APT_FAILED = 100
 
 _CONTENTS: Mapping[str, tuple[str, ...]] = {
@@ -67,7 +66,7 @@ def apt_get(session: Session, words: list[str], streams: Streams) -> int:
         streams.complain(f"E: Unable to locate package {unknown[0]}")
         return _APT_FAILED
     for name in [name for name in names if not _has(session, name)]:
-        session.seconds += _INSTALL_S
+        session.seconds += session.world.spec.timing.install_s
         files.make_directory(session.world, session.guest, _folder(name))
         for unit in [one for one in _CONTENTS[name] if one.endswith(".service")]:
             units.install(session.world, session.guest, Unit(name=unit))
