@@ -10,7 +10,7 @@ from qlop.guests.existence import own_backups
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import previous
 from qlop.model.command_error import CommandError
-from qlop.model.desired.source_name import is_restored
+from qlop.model.desired.source_name import may_return_to
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.restore_test_copy import Purpose, service_of_copy
 from qlop.model.history.restore_tests import TestResult
@@ -237,7 +237,7 @@ def make_copy(
 
 
 def undo_restore(head: Head, seen: CycleResult, want: DesiredGuest) -> UndoRestore:
-    """Return the order that returns to the guest that was in use before a restore.
+    """Return the order that returns to the guest that was in use before a restore or a new version.
 
     Raises:
         CommandError: if that guest no longer exists.
@@ -246,9 +246,10 @@ def undo_restore(head: Head, seen: CycleResult, want: DesiredGuest) -> UndoResto
     owners = PlanBuilder(seen.source).ownership
     guest = existing_guest(seen, want)
     older = previous(owners, want.replica)
-    if older is None or not is_restored(mark_of(older).next_build):
+    if older is None or not may_return_to(mark_of(older)):
         raise CommandError(
-            f"{want.name} has no earlier guest that a restore has replaced.",
+            f"{want.name} has no earlier guest that a restore has replaced, or a new version of its template."
+            " A guest that gave its persistent disks away does not count.",
             f"see: qlop history {want.name}",
         )
     return UndoRestore(

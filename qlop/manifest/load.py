@@ -10,6 +10,7 @@ from qlop.manifest.convert.restore_tests import ConvertedTests, convert_restore_
 from qlop.manifest.convert.software import is_for_guests
 from qlop.manifest.convert.source import Sources
 from qlop.manifest.convert_dumps import ConvertedDumps, convert_dumps
+from qlop.manifest.convert_followers import with_following
 from qlop.manifest.convert_service import Converted, convert_service
 from qlop.manifest.convert_templates import ConvertedTemplates, convert_templates
 from qlop.manifest.generated import kinds
@@ -257,14 +258,11 @@ def _services(
         if known is not None and _are_same_objects(known.inputs, inputs):
             found[name] = known
         else:
-            found[name] = convert_service(
-                resolver.resolve(entry),
-                spec,
-                inputs,
-                secrets,
-                memory.for_guests,
-                sources=memory.sources,
+            resolved = resolver.resolve(entry)
+            converted = convert_service(
+                resolved, spec, inputs, secrets, memory.for_guests, sources=memory.sources
             )
+            found[name] = with_following(converted, resolved.spec, spec, memory.sources.templates)
         guests += len(found[name].guests)
         if guests > MAX_GUESTS:
             break  # ``load`` reports this.

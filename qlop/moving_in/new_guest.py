@@ -8,7 +8,7 @@ from functools import partial
 from qlop.features.dumps.run import reachable_guest
 from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.source_name import source_name
+from qlop.model.desired.source_name import source_name, without_version
 from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource, WhenMissing
 from qlop.model.guest.health import Answer, Check, HttpCheck, TcpCheck
 from qlop.model.ids import ServiceName
@@ -90,7 +90,7 @@ def find(source: PlanInput, name: ServiceName) -> NewGuest:
     if isinstance(guest, str):
         raise CopyError(guest)
     mark = config_of(guest).mark
-    is_built = mark is not None and mark.build == source_name(want.source)
+    is_built = mark is not None and without_version(mark.build) == source_name(want.source)
     problems = {
         f"Guest {want.name} is adopted, restored or due for replacement. Use a new service.":
             not is_built or isinstance(want.source, ExistingSource | BackupSource),

@@ -26,6 +26,7 @@ from qlop.render.change_policy import change_policy_text, window_text
 from qlop.render.history import Entry, entries, entry_lines, history_document
 from qlop.render.plan import action_lines, short, verdict_document
 from qlop.render.status import CONDITION_WORDS
+from qlop.render.template_version import built_from_text, follow_text
 from qlop.text.duration import age_text
 from qlop.text.json_value import MASK, SECRET_KEYS, Document, json_value
 from qlop.text.line import Line, Span, Tone, line, table
@@ -48,6 +49,8 @@ class Explanation:
     health: Health | None = None
     declared: DesiredObject | None = None
     """The declaration of an object of the cluster."""
+    built_from: str = ""
+    """The version of the guest's template, if qlop builds that."""
 
 
 def explain(
@@ -153,6 +156,7 @@ def _explain_guest(
         want=want,
         service=given.desired.services.get(want.service) if want else None,
         have=have,
+        built_from=built_from_text(given, have),
         health=given.observed.health.get(have.vmid) if have is not None else None,
         actions=tuple(planned for planned in plan.on_guests if planned.action.subject == name),
         entries=entries(records, name),
@@ -179,7 +183,7 @@ def explanation_lines(found: Explanation, *, now: datetime) -> list[Line]:
         ],
         _section("What will change", changes),
         _manifest_lines(found),
-        _observed_lines(found.have),
+        _observed_lines(found.have, found.built_from),
         _section("Health", _health_rows(found.health, now=now)),
         _section("History", history),
     ]
@@ -260,6 +264,7 @@ def _manifest_lines(found: Explanation) -> list[Line]:
         **_device_fields(want),
         "shutdown": _shutdown_text(want),
         "changes": change_policy_text(want.change_policy),
+        "follows": follow_text(want),
         "windows": ", ".join(map(window_text, want.windows)),
         "placement": _placement_text(want.placement),
         "depends on": ", ".join(sorted(service.depends_on)) if service else "",
@@ -341,13 +346,14 @@ def _placement_text(placement: Placement) -> str:
     return "; ".join(parts) or "on any node"
 
 
-def _observed_lines(have: ObservedGuest | None) -> list[Line]:
+def _observed_lines(have: ObservedGuest | None, built_from: str) -> list[Line]:
     if have is None:
         return []
     return _field_section(
         "In the cluster",
         {
             "memory": f"{have.memory_bytes // MIB} MiB" if have.memory_bytes else "",
+            "built from": built_from,
             "lock": have.lock,
             "HA": have.ha_state,
             "pool": have.pool or "",

@@ -34,6 +34,7 @@ from qlop.safety.creations import check_creations
 from qlop.safety.drain import check_drains, moves_included_guest
 from qlop.safety.finding import broken, refused
 from qlop.safety.firewall import check_first_starts
+from qlop.safety.followers import check_followers, with_followers_consent
 from qlop.safety.guest_files import check_files
 from qlop.safety.guest_running_qlop import check_own_guest
 from qlop.safety.healing import check_healing
@@ -90,6 +91,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_budgets(source, plan),
         *check_rollbacks(source, plan),
         *check_replacements(source, plan),
+        *check_followers(source, plan),
         *check_lines(source, plan),
         *check_addresses(source, plan),
         *check_own_guest(source, plan),
@@ -102,7 +104,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_balancers(source, plan),
         *check_drains(source, plan),
         *_check_order(plan),
-        *check_orders(source, plan),
+        *check_orders(with_followers_consent(source, plan), plan),
         *check_retentions(source, plan),
         *check_fuse(source, plan),
     )

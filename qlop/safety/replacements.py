@@ -16,6 +16,7 @@ from qlop.model.action.action import (
     ReassignDisk,
 )
 from qlop.model.desired.rollout import ReplacementOrder
+from qlop.model.desired.source_name import has_version
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
@@ -185,7 +186,8 @@ def _check_marking(
         for slot, disk in config.disks.items()
         if disk.storage is not None and not disk.is_cdrom and slot != "efidisk0"
     }
-    loses_data = len(data - moving) > 1 or not moving or bool(config.unused)
+    has_own_data = not moving and not has_version(action.build)  # See ``check_followers``.
+    loses_data = len(data - moving) > 1 or has_own_data or bool(config.unused)
     if loses_data and planned.impact is not Impact.DATA_LOSS:
         yield refused(planned, "data-loss", "loses data, but its impact does not say so")
 

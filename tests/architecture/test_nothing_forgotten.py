@@ -46,7 +46,7 @@ NOT_CONVERTED_BY_NAME = {
     *("NodeHardware.rack", "NodeHardware.position"),  # These parts are converted whole.
     *("RebalancePart.min_gain", "RebalancePart.move_cost"),
     *("LimitsPart.node_migrations", "LimitsPart.storage_clones"),
-    *("ImpactPolicy.hot", "ImpactPolicy.downtime", "ImpactPolicy.data_loss"),
+    "ImpactPolicy.data_loss",
     *("Keep.last", "Keep.hourly", "Keep.daily", "Keep.weekly", "Keep.monthly", "Keep.yearly"),
     *("Window.cron", "Blackout.reason"),  # manifest/schema/maintenance_windows.py converts them.
     "Check.running",  # The check without another key.

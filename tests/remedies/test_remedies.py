@@ -332,5 +332,10 @@ def test_hold_ends_after_its_command(offer: str) -> None:
     assert follow(offer, CASES[offer]) == ()
 
 
+def test_failed_canary_of_a_new_version_can_return_to_its_predecessor() -> None:
+    case = Case("follower-fails-with-a-new-version")
+    assert follow("replacement/predecessor: qlop restore", case) == ()
+
+
 def test_every_command_of_the_planner_has_a_case() -> None:
     assert sorted([*CASES, *NOT_HOLDS]) == sorted(offers())

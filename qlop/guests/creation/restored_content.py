@@ -1,7 +1,7 @@
 """Return which guest is in a backup, to restore it."""
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.desired.source_name import source_name
+from qlop.model.desired.source_name import source_name, without_version
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import BackupContent
@@ -30,6 +30,6 @@ def kept_build(want: DesiredGuest, content: BackupContent | Held) -> str:
     If the guest in the backup was built from another source than the manifest names, the source
     counts as unknown. Otherwise qlop would replace the restored guest, without its data.
     """
-    build = source_name(want.source)
+    build = without_version(source_name(want.source))
     mark = content.config.mark if isinstance(content, BackupContent) else None
-    return build if mark is not None and mark.build == build else ""
+    return mark.build if mark is not None and without_version(mark.build) == build else ""

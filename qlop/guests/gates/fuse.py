@@ -8,6 +8,7 @@ from qlop.guests.ownership.marks import config_of
 from qlop.guests.removal import waiting_for_deletion
 from qlop.model.action.action import nodes_of
 from qlop.model.desired.site_policy import Disruption, Fuse, Prune
+from qlop.model.guest.guest import Power
 from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.records import Tombstone
 from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
@@ -208,9 +209,17 @@ def _removed_later(builder: PlanBuilder) -> set[GuestName]:
     pruning = builder.source.desired.cluster.policy.prune
     if {pruning.mode, *pruning.services.values()} == {Prune.NEVER}:
         return set()
+    # They wait until their successor is healthy. A replica can have one from each version.
+    stopped = {
+        guest.vmid
+        for guests in builder.ownership.predecessors.values()
+        for guest in guests
+        if guest.power is Power.STOPPED
+    }
     return {
         name
         for name in builder.orphans
         if isinstance(held := builder.verdicts[name].verdict, Held)
         and held.reason not in _NOT_COUNTED
+        and not (held.reason is Hold.REPLACEMENT and builder.verdicts[name].vmid in stopped)
     }

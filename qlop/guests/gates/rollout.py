@@ -12,8 +12,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.ownership.marks import mark_of
 from qlop.guests.preconditions.readiness import is_down, readiness_of
-from qlop.model.action.action import verb_of
+from qlop.model.action.action import MarkForReplacement, verb_of
+from qlop.model.desired.source_name import has_version
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
@@ -169,6 +171,11 @@ def _last_change(
 ) -> datetime | None:
     """Return when the present revision last changed one of these guests; None if it never did."""
     changes = builder.source.history.changes
+    if version := _new_version(builder, service):
+        # A version is a revision of its own, although the fingerprint stays the same.
+        guests = ((want, builder.ownership.owned.get(want.replica)) for want in wants)
+        marks = ((want, mark_of(guest)) for want, guest in guests if guest is not None)
+        wants = (want for want, mark in marks if version in {mark.build, mark.next_build})
     changed_at = (
         changed.at
         for want in wants
@@ -176,6 +183,13 @@ def _last_change(
         and changed.fingerprint == service.fingerprint
     )
     return max(changed_at, default=None)
+
+
+def _new_version(builder: PlanBuilder, service: DesiredService) -> str:
+    """Return the version of its template that a service is about to follow, empty if none."""
+    actions = (one.action for name in service.guests for one in builder.actions.get(name, ()))
+    builds = (action.build for action in actions if isinstance(action, MarkForReplacement))
+    return next(filter(has_version, builds), "")
 
 
 def _waits_for_people(builder: PlanBuilder, step: Iterable[DesiredGuest]) -> bool:

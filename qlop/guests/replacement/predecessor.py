@@ -16,7 +16,13 @@ from qlop.guests.preconditions.readiness import readiness_of
 from qlop.guests.replacement import blockers, handover
 from qlop.model.action.action import ResumeGuest, StartGuest
 from qlop.model.desired.rollout import ReplacementOrder, RollbackMode
-from qlop.model.desired.source_name import is_restored, source_text
+from qlop.model.desired.source_name import (
+    has_version,
+    is_restored,
+    may_return_to,
+    source_text,
+    without_version,
+)
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
@@ -117,15 +123,20 @@ def _unhealthy_hold(
     state = "still runs" if old.power is Power.RUNNING else "is stopped and kept"
     moved_disks = ", ".join(mark_of(old).moved_disks)
     rest = f" Its disk {moved_disks} is now in this guest." if moved_disks else ""
-    source = source_text(mark_of(old).build)
+    source = source_text(without_version(mark_of(old).build))
     mode = builder.source.desired.services[want.service].rollback.mode
     not_undone = " rollback: auto does not undo replacements." if mode is RollbackMode.AUTO else ""
-    remedy = (
-        f"Repair the guest. Or return to guest {old.vmid}: `qlop restore {want.name} --undo`."
-        if is_restored(mark_of(old).next_build)
-        else f"Repair the guest. Or restore the manifest: qlop then builds a new one from {source},"
-        " with the persistent disks."
-    )
+    remedy = "Repair the guest."
+    if may_return_to(mark_of(old)):
+        remedy += f" Or return to guest {old.vmid}: `qlop restore {want.name} --undo`."
+    if has_version(mark_of(old).next_build):
+        rest += f" No other guest of {want.service} gets {source_text(mark_of(old).next_build)}."
+        remedy += " Or correct the Template: its next version replaces this guest first."
+    elif not may_return_to(mark_of(old)):
+        remedy += (
+            f" Or restore the manifest: qlop then builds a new one from {source}, with the"
+            " persistent disks."
+        )
     return Held(
         reason=Hold.REPLACEMENT,
         message=f"The guest replaced {old.vmid} and is not healthy: {why}. Guest"

@@ -25,19 +25,18 @@ from qlop.guests.builder.proposal import (
     unchanged_guest,
 )
 from qlop.guests.changes import power
-from qlop.guests.config import allowed_changes, existing_volumes, select_fields
+from qlop.guests.config import allowed_changes, existing_volumes
 from qlop.guests.creation import create_guest
 from qlop.guests.ownership.marks import config_of, disks_to_move, mark_of
-from qlop.guests.ownership.ownership import generations, needs_hardware_id
-from qlop.guests.preconditions import availability
-from qlop.guests.replacement import blockers, handover, replacement_reason
+from qlop.guests.ownership.ownership import generations
+from qlop.guests.replacement import blockers, cancellation, following, handover, replacement_reason
 from qlop.guests.replacement.replacement_reason import ReplacementReason
 from qlop.guests.rollback import bad_revision
 from qlop.model.action.action import ReassignDisk, StartGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import REPLACE, UNUSED_GUEST_POLICY, ChangeMode
 from qlop.model.desired.rollout import ReplacementOrder
-from qlop.model.desired.source_name import is_restored, source_name, source_text
+from qlop.model.desired.source_name import has_version, source_name, source_text
 from qlop.model.desired.state import BackupSource, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
@@ -58,68 +57,43 @@ def continue_replacement(
     mark, found = mark_of(guest), generations(builder.ownership, want.replica, guest)
     if not mark.next_build:
         return None
-    why = _cancelled(builder, want, guest, have)
-    if why:
-        return cancel(builder, want, guest, why)
+    newest = following.with_version(builder, want)
+    why = replacement_reason.reason_for(builder, newest, guest, have)
+    if cancelled := cancellation.reason(builder, want, guest, why):
+        return cancellation.cancel(builder, want, guest, cancelled)
+    if has_version(mark.next_build):
+        want = replace(want, change_policy=want.change_policy.for_new_version())
     if found.successor is not None:
         return _with_successor(builder, want, guest, have, found.successor)
+    build = replacement_reason.next_build(why, newest)
     moved_disks = replacement_reason.moved_disks(want, guest, have)
-    if (mark.next_build, mark.moved_disks) != (source_name(want.source), moved_disks):
+    if (mark.next_build, mark.moved_disks) != (build, moved_disks):
         return None
     return _create_successor(builder, want, guest, have)
-
-
-def cancel(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, why: str) -> Proposal:
-    """Return the next write that gives up a replacement."""
-    found = generations(builder.ownership, want.replica, guest)
-    first = _hardware_id_write(builder, want, guest, found.successor)
-    return Proposal(steps=first or (handover.cancellation(want, guest, found.line, why),))
-
-
-def _hardware_id_write(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, successor: ObservedGuest | None
-) -> tuple[ProposedAction, ...]:
-    """Return the write that a new clone needs to stay provably managed when it is given up."""
-    if successor is None or not needs_hardware_id(have := config_of(successor)):
-        return ()
-    if availability.hold(builder, want.name, successor) is not None:
-        return ()
-    bare = select_fields.only_fields(replace(want, kind=successor.kind), have, lambda _: False)
-    writes = allowed_changes.plan_writes(builder, bare, successor, have)
-    return tuple(relying_on(guest, step) for step in writes.steps[:1])
-
-
-def _cancelled(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
-) -> str:
-    """Return why a replacement that has begun is no longer wanted, empty if it goes on."""
-    begun, wanted = mark_of(guest).next_build, source_name(want.source)
-    is_required = replacement_reason.reason_for(builder, want, guest, have) is not None
-    has_successor = want.replica in builder.ownership.successors
-    if not _has_all_disks(guest):
-        return ""
-    if is_required and is_restored(wanted) and wanted != begun:
-        return "another backup is restored instead"
-    if is_restored(begun) and not (is_required and wanted == begun):
-        return "the restore is no longer ordered"
-    return "" if is_required or has_successor else "the manifest no longer requires a replacement"
 
 
 def begin_replacement(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> Proposal | None:
     """Return the actions of a new replacement, or why it waits; None if none is required."""
-    why = replacement_reason.reason_for(builder, want, guest, have)
+    newest = following.with_version(builder, want) if following.follows(want) else want
+    why = replacement_reason.reason_for(builder, newest, guest, have)
     if why is None:
         return None
+    if why.only_follows:
+        want = replace(want, change_policy=want.change_policy.for_new_version())
+        if postponed := following.postponed(builder, newest):
+            return postponed
     reason = replacement_reason.reason_text(why, want, guest, have)
     held = blockers.begin_hold(builder, want, guest, have, reason)
     if held is not None:
         return Proposal(held=held)
-    step = _mark_for_replacement(builder, want, guest, why, reason)
+    step = _mark_for_replacement(builder, newest, guest, why, reason)
     marking = allowed_changes.apply_policy(
         builder, want, step, want.change_policy.of(REPLACE, step.impact)
     )
+    if why.only_follows and (waiting := following.wait(builder, newest, guest, marking)):
+        return waiting
     if not marking.steps:
         return marking
     creation = _create_successor(builder, want, guest, have)
@@ -154,7 +128,7 @@ def _mark_for_replacement(
     have = config_of(guest)
     mark = replace(
         mark_of(guest),
-        next_build=source_name(want.source),
+        next_build=replacement_reason.next_build(why, want),
         moved_disks=replacement_reason.moved_disks(want, guest, have),
         line=generations(builder.ownership, want.replica, guest).line,
     )
@@ -177,7 +151,7 @@ def _create_successor(
     later = (*moved_disks, *existing_volumes.handed_over(want, guest))
     creation = create_guest.creation(
         builder,
-        _until_active(want, later),
+        following.with_version(builder, _until_active(want, later)),
         generation=generation,
         reason=f"it replaces guest {guest.vmid}",
         only_on=guest.node if later else None,
@@ -271,7 +245,7 @@ def _successor_hold(
     if why is not None:
         return blockers.manifest_changed_hold(guest, successor, why)
     # After the first disk has moved, it is quicker to continue than to go back.
-    return bad_revision.hold(builder, want) if _has_all_disks(guest) else None
+    return bad_revision.hold(builder, want) if cancellation.has_all_disks(guest) else None
 
 
 def _half_moved_hold(builder: PlanBuilder, moves: Sequence[ProposedAction]) -> Held | None:
@@ -303,7 +277,7 @@ def with_old_guest_running(
     """Return a hold and, if the old guest is stopped but has all its disks, its start."""
     successor = builder.ownership.successors.get(want.replica)
     if (
-        not _has_all_disks(guest)
+        not cancellation.has_all_disks(guest)
         or guest.kind is not want.kind
         or guest.power is not Power.STOPPED
     ):
@@ -316,11 +290,6 @@ def with_old_guest_running(
     if successor is not None:
         steps = tuple(relying_on(successor, step) for step in steps)
     return Proposal(steps=steps, held=held)
-
-
-def _has_all_disks(guest: ObservedGuest) -> bool:
-    """Return whether no disk has moved to the successor yet."""
-    return set(disks_to_move(guest)) == set(mark_of(guest).moved_disks)
 
 
 def _shutdown(

@@ -6,8 +6,15 @@ from dataclasses import dataclass
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import config_diff, existing_volumes
 from qlop.guests.ownership.ownership import needs_hardware_id
+from qlop.guests.replacement import following
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
-from qlop.model.desired.source_name import is_same_source, source_name, source_text
+from qlop.model.desired.source_name import (
+    has_version,
+    is_same_source,
+    source_name,
+    source_text,
+    without_version,
+)
 from qlop.model.desired.state import BackupSource, DesiredGuest
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.impact import Impact
@@ -34,6 +41,8 @@ class ReplacementReason:
 
     changes: tuple[Change, ...]
     options: frozenset[str]
+    only_follows: bool = False
+    """The only reason is a new version of the template, and no data stays behind."""
 
 
 def reason_for(
@@ -42,18 +51,20 @@ def reason_for(
     """Return why a managed guest must be replaced; None if it can be changed.
 
     Guests with an unknown source are never replaced: adopted ones, and guests of older
-    versions.
+    versions. The version of a template counts if ``want`` has one, and follows the template.
     """
     assert have.mark is not None, "only owned guests are compared"
     if isinstance(want.source, BackupSource) and want.source.replaces is not None:
         return _restore_reason(want.source, guest, have.mark)
     build = source_name(want.source)
+    build = build if following.follows(want) else without_version(build)
     is_ignored = want.change_policy.of_field(REPLACE) is ChangeMode.IGNORE
     if not build or not have.mark.build or needs_hardware_id(have) or is_ignored:
         return None
     differing: list[tuple[str, str, str]] = []
     templates = [(template.vmid, template.name) for template in builder.templates]
-    if not is_same_source(have.mark.build, build, templates):
+    is_outdated = has_version(build) and build != have.mark.build
+    if is_outdated or not is_same_source(have.mark.build, build, templates):
         differing.append((SOURCE, source_text(have.mark.build), source_text(build)))
     options: list[str] = []
     if guest.kind is not want.kind:
@@ -63,9 +74,26 @@ def reason_for(
     differing += ((key, _text(have.options.get(key)), _text(want.options[key])) for key in options)
     if not differing:
         return None
-    impact = _impact(want, guest, have)
+    is_only_version = (
+        is_outdated
+        and without_version(build) == without_version(have.mark.build)
+        and len(differing) == 1
+    )
+    keeps_data = not _leaves_data(want, guest, have)
+    only_follows = is_only_version and keeps_data
+    # Without a persistent disk, the data is on the system disk, unless the guest has none.
+    is_downtime = only_follows or (keeps_data and moved_disks(want, guest, have))
+    impact = Impact.DOWNTIME if is_downtime else Impact.DATA_LOSS
     changes = (Change(field=name, old=old, new=new, impact=impact) for name, old, new in differing)
-    return ReplacementReason(changes=tuple(changes), options=frozenset(options))
+    return ReplacementReason(
+        changes=tuple(changes), options=frozenset(options), only_follows=only_follows
+    )
+
+
+def next_build(why: ReplacementReason | None, want: DesiredGuest) -> str:
+    """Return the next source for the owner mark. An approval is valid for every version."""
+    build = source_name(want.source)
+    return build if why is not None and why.only_follows else without_version(build)
 
 
 def _restore_reason(
@@ -131,15 +159,12 @@ def _machine_family(value: OptionValue | None) -> str:
     return "q35" if "q35" in text else "virt" if text.startswith("virt") else "i440fx"
 
 
-def _impact(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> Impact:
-    """Return the impact of a replacement: data loss if a disk with data stays behind.
+def _leaves_data(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> bool:
+    """Return whether a disk with data stays behind.
 
     The system disk does not count, because the new guest gets its own from its source.
     """
-    data = set(_staying(want, guest, have)) - {_system_disk(guest.kind, have)}
-    if data or have.unused or not moved_disks(want, guest, have):
-        return Impact.DATA_LOSS
-    return Impact.DOWNTIME
+    return bool(set(_staying(want, guest, have)) - {_system_disk(guest.kind, have)} or have.unused)
 
 
 def _staying(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> list[str]:

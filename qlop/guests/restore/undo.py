@@ -15,7 +15,7 @@ from qlop.guests.existence import missing_guest
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.preconditions import availability
-from qlop.guests.replacement import blockers, handover, replace_guest
+from qlop.guests.replacement import blockers, cancellation, handover
 from qlop.model.desired.source_name import guest_name
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
@@ -69,7 +69,7 @@ def plan_undo(
     build, found = guest_name(previous.vmid), builder.ownership.generations[want.replica]
     if mark_of(guest).next_build != build:
         if mark_of(guest).next_build:
-            return replace_guest.cancel(builder, want, guest, reason)
+            return cancellation.cancel(builder, want, guest, reason)
         mark = replace(mark_of(guest), next_build=build, moved_disks=())
         return Proposal(
             steps=(handover.marking(want.name, guest, mark, reason, Impact.DATA_LOSS),)

@@ -115,6 +115,7 @@ def fingerprint(spec: ServiceSpec, secret_versions: Mapping[str, str]) -> str:
     left_out: dict[str, Any] = {
         **dict.fromkeys(_NOT_IN_FINGERPRINT, True),
         "health": {"__all__": {"heal"}},
+        "source": {"clone": {"follow"}},
     }
     meaning = spec.model_dump_json(exclude_none=True, exclude=left_out) + "".join(
         secret_versions.values()

@@ -41,6 +41,7 @@ class Sources:
                 full=source.clone.full is not False,
                 storage=_storage(source.clone.storage),
                 is_built=str(template) in self.templates,
+                follows=bool(source.clone.follow),
             )
         if isinstance(source.image, str) and source.image in CLOUD_IMAGES and spec.disks:
             storage = _storage(spec.disks[0].storage)

@@ -1,7 +1,7 @@
 """Describe which changes of a guest are made at once, and which need a window or an approval."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum
 
 from qlop.model.guest.impact import Impact
@@ -51,6 +51,8 @@ class ChangePolicy:
     downtime: ChangeMode = ChangeMode.ASK
     data_loss: ChangeMode = ChangeMode.ASK
     fields: Mapping[str, ChangeMode] = field(default_factory=dict)
+    new_version: ChangeMode = field(default=ChangeMode.ASK, repr=False)
+    """The mode for replacing a guest that follows its template, if no data stays behind."""
 
     def of_impact(self, impact: Impact) -> ChangeMode:
         """Return the mode for a change with this impact.
@@ -80,6 +82,10 @@ class ChangePolicy:
     def of(self, name: str, impact: Impact) -> ChangeMode:
         """Return the mode for a change of the field ``name`` with this impact."""
         return self.of_field(name) or self.of_impact(impact)
+
+    def for_new_version(self) -> "ChangePolicy":
+        """Return the policy while a guest is replaced only because it follows its template."""
+        return replace(self, fields={REPLACE: self.new_version, **self.fields})
 
     def of_write(self, name: str, impact: Impact) -> ChangeMode:
         """Return the mode for writing an option.

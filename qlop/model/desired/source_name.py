@@ -12,6 +12,7 @@ from qlop.model.desired.state import (
     IsoSource,
     Source,
 )
+from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import VmId
 
 _EMPTY_DISKS = "empty"
@@ -32,14 +33,32 @@ def guest_name(vmid: VmId) -> str:
     return f"{_GUEST}{vmid}"
 
 
+def without_version(build: str) -> str:
+    """Return the name of a source without the version of a template that qlop builds."""
+    return build.partition("@")[0] if build.startswith(_TEMPLATE) else build
+
+
+def has_version(build: str) -> bool:
+    """Return whether a name has the version of a template: ``template:base@3-1a2b3c4d``.
+
+    The next source of a guest has a version only if the guest just follows its template.
+    """
+    return without_version(build) != build
+
+
+def may_return_to(old: OwnerMark) -> bool:
+    """Return whether a replaced guest still has its disks, and the source of its manifest."""
+    return is_restored(old.next_build) or (has_version(old.next_build) and not old.moved_disks)
+
+
 def source_name(source: Source) -> str:
     """Return the name of a source. Empty for an existing guest, because its source is unknown.
 
     The way of copying (linked, to which storage) is not part of the name.
     """
     match source:
-        case CloneSource(template=template):
-            return f"{_TEMPLATE}{template}"
+        case CloneSource(template=template, version=version):
+            return f"{_TEMPLATE}{template}{version and '@'}{version}"
         case ImageSource(volume=volume, image=image):
             return f"image:{image.origin if image else volume}"
         case ArchiveSource(volume=volume, image=image):
@@ -57,6 +76,9 @@ def source_text(build: str) -> str:
     if build == _EMPTY_DISKS:
         return "empty disks"
     kind, _, name = build.partition(":")
+    if has_version(build):
+        name, _, version = name.partition("@")
+        return f"version {version.partition('-')[0]} of {kind} {name}"
     return f"{kind} {name}"
 
 
@@ -64,8 +86,9 @@ def is_same_source(one: str, other: str, templates: Iterable[tuple[VmId, str]]) 
     """Return whether two names are of the same source.
 
     A source can have two names: the VMID and the name of a template. ``templates`` has both for
-    all existing templates.
+    all existing templates. The version of a template does not count.
     """
+    one, other = without_version(one), without_version(other)
     if one == other:
         return True
     if not (one.startswith(_TEMPLATE) and other.startswith(_TEMPLATE)):

@@ -44,7 +44,11 @@ Swap = Annotated[
     ),
 ]
 Undo = Annotated[
-    bool, typer.Option("--undo", help="Return to the guest from before the last `--swap`.")
+    bool,
+    typer.Option(
+        "--undo",
+        help="Return to the guest from before the last `--swap`, or the last version of its template.",
+    ),
 ]
 Confirmed = Annotated[bool, typer.Option(FLAG, help="Do not ask for the name again. For scripts.")]
 

@@ -9,6 +9,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.existence.interrupted_creation import never_started
 from qlop.guests.ownership.marks import config_of
+from qlop.guests.replacement import following
 from qlop.model.action.action import (
     CloneGuest,
     ConfigureGuest,
@@ -24,7 +25,7 @@ from qlop.model.action.action import (
     nodes_of,
 )
 from qlop.model.action.traits import traits_of
-from qlop.model.desired.source_name import is_restored
+from qlop.model.desired.source_name import has_version, is_restored
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
@@ -36,6 +37,16 @@ from qlop.model.plan.verdict import Converged
 
 Changes = Mapping[GuestName, PlannedAction]
 """The first action of each guest that needs the load test."""
+
+
+def with_version(builder: PlanBuilder, service: DesiredService) -> DesiredService:
+    """Return a service whose test in production is due again for each version that it follows."""
+    test = service.load_test
+    if test is None or not test.in_production or not service.guests:
+        return service
+    first = builder.source.desired.guests[service.guests[0]]
+    version = following.current_version(builder, first) if following.follows(first) else ""
+    return replace(service, load_test=replace(test, digest=f"{test.digest}{version}"))
 
 
 def find(builder: PlanBuilder, service: DesiredService) -> Changes:
@@ -94,11 +105,12 @@ def _is_exempt(builder: PlanBuilder, want: DesiredGuest, planned: PlannedAction)
     if guest is None or guest.vmid != planned.action.vmid or want.power is not Power.RUNNING:
         return True
     created = builder.source.history.reservations.get(want.replica)
-    nodes = nodes_of(planned.action)
+    action, nodes = planned.action, nodes_of(planned.action)
+    follows = isinstance(action, MarkForReplacement) and has_version(action.build)
     return (
         planned.undoes
         or never_started(builder, want, guest)
-        or (created is not None and created.fingerprint == planned.fingerprint)
+        or (created is not None and created.fingerprint == planned.fingerprint and not follows)
         or any(
             order.scope.covers(want.name, want.service, nodes)
             for order in builder.orders.emergencies

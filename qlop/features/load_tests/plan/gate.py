@@ -40,9 +40,15 @@ class Gate:
 
 def plan_tests(builder: PlanBuilder) -> Gate:
     """Remove untested changes from the plan, and plan the next step of their tests."""
-    gate, services = Gate(), builder.source.desired.services
-    tested = sorted(name for name, one in services.items() if one.load_test and one.guests)
-    held_changes = {name: _hold_changes(builder, gate, services[name]) for name in tested}
+    gate = Gate()
+    services = {
+        name: changes.with_version(builder, one)
+        for name, one in builder.source.desired.services.items()
+        if one.load_test and one.guests
+    }
+    held_changes = {
+        name: _hold_changes(builder, gate, services[name]) for name in sorted(services)
+    }
     if builder.source.runs_load_tests:
         _plan_one(builder, gate)
     for service, found in held_changes.items():

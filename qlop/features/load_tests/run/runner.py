@@ -5,6 +5,9 @@ from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import NoReturn
 
+from qlop.features.load_tests.plan import changes
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.replacement import following
 from qlop.model.finding import Finding, titled_warning
 from qlop.model.history.load_tests import LOAD_TEST_FAILED, LoadTested, verdict_on
 from qlop.model.history.records import History
@@ -88,6 +91,10 @@ def failed_tests(source: PlanInput) -> Iterator[Finding]:
     """Yield a warning for each service whose present revision has not passed its last test."""
     for name, records in sorted(source.history.load_tests.items()):
         service = source.desired.services.get(name)
+        if service is not None and any(
+            following.follows(source.desired.guests[one]) for one in service.guests
+        ):
+            service = changes.with_version(PlanBuilder(source), service)
         verdict = verdict_on(service.tested_revision, records) if service is not None else None
         if verdict is not None and verdict.result is not TestResult.PASSED:
             yield titled_warning(

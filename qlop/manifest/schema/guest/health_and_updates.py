@@ -162,7 +162,8 @@ class Update(ManifestModel):
         None,
         ge=0,
         le=1000,
-        description="Number of guests that are changed first, alone; 0 by default.",
+        description="Number of guests that are changed first, alone; 0 by default, at least 1"
+        " with `source.clone.follow`.",
     )
     pause_after_canary: field_types.Seconds | None = Field(
         None, description="Pause after these guests; 0s by default."

@@ -27,6 +27,12 @@ class Clone(ManifestModel):
         description="Storage for the copied disks; by default that of the template. Not for a"
         " linked clone.",
     )
+    follow: bool | None = Field(
+        None,
+        description="Replace the guests when the Template has a new version: one guest first, in"
+        " the maintenance windows, without an approval. **Data on the system disk is not kept.**"
+        " Requires `whenMissing: recreate`. `false` by default.",
+    )
 
 
 class BackupSource(ManifestModel):

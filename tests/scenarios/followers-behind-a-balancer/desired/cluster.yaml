@@ -1,0 +1,11 @@
+apiVersion: qlop/v1
+kind: Cluster
+metadata: {name: clinic}
+spec:
+  nodes: [pve1, pve2, pve3]
+  storages: [local, local-lvm, nas]
+  vmidRange: 10000-10999
+  interval: 30s
+  policy:
+    windows: [{name: morning, start: "08:20", end: "09:00"}]
+    prune: {services: {web: destroy}, grace: 10m, backup: notNeeded}
