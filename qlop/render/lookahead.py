@@ -10,6 +10,7 @@ from qlop.model.action.action import (
     SetServers,
     verb_of,
 )
+from qlop.model.guest.template_mark import template_in_name
 from qlop.model.plan.plan import Plan, Planned
 from qlop.render.action import action_text
 from qlop.render.plan import change_lines, impact_span
@@ -29,13 +30,33 @@ def lookahead_lines(plan: Plan, later: Sequence[Planned], *, whole: bool) -> lis
     if not shown and whole:
         return []
     lines = [line(Span("Then", Tone.STRONG), ", if these actions succeed:")]
+    summarized: set[str] = set()
     for planned in shown:
+        if planned.action.subject in summarized:
+            continue
+        if text := _template_text(planned.action):
+            summarized.add(planned.action.subject)
+            lines.append(line("    ", text, impact_span(planned)))
+            continue
         lines.append(line("    ", action_text(planned.action), impact_span(planned)))
         lines += change_lines(planned.changes, indent="       ")
     if not whole:
         more = "and more actions after these, which can't be predicted yet: run `qlop plan` again later"
         lines.append(line("    ", Span(more, Tone.WARN)))
     return lines
+
+
+def _template_text(action: Action) -> str:
+    """Return one line for all steps of a new VM of a template, empty for other actions."""
+    name = template_in_name(action.subject)
+    if not name or not isinstance(action, Creation):
+        return ""
+    purpose = action.subject.partition("@")[2].partition("-")[2]
+    if purpose.startswith("test-"):
+        return f"test template {name} with the clone {action.vmid}, then delete this clone"
+    if purpose:
+        return f"copy template {name} to {purpose}, as {action.vmid}"
+    return f"build template {name} in VM {action.vmid} on {action.node}, with the guest agent"
 
 
 def new_actions(plan: Plan, later: Sequence[Planned]) -> list[Planned]:

@@ -7,10 +7,11 @@ from enum import Enum
 from qlop.controller.cycle import CycleResult
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.finding import Severity
+from qlop.model.guest.template_mark import template_in_name
 from qlop.model.ids import SubjectId
 from qlop.model.plan.verdict import TEMPORARY_HOLDS, Hold, held_in
 from qlop.model.status import ObjectStatus, SubjectStatus
-from qlop.model.subject import IN_GUEST_KINDS, parse_subject
+from qlop.model.subject import IN_GUEST_KINDS, SubjectKind, parse_subject
 
 FAILURES_MAX = 3
 """After so many failures in a row an action is not expected to succeed."""
@@ -64,11 +65,12 @@ def may_continue(
     result: CycleResult, *, except_for: Collection[SubjectId], quiet_for: timedelta
 ) -> bool:
     """Return whether a temporary hold or a trial may end, for subjects not in ``except_for``."""
-    failures = final_failures(result)
+    stopped = {*except_for, *final_failures(result)}
+    stopped |= {f"{SubjectKind.TEMPLATE.value}/{template_in_name(name)}" for name in except_for}
     waiting = [
         subject
         for subject in result.status.everything
-        if not subject.is_ready and _acted_on(subject.name) not in {*except_for, *failures}
+        if not subject.is_ready and _acted_on(subject.name) not in stopped
     ]
     if any(_is_on_trial(subject) for subject in waiting):
         return True
