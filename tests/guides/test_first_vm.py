@@ -71,3 +71,21 @@ def test_first_vm_needs_three_commands(guide: Guide, tmp_path: Path, nodes: int)
         assert found, applied
         assert site.cluster.world.guests[int(found[1])].is_running
         assert "FAILURES: 0" in guide.run(shell, "qlop doctor")
+
+
+def test_plan_shows_the_build_in_a_few_lines(tmp_path: Path) -> None:
+    spec = replace(empty(2), storages=(cluster_spec.LOCAL, cluster_spec.LOCAL_LVM))
+    with served.serve_site(tmp_path, spec, speed=30) as site:
+        assert site.qlop("new", "web", "--ssh-key", KEY).returncode == 0
+
+        later = site.qlop("plan").stdout.partition("Then")[2]
+
+    steps = re.findall(r"^    (\w+ template \S+|start \w+|.*@v1)", later, re.MULTILINE)
+    assert steps == [
+        "build template debian-13",
+        "test template debian-13",
+        "test template debian-13",
+        "copy template debian-13",
+        "clone template 10000",
+        "start web",
+    ]

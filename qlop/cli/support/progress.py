@@ -61,7 +61,7 @@ class Progress:
     """Progress of ``apply``: one bar for all guests, and one for each running action.
 
     PVE does not report how much of a task is done. So the bar of an action only shows its running
-    time.
+    time. The text of a download has its percentage.
     """
 
     def __init__(self, *, quiet: bool, console: Console | None = None) -> None:
@@ -92,7 +92,7 @@ class Progress:
         self._bars.update(self._total, completed=status.ready, total=total or None, done=done)
         running = {
             subject.inflight.intended.summary
-            for subject in status.subjects
+            for subject in status.everything
             if subject.inflight is not None
         }
         for summary in running - self._actions.keys():

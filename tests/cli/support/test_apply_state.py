@@ -123,3 +123,12 @@ def test_cluster_that_does_not_answer_is_read_again_for_a_while() -> None:
     assert apply_state.judge(found, quiet_for=NOTHING) is ApplyState.WORKING
     assert apply_state.judge(found, quiet_for=LONG) is ApplyState.FAILED
     assert apply_state.final_failures(found) == {}
+
+
+@pytest.mark.parametrize(("left_out", "waits"), [("base@v1-test-2", False), ("other@v1", True)])
+def test_build_is_not_awaited_if_a_plan_file_lacks_its_next_step(left_out, waits) -> None:
+    building = subject(Held(reason=Hold.VERIFYING, message="x"), name="template/base")
+
+    found = apply_state.may_continue(result(building), except_for={left_out}, quiet_for=LONG)
+
+    assert found is waits
