@@ -11,6 +11,7 @@ from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import known_config
 from qlop.safety.restores import is_ordered
+from qlop.safety.templates import is_on_template
 
 
 def check_creations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
@@ -18,7 +19,9 @@ def check_creations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     created = [
         planned
         for planned in plan.on_guests
-        if isinstance(planned.action, Creation) and not is_ordered(source, planned)
+        if isinstance(planned.action, Creation)
+        and not is_ordered(source, planned)
+        and not is_on_template(planned)
     ]
     if not created:
         return

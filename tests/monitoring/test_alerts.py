@@ -183,6 +183,23 @@ CAUSES: dict[str, Scrape] = {
 """The values that make each alert fire, for series that a healthy daemon has too."""
 
 
+def template(reason):
+    return ObjectStatus(name=ObjectId("template/base"), verdict=Held(reason=reason, message=""))
+
+
+async def test_long_build_of_a_template_causes_no_alert(tmp_path: Path) -> None:
+    good = await healthy_status()
+    db = replace(good.subjects[0], verdict=Held(reason=Hold.DEPENDENCY, message=""))
+    build = replace(db, name="base@v1", verdict=Held(reason=Hold.IN_FLIGHT, message=""))
+    building = replace(good, subjects=(db, build), objects=(template(Hold.IN_FLIGHT),))
+    cases = ((building, []), (replace(building, objects=()), ["GuestsNotReady guest=db"]))
+
+    check(
+        tmp_path,
+        *(case(lasting(exported(one), 1, 60), expect(60, fire), step=60) for one, fire in cases),
+    )
+
+
 def bad_statuses(good: Status) -> dict[str, Status]:
     """Return a status for each of the other alerts. A comma separates alerts with one cause."""
     db, usage = good.subjects[0], good.usage
@@ -239,6 +256,7 @@ def bad_statuses(good: Status) -> dict[str, Status]:
                 ),
             ),
         ),
+        "TemplateHeld": replace(good, objects=(template(Hold.RUN_FAILED),)),
         "ApprovalWaiting subject=db": replace(good, awaiting_approval=(worlds.REBOOT,) * 2),
     }
 

@@ -13,6 +13,7 @@ from typing import Any
 from qlop.model.action.action import RemoveObject, Verb, WriteFile
 from qlop.model.action.traits import TRAITS
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.template_mark import template_in_name
 from qlop.model.ids import GuestName, NodeName
 from qlop.model.observed import backup_job
 from qlop.model.plan.firewall import RULES
@@ -66,6 +67,18 @@ def is_file_of_new_guest(agreed: Iterable[AgreedAction], planned: Planned) -> bo
     return isinstance(write, WriteFile) and any(
         (action.subject, action.identity["verb"], action.identity["vmid"])
         == (write.subject, Verb.CLONE.value, str(write.vmid))
+        for action in agreed
+    )
+
+
+def is_step_of_agreed_build(agreed: Iterable[AgreedAction], planned: Planned) -> bool:
+    """Return whether ``planned`` changes a VM of a template whose creation or build was agreed.
+
+    Sizes and the results of tests can't be predicted. A VM that only gets deleted does not count.
+    """
+    name = planned.action.subject
+    return bool(template_in_name(name)) and any(
+        action.subject == name and action.identity["verb"] != Verb.DELETE_COPY.value
         for action in agreed
     )
 

@@ -237,7 +237,8 @@ def _changed(  # noqa: C901, PLR0912 - one case for each action
         case act.StartGuest() | act.RebootGuest() | act.RestartGuest():
             return replace(guest, power=Power.RUNNING, lock="", config=settled)
         case act.MakeTemplate():
-            return replace(guest, template=True)
+            config = replace(have, options={**have.options, "template": "1"})
+            return replace(guest, template=True, config=Known(config))
         case act.ResumeGuest():
             return replace(guest, power=Power.RUNNING)
         case act.ShutdownGuest() | act.StopCopy():

@@ -14,6 +14,7 @@ from qlop.controller.prediction.agreed_actions import (
     agreed_action,
     has_agreed_rules,
     is_file_of_new_guest,
+    is_step_of_agreed_build,
     is_step_of_agreed_job,
     placement_in,
 )
@@ -49,6 +50,8 @@ class SavedPlan:
         that is allowed too. So are changes of servers, because they follow the health of guests.
         """
         if isinstance(planned.action, SetServers) or is_file_of_new_guest(self.agreed, planned):
+            return True
+        if is_step_of_agreed_build(self.agreed, planned):
             return True
         if isinstance(planned, PlannedAction) and planned.undoes:
             return any(action.subject == planned.action.subject for action in self.agreed)

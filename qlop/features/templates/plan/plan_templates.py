@@ -83,7 +83,7 @@ class TemplatePlan:
         goes_on = len(stuck) < len(holds)
         if current:
             is_built = current[0].build.digest != self.template.digest and not stuck
-            if not (goes_on and (is_built or self._new_copies(self.template) - stuck.keys())):
+            if not (goes_on and (is_built or self._last_steps(self.template) - stuck.keys())):
                 return
         held = Held(
             reason=Hold.DEPENDENCY,
@@ -222,13 +222,18 @@ class TemplatePlan:
             if is_needed and new_vms.can_store(builder, template, original, node):
                 yield original, node
 
-    def _new_copies(self, template: DesiredTemplate) -> set[GuestName]:
-        """Return the names of the copies that are missing or unfinished."""
+    def _last_steps(self, template: DesiredTemplate) -> set[GuestName]:
+        """Return the VMs that the current version still has to make or delete.
+
+        New guests wait for them. So their nodes and VMIDs are those that `qlop plan` has shown.
+        """
+        version = self._current[0].build.version
+        old = (vm.name for vm in self.vms if vm.build.version <= version and vm.name in self._work)
         missing = (
             name_for(self.name, replace(original.build, stage=Stage.COPY, detail=node))
             for original, node in self._missing_copies(template)
         )
-        return {*missing, *(vm.name for vm in self._copying)}
+        return {*missing, *old, *(vm.name for vm in self._copying)}
 
     def _note(self) -> str:
         current = self._current

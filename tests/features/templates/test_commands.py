@@ -1,0 +1,72 @@
+"""Plans, plan files, the status and the page during a build."""
+
+import json
+import tempfile
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from qlop.cli.support.applying import plan_file
+from qlop.controller.prediction.lookahead import look_ahead
+from qlop.model.action.action import verb_of
+from qlop.render import status
+from qlop.render.page import attention, guests, overview
+from qlop.render.page.situation import situation_of
+from qlop.text.json_value import json_value
+from tests.features.templates.site import BASE, CHANGED, WEB, on_site, play
+
+pytestmark = pytest.mark.slow  # runs the daemon
+
+PLAYBOOK = {
+    "base": BASE + "  provision: {playbooks: [provision/base/site.yaml]}\n",
+    "provision/base/site": "- hosts: all\n  tasks: [{shell: echo 1 > /etc/version}]\n",
+}
+SHARED = {"base": BASE.replace("local-lvm", "nas"), "web": WEB.replace("e}", "e, full: false}")}
+
+
+def steps(actions):
+    return {(one.action.subject, verb_of(one.action).value) for one in actions}
+
+
+@pytest.mark.parametrize(
+    "options", [{}, PLAYBOOK, SHARED, {"built": True}], ids=["first", "playbook", "linked", "next"]
+)
+def test_plan_predicts_the_whole_build_and_its_file_allows_it(options):
+    async def course(site):
+        await site.do(replace=CHANGED)
+        await site.until(lambda: site.last.plan.actions)
+        first, records = site.last, site.environment.disk.records
+        earlier = [one for one in records if one.at < first.source.now]
+        ahead = look_ahead(first.source, first.plan, earlier)
+        with tempfile.TemporaryDirectory() as folder:
+            plan_file.write(Path(folder, "plan"), first.plan, ahead.actions, now=first.source.now)
+            saved = plan_file.read(Path(folder, "plan"))
+        await site.green()
+
+        done = [one for cycle in site.cycles for one in cycle.plan.actions if not one.after]
+        assert ahead.whole
+        assert steps(done) == steps((*first.plan.actions, *ahead.actions))
+        assert [one.id for one in done if not saved.allows(one)] == []
+        other = replace(done[-1], action=replace(done[-1].action, subject="base@v7"))
+        assert not saved.allows(other)
+
+    play(course, **options)
+
+
+@on_site()
+async def test_status_and_page_show_each_moment_of_a_build(site):
+    await site.green()
+
+    for seen in (cycle.status for cycle in site.cycles):
+        situation = situation_of(seen, now=seen.at, is_old=False)
+        views = [guests.guest_view(situation, one) for one in seen.subjects]
+        json.dumps(json_value([overview.overview(situation, guests.Filter()), *views]))
+        lines = status.status_lines(seen, now=seen.at, stale_after=timedelta(hours=1))
+
+        assert "template/base" in str(lines)
+        assert not situation.outages
+        assert {item.hold.value for item in attention.items(situation) if item.hold} <= {
+            "dependency"
+        }
