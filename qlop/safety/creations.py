@@ -19,9 +19,7 @@ def check_creations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     created = [
         planned
         for planned in plan.on_guests
-        if isinstance(planned.action, Creation)
-        and not is_ordered(source, planned)
-        and not is_on_template(planned)
+        if isinstance(planned.action, Creation) and not is_ordered(source, planned)
     ]
     if not created:
         return
@@ -29,7 +27,7 @@ def check_creations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     orders = in_force(source.orders, source.now)
     confirmed = orders.confirmed
     is_confirmed = confirmed is not None and confirmed.id != source.history.former_confirmation
-    if source.history.gap and not is_confirmed:
+    if source.history.gap and not is_confirmed and not all(map(is_on_template, created)):
         yield broken("unconfirmed", "guests would be created although the journal is incomplete")
     for planned in created:
         if _is_unchecked(source, planned):

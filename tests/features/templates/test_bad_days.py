@@ -19,6 +19,7 @@ def nodes(site):
 
 
 @pytest.mark.parametrize("stage", STAGES[:-1])
+@pytest.mark.alternative("stage")
 @on_site()
 async def test_build_continues_without_its_journal(site, stage):
     await site.reach(stage)
@@ -57,6 +58,7 @@ async def test_backups_of_templates_are_no_sign_of_a_lost_journal(site):
 
 
 @pytest.mark.parametrize("stage", ["install", "cleaned", "test:1", "test:2", "copy"])
+@pytest.mark.alternative("stage")
 @on_site()
 async def test_reboot_of_the_node_is_no_flaw_of_the_image(site, stage):
     await site.reach(stage)
@@ -113,6 +115,7 @@ async def test_template_whose_conversion_has_failed_is_not_used(site, skip):
 
 
 @pytest.mark.parametrize("stage", ["install", "test:1", "half-tested"])
+@pytest.mark.alternative("stage")
 @on_site()
 async def test_build_leaves_a_drained_node(site, stage):
     await site.reach(stage)
@@ -137,6 +140,7 @@ async def test_templates_stay_on_their_nodes_during_their_maintenance(site):
 
 @pytest.mark.parametrize("order", ["freeze all", "suspend pve1"])
 @pytest.mark.parametrize("stage", ["install", "test:1"])
+@pytest.mark.alternative("stage")
 @on_site(web=SINGLE)
 async def test_build_waits_for_the_end_of_a_freeze_or_a_suspension(site, order, stage):
     await site.reach(stage)
@@ -152,6 +156,7 @@ async def test_build_waits_for_the_end_of_a_freeze_or_a_suspension(site, order, 
 
 
 @pytest.mark.parametrize("stage", ["install", "test:1"])
+@pytest.mark.alternative("stage")
 @on_site(web=SINGLE, base=BASE.replace("{agent: true}", "{agent: true, successes: 3}"))
 async def test_long_stop_of_qlop_is_no_flaw_of_the_image(site, stage):
     await site.reach(stage)
@@ -165,6 +170,7 @@ async def test_long_stop_of_qlop_is_no_flaw_of_the_image(site, stage):
 
 @pytest.mark.parametrize("seconds", [-400 * 86400, 400 * 86400])
 @pytest.mark.parametrize("wrong", ["qlop", "cluster"])
+@pytest.mark.alternative("clock")
 @on_site(web=SINGLE, base=BASE + '  renew: "0 3 1 * *"\n')
 async def test_wrong_clock_costs_at_most_one_build(site, wrong, seconds):
     await site.reach("test:1")
@@ -189,6 +195,7 @@ async def test_clone_without_proof_is_reported_and_left_alone_after_the_journal_
 
 
 @pytest.mark.parametrize("stage", ["install", "test:1"])
+@pytest.mark.alternative("stage")
 @on_site(web=SINGLE)
 async def test_vm_that_the_list_still_shows_as_stopped_has_not_failed(site, stage):
     await site.until(lambda: any(f":{stage}" in one for one in site.vms().values()))
@@ -199,3 +206,16 @@ async def test_vm_that_the_list_still_shows_as_stopped_has_not_failed(site, stag
     await site.green()
 
     assert site.templates() == ["v1 pve1"]
+
+
+@on_site(built=True)
+async def test_maintenance_of_all_nodes_keeps_the_templates(site):
+    before = site.vms()
+    await site.green()
+
+    await site.do(maintain="all")
+    await asyncio.sleep(HOUR / 2)
+    await site.green()
+
+    assert site.text.count("node-drained") == 3
+    assert (site.vms(), nodes(site)) == (before, BOTH)

@@ -1,6 +1,8 @@
 """What people do to the VMs of a template, or to the guests that come from it."""
 
 import asyncio
+import re
+from dataclasses import replace
 
 import pytest
 
@@ -8,6 +10,8 @@ from qlop.cli.support.ownership.import_selection import Choice, select
 from qlop.manifest.load import load
 from tests.features.templates.site import BASE, CHANGED, CLUSTER, OTHER, SINGLE, on_site
 from tests.manifest import trees
+from tests.scenarios import stage as scenarios
+from tests.scenarios import story
 
 pytestmark = pytest.mark.slow  # runs the daemon
 
@@ -70,6 +74,7 @@ async def test_template_that_is_a_vm_again_is_left_to_its_user(site):
 
 
 @pytest.mark.parametrize("stage", ["install", "test:1", "half-tested", "tested"])
+@pytest.mark.alternative("stage")
 @on_site(web=SINGLE)
 async def test_deleted_vm_is_made_again(site, stage):
     await site.reach(stage)
@@ -85,6 +90,7 @@ async def test_deleted_vm_is_made_again(site, stage):
 
 
 @pytest.mark.parametrize("stage", ["install", "cleaned"])
+@pytest.mark.alternative("stage")
 @on_site(web=SINGLE)
 async def test_build_without_its_disk_begins_again(site, stage):
     await site.reach(stage)
@@ -198,3 +204,14 @@ async def test_import_of_all_guests_leaves_out_the_vms_of_templates(site):
         found = select(loaded, seen.observed, seen.history, Choice(), seen.orders)
 
         assert found == ([], [])
+
+
+def test_backup_of_a_guest_from_a_built_template_passes_its_restore_test():
+    told = story.read("restore-test-passes")
+    web = re.sub(r"template: [\w-]+", "template: base", told.manifests["web.yaml"])
+    manifests = {**told.manifests, "web.yaml": web, "base.yaml": BASE.replace("local-lvm", "nas")}
+
+    played = scenarios.play(replace(told, manifests=manifests, expect=story.Expectation()))
+
+    assert not played.broken
+    assert re.search("restore test of web.*: passed", played.transcript), played.transcript

@@ -200,6 +200,7 @@ async def test_manifest_that_is_cut_for_a_moment_costs_no_build_and_no_version(s
 
 
 @pytest.mark.parametrize("stage", ["install", "test:1", "copy"])
+@pytest.mark.alternative("stage")
 @on_site()
 async def test_removed_template_leaves_no_unfinished_vm(site, stage):
     await site.reach(stage)
