@@ -208,7 +208,7 @@ async def test_vm_that_the_list_still_shows_as_stopped_has_not_failed(site, stag
     assert site.templates() == ["v1 pve1"]
 
 
-@on_site(built=True)
+@on_site(built=True, web=SINGLE.replace("[pve1]", "[pve1, pve2, pve3]"))
 async def test_maintenance_of_all_nodes_keeps_the_templates(site):
     before = site.vms()
     await site.green()
@@ -218,4 +218,4 @@ async def test_maintenance_of_all_nodes_keeps_the_templates(site):
     await site.green()
 
     assert site.text.count("node-drained") == 3
-    assert (site.vms(), nodes(site)) == (before, BOTH)
+    assert (site.vms(), nodes(site)) == (before, [*BOTH, "pve3"])

@@ -211,7 +211,10 @@ def test_backup_of_a_guest_from_a_built_template_passes_its_restore_test():
     web = re.sub(r"template: [\w-]+", "template: base", told.manifests["web.yaml"])
     manifests = {**told.manifests, "web.yaml": web, "base.yaml": BASE.replace("local-lvm", "nas")}
 
-    played = scenarios.play(replace(told, manifests=manifests, expect=story.Expectation()))
+    (backup,) = told.script
+    script = (replace(backup, what=backup.what.replace("10000", "10001")),)
+
+    played = scenarios.play(replace(told, manifests=manifests, script=script))
 
     assert not played.broken
     assert re.search("restore test of web.*: passed", played.transcript), played.transcript

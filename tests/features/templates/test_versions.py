@@ -220,3 +220,13 @@ async def test_idle_cycle_keeps_its_plan_and_asks_nothing_about_templates(site):
 
     assert len({id(one.plan) for one in site.cycles[seen:]}) == 1
     assert not [one for one in api.routes if re.search("/agent|/content", one)]
+
+
+@on_site(web=SINGLE.replace("base}", "base, full: false}"))
+async def test_linked_clone_on_lvm_thin_does_not_keep_its_version(site):
+    await site.green()
+    await site.do(replace=CHANGED)
+    await site.green()
+
+    assert site.templates() == ["v2 pve1"]
+    assert site.guest(site.vmid("web-1")).is_running

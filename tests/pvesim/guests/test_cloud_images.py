@@ -87,7 +87,8 @@ def test_clones_get_user_address_and_space_from_the_drive_of_pve(lab):
     assert " inet 192.0.2.201/24 " in sh(lab, "ip -o address", first)
     assert _root_gib(lab, first) == 5
     assert lab.get(f"{VM}/config")["scsi0"] == "local-lvm:base-200-disk-0,size=3G"
-    assert "still in use by linked cloned" in lab.do("DELETE", VM)
+    assert lab.do("DELETE", VM) == "OK"  # Clones on LVM-thin do not need their template.
+    assert _root_gib(lab, first) == 5
 
 
 @pytest.mark.parametrize(

@@ -174,10 +174,10 @@ def test_only_stopped_guest_can_be_destroyed(lab: Lab, guest: str) -> None:
 
 
 def test_base_with_linked_clones_cannot_be_destroyed(lab: Lab) -> None:
-    lab.clone(101, full=0)
-    exit_text = lab.do("DELETE", "/nodes/pve1/qemu/9001")
+    assert lab.do("POST", "/nodes/pve1/qemu/9000/clone", newid=101, full=0) == "OK"  # on nas
+    exit_text = lab.do("DELETE", "/nodes/pve1/qemu/9000")
     assert "base volume" in exit_text
-    assert lab.call("GET", "/nodes/pve1/qemu/9001/config").status == 200
+    assert lab.call("GET", "/nodes/pve1/qemu/9000/config").status == 200
 
 
 def test_cloud_image_can_be_imported_as_a_disk(lab: Lab) -> None:

@@ -302,8 +302,12 @@ def make_base(world: World, volume: Volume) -> None:
 
 
 def children(world: World, volume: Volume) -> list[Volume]:
-    """Return the linked clones of a base image."""
-    return [other for other in world.volumes.values() if other.parent == volume.volid]
+    """Return the linked clones that need a base image. Those on LVM-thin are independent.
+
+    PVE finds them by their names (``volume_is_base_and_used`` in ``PVE/Storage.pm``).
+    """
+    clones = (other for other in world.volumes.values() if other.parent == volume.volid)
+    return [other for other in clones if "base-" in other.name]
 
 
 def link(world: World, base: Volume, node: str, vmid: int) -> Volume:
