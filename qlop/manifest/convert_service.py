@@ -12,6 +12,7 @@ from qlop.manifest.checks.load_tests import check_load_test
 from qlop.manifest.checks.secrets import check_secrets
 from qlop.manifest.checks.service import check_service
 from qlop.manifest.checks.software import check_software
+from qlop.manifest.checks.user_data import check_user_data
 from qlop.manifest.convert import (
     backups,
     devices,
@@ -20,6 +21,7 @@ from qlop.manifest.convert import (
     options,
     secrets,
     software,
+    user_data,
 )
 from qlop.manifest.convert.exporters import with_exporters
 from qlop.manifest.convert.firewall import declared_access
@@ -36,7 +38,6 @@ from qlop.manifest.yaml.positions import Path
 from qlop.model.desired import state
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.contact_address import ip_config
-from qlop.model.desired.features.software import DesiredProvision
 from qlop.model.desired.maintenance_window import Window
 from qlop.model.desired.manifest_files import SourceFile
 from qlop.model.desired.state import DesiredGuest, DesiredService
@@ -95,14 +96,21 @@ def convert_service(
         *check_service(origins, spec, cluster),
         *check_software(origins, spec, cluster, for_guests),
         *check_secrets(origins, spec, secret_files),
+        *check_user_data(origins, spec, for_guests),
     )
     names = options.guest_names(origins.entry.name, spec.replicas)
     is_valid = origins.complete and all(f.severity is not Severity.ERROR for f in findings)
     placement = _placement(spec.placement or Placement.with_defaults())
     password = secrets.password_option(spec, secret_files) if is_valid else {}
     guests: tuple[DesiredGuest, ...] = ()
+    text = user_data.text(spec, for_guests)
     if is_valid:
-        first = _first_guest(origins, spec, cluster, placement, sources.of(spec))
+        source = sources.of(spec)
+        if isinstance(source, state.CloneSource | state.ImageSource):
+            source = replace(source, user_data=text)
+        first = _first_guest(origins, spec, cluster, placement, source)
+        root = secrets.root_password(spec, secret_files)
+        first = replace(first, create_options={**first.create_options, **root})
         guests = _guests(origins, spec, first, names, password=password)
     if errors := (
         *check_exporters(origins, guests),
@@ -125,16 +133,17 @@ def convert_service(
         digest=_digest(origins, spec),
     )
     wanted = software.provision(spec, for_guests, secret_files) if is_valid else None
-    return converted if wanted is None else _with_provision(converted, wanted)
+    if wanted is not None:
+        service = replace(converted.service, provision=wanted)
+        converted = _with_files(replace(converted, service=service), wanted.digest)
+    return _with_files(converted, sha256(text.encode()).hexdigest()) if text else converted
 
 
-def _with_provision(converted: Converted, wanted: DesiredProvision) -> Converted:
-    """Return a service with its playbooks. Their files are part of its revision."""
-    fingerprint = sha256(f"{converted.service.fingerprint}{wanted.digest}".encode()).hexdigest()[
-        :8
-    ]
-    service = replace(converted.service, provision=wanted, fingerprint=fingerprint)
-    return replace(converted, service=service, digest=converted.digest + wanted.digest.encode())
+def _with_files(converted: Converted, digest: str) -> Converted:
+    """Return a service whose revision includes the content of its files."""
+    fingerprint = sha256(f"{converted.service.fingerprint}{digest}".encode()).hexdigest()[:8]
+    service = replace(converted.service, fingerprint=fingerprint)
+    return replace(converted, service=service, digest=converted.digest + digest.encode())
 
 
 def _service(

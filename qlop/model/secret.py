@@ -12,6 +12,8 @@ NAME_PATTERN: Final = r"[a-z0-9][a-z0-9._-]{0,62}"
 DIRECTORY: Final = "secrets"
 """The directory of the encrypted files, in the directory of the manifests."""
 PASSWORD_OPTION: Final = "cipassword"  # noqa: S105 - the name of an option
+ROOT_PASSWORD: Final = "password"  # noqa: S105 - the name of a parameter
+"""PVE accepts it only at the creation of a container."""
 
 _FILE = re.compile(rf"{DIRECTORY}/({NAME_PATTERN})\.age")
 _REFERENCE = re.compile(rf"(secret|localSecret):({NAME_PATTERN})@\w+")

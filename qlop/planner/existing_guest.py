@@ -13,9 +13,10 @@ from qlop.guests.config import (
     config_diff,
     device_check,
     existing_volumes,
+    password,
     root_only,
 )
-from qlop.guests.creation import vmid_owner
+from qlop.guests.creation import first_boot, vmid_owner
 from qlop.guests.existence import interrupted_creation
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import generations
@@ -40,7 +41,8 @@ from qlop.model.plan.verdict import Held, Hold
 
 def plan_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> None:
     """Plan the changes of an existing managed guest, or hold it with the reason."""
-    proposal = ordered_backups.first(builder, want, guest, needs(builder, want, guest))
+    proposal = first_boot.with_cd(builder, want, needs(builder, want, guest))
+    proposal = ordered_backups.first(builder, want, guest, proposal)
     builder.add_actions(want.name, guest.vmid, want.replica, proposal)
 
 
@@ -72,6 +74,7 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
             builder, want, guest, have
         ) or replace_guest.begin_replacement(builder, want, guest, have)
         if proposal is not None:
+            proposal = first_boot.with_cd(builder, want, proposal)
             return _until_replaced(builder, want, guest, have, proposal)
     held = _unsupported_hold(builder, want, guest)
     proposal = Proposal(held=held) if held is not None else _changes(builder, want, guest, have)
@@ -134,6 +137,8 @@ def _changes(
     """
     if guest.power is Power.SUSPENDED:
         return _hibernated(builder, want, guest, have)
+    if (booting := first_boot.plan_end(builder, want, guest)) is not None:
+        return booting
     start_hold = None
     if is_new := interrupted_creation.never_started(builder, want, guest):
         start_hold = root_only.start_hold(want, have)
@@ -306,6 +311,7 @@ def _note(
         notes.append(f"detached volumes: {', '.join(sorted(have.unused.values()))}")
     notes.append(rollback_snapshot.note(builder, want, guest, have))
     notes.append(snippets.note(builder, want, guest, have))
+    notes += (first_boot.note(guest), password.note(want, have))
     return "; ".join(note for note in notes if note)
 
 

@@ -7,7 +7,7 @@ from qlop.model import privileges
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.features.healing import StepKind
 from qlop.model.desired.features.images import DEFAULT_STORAGE
-from qlop.model.desired.state import Desired, DesiredGuest, ExistingSource
+from qlop.model.desired.state import Desired, DesiredGuest, ExistingSource, user_data_of
 from qlop.model.guest import node_device
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import AgentCheck, HttpCheck, TcpCheck
@@ -34,7 +34,7 @@ def required_features(desired: Desired) -> frozenset[Feature]:
     found = {Feature.READ}
     if desired.guests:
         found.add(Feature.GUESTS)
-    if desired.images:
+    if desired.images or any(user_data_of(guest.source) for guest in desired.guests.values()):
         found.add(Feature.IMAGES)
     if desired.templates:
         found |= {Feature.GUESTS, Feature.IMAGES, Feature.AGENT, Feature.AGENT_COMMANDS}

@@ -6,7 +6,14 @@ from pathlib import Path
 
 from qlop import age
 from qlop.model.desired.state import Desired
-from qlop.model.secret import PASSWORD_OPTION, SecretKind, SecretRef, file_of, in_option
+from qlop.model.secret import (
+    PASSWORD_OPTION,
+    ROOT_PASSWORD,
+    SecretKind,
+    SecretRef,
+    file_of,
+    in_option,
+)
 from qlop.ports import ErrorKind, PortError, PveCall
 from qlop.secrets import local, secret_file
 from qlop.secrets.secret_file import FoundSecret, SecretFile
@@ -53,10 +60,12 @@ class SecretStore:
 
     def with_values(self, call: PveCall) -> PveCall:
         """Return ``call`` with the password instead of its reference. Errors are as in ``reveal``."""
-        secret = in_option(call.params.get(PASSWORD_OPTION))
-        if secret is None:
-            return call
-        return replace(call, params={**call.params, PASSWORD_OPTION: self.reveal(secret)})
+        values = {
+            key: self.reveal(secret)
+            for key in (PASSWORD_OPTION, ROOT_PASSWORD)
+            if (secret := in_option(call.params.get(key))) is not None
+        }
+        return replace(call, params={**call.params, **values}) if values else call
 
     def _find(self, secret: SecretRef) -> FoundSecret:
         found = self._read(secret)

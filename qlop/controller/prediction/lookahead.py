@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from qlop.controller.prediction import new_guest_files, predicted_effect
+from qlop.controller.prediction import first_boots, new_guest_files, predicted_effect
 from qlop.executor.intent import intended_for
-from qlop.model.action.action import SetServers
+from qlop.model.action.action import SetServers, StartGuest
 from qlop.model.desired.state import Desired
 from qlop.model.history.folds.fold import HistoryFold
 from qlop.model.history.records import Finished, JournalRecord, Outcome
@@ -50,6 +50,7 @@ class _Prediction:
     desired: Desired
     observed: Observed
     now: datetime
+    cluster_ahead: timedelta
     folding: HistoryFold
     done: dict[ActionId, Planned] = field(default_factory=dict)
 
@@ -63,6 +64,8 @@ class _Prediction:
         )
         self.observed = predicted_effect.after(self.observed, planned, self.now)
         self.observed = new_guest_files.after(self.observed, self.desired, planned)
+        self.observed = first_boots.after(self.observed, planned, self.now + self.cluster_ahead)
+        self.done.pop(planned.id, None)  # A repeated action is shown at its last place.
         self.done[planned.id] = planned
 
     def pass_time(self, until: datetime) -> None:
@@ -81,7 +84,11 @@ def look_ahead(source: PlanInput, plan: Plan, records: Iterable[JournalRecord]) 
     for record in records:
         folding.add(record)
     future = _Prediction(
-        desired=source.desired, observed=source.observed, now=source.now, folding=folding
+        desired=source.desired,
+        observed=source.observed,
+        now=source.now,
+        cluster_ahead=source.cluster_ahead,
+        folding=folding,
     )
     current = plan
     for _ in range(ROUNDS_MAX):
@@ -110,7 +117,7 @@ def _advance(future: _Prediction, plan: Plan, *, until: datetime) -> bool:
     ready = [
         planned
         for planned in plan.actions
-        if (planned.id not in future.done or isinstance(planned.action, SetServers))
+        if (planned.id not in future.done or isinstance(planned.action, SetServers | StartGuest))
         and not planned_ids & set(planned.after)
     ]
     for planned in ready:

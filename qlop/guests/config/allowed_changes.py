@@ -1,7 +1,7 @@
 """Decide by the manifest which changes are made now, and which wait for a window or an approval."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -20,17 +20,20 @@ from qlop.guests.config import (
     select_fields,
     vm_hotplug,
 )
+from qlop.guests.ownership import first_boot_mark
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.model.action.action import Verb, nodes_of, verb_of
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.impact import Impact
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Change, ProposedAction
 from qlop.model.plan.verdict import Held, Hold
+from qlop.model.secret import PASSWORD_OPTION
 from qlop.model.text import sentence
 
 
@@ -62,7 +65,7 @@ def plan_writes(
     """
     modes = dict(want.change_policy.fields)
     want = drives.with_source_sizes(want, have, builder.templates)
-    want = drives.with_cloud_init_slot(want, have)
+    want = drives.with_cloud_init_slot(_before_second_boot(want, have), have)
     want, holds = password.without_unusable(builder.source, without_ignored(want, have), have)
     diff = _difference(builder, want, guest, have)
     writes = AllowedWrites(holds=holds)
@@ -89,6 +92,18 @@ def plan_writes(
     elif pool is not None:
         writes.add(apply_policy(builder, want, pool, want.change_policy.of("pool", Impact.NONE)))
     return writes
+
+
+def _before_second_boot(want: DesiredGuest, have: GuestConfig) -> DesiredGuest:
+    """Return a VM without what has to wait for its user data: the password, and PVE's drive."""
+    if not first_boot_mark.is_pending(have):
+        return want
+    has_cd = first_boot_mark.cd_slot(have)
+    return replace(
+        want,
+        options={key: value for key, value in want.options.items() if key != PASSWORD_OPTION},
+        disks=tuple(one for one in want.disks if not has_cd or one.volume != CLOUD_INIT_VOLUME),
+    )
 
 
 def _difference(

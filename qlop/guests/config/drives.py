@@ -26,7 +26,7 @@ def with_cloud_init_slot(want: DesiredGuest, have: GuestConfig | None) -> Desire
     drive = next((disk for disk in want.disks if disk.any_slot), None)
     if drive is None:
         return want
-    slot = cloud_init_slot(have) or _free_slot(want, have)
+    slot = cloud_init_slot(have) or free_slot(want, have)
     if slot == drive.slot:
         return want
     placed = replace(drive, slot=slot, any_slot=False)
@@ -39,7 +39,7 @@ def cloud_init_slot(have: GuestConfig | None) -> str:
     return next((disk.slot for disk in disks if is_cloud_init_drive(disk)), "")
 
 
-def _free_slot(want: DesiredGuest, have: GuestConfig | None) -> str:
+def free_slot(want: DesiredGuest, have: GuestConfig | None) -> str:
     """Return a free slot in which the guest's system sees a cloud-init drive.
 
     With q35, IDE slots are ports of a SATA controller, for which the kernels of cloud images have

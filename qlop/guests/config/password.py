@@ -1,17 +1,17 @@
-"""Decide when the cloud-init password of a VM is written."""
+"""Decide when the cloud-init password of a VM, or the root password of a container, is written."""
 
 from dataclasses import replace
 
 from qlop.guests.builder.proposal import on_vmid
 from qlop.guests.config import config_diff
 from qlop.model.action.action import ConfigureGuest
-from qlop.model.desired.state import DesiredGuest
+from qlop.model.desired.state import ArchiveSource, DesiredGuest
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig
 from qlop.model.plan.plan import PlanInput, ProposedAction
 from qlop.model.plan.verdict import Held, Hold
-from qlop.model.secret import PASSWORD_OPTION, in_option
+from qlop.model.secret import PASSWORD_OPTION, ROOT_PASSWORD, in_option
 
 
 def without_unusable(
@@ -33,6 +33,30 @@ def without_unusable(
     )
     options = {key: one for key, one in want.options.items() if key != PASSWORD_OPTION}
     return replace(want, options=options), [held]
+
+
+def creation_hold(source: PlanInput, want: DesiredGuest) -> Held | None:
+    """Return why a container can't get its root password. PVE accepts none later."""
+    secret = in_option(want.create_options.get(ROOT_PASSWORD))
+    reason = source.unusable_secrets.get(secret) if secret is not None else None
+    if reason is None or not isinstance(want.source, ArchiveSource):
+        return None
+    return Held(
+        reason=Hold.SECRET_UNUSABLE,
+        message=f"The container is not created without its root password. {reason}",
+        remedy="`qlop doctor` checks all secrets.",
+    )
+
+
+def note(want: DesiredGuest, have: GuestConfig) -> str:
+    """Return a note if a container was not created with the root password of its manifest."""
+    wanted = want.create_options.get(ROOT_PASSWORD)
+    if wanted is None or have.mark is None or have.mark.login == wanted:
+        return ""
+    return (
+        "the present container.password is not applied, because PVE writes it only at creation;"
+        " run passwd in the container"
+    )
 
 
 def projected_after_create(

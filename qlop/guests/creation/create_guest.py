@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
-from qlop.guests.config import existing_volumes, node_check
+from qlop.guests.config import existing_volumes, node_check, password
 from qlop.guests.creation import choose_vmid, creation_actions, restored_content, source_images
 from qlop.guests.existence import (
     interrupted_creation,
@@ -63,6 +63,7 @@ def creation(
         want, builder.capacity
     )
     held = held or existing_volumes.creation_hold(builder, want, vmid)
+    held = held or password.creation_hold(builder.source, want)
     if held is not None:
         return Proposal(held=held)
     request = creation_actions.CreationRequest(

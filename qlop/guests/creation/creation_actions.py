@@ -19,6 +19,7 @@ from qlop.guests.config import (
     root_only,
 )
 from qlop.guests.creation import restored_disks, restored_options, root_restore
+from qlop.guests.ownership import first_boot_mark
 from qlop.guests.placement import choose_node, find_template
 from qlop.model.action.action import CloneGuest, CreateGuest, Creation, RestoreGuest, StartGuest
 from qlop.model.desired.source_name import source_name
@@ -34,6 +35,7 @@ from qlop.model.desired.state import (
     ImageSource,
     IsoSource,
     Source,
+    user_data_of,
 )
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, new_disk_text, nic_text
 from qlop.model.guest.guest import GuestKind, Power
@@ -52,7 +54,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Hold
-from qlop.model.secret import PASSWORD_OPTION
+from qlop.model.secret import PASSWORD_OPTION, ROOT_PASSWORD
 from qlop.model.units import GIB
 
 
@@ -200,16 +202,18 @@ def _description(request: CreationRequest) -> str:
         generation=request.generation,
         build=request.build or _build(guest.source),
         line=request.line,
-        login=_restored_login(request),
+        login=_login(request),
     )
     return signed_description(text, mark)
 
 
-def _restored_login(request: CreationRequest) -> str:
-    """Return which password is in the backup. To write it again would run cloud-init again."""
+def _login(request: CreationRequest) -> str:
+    """Return which password the guest has. To write that of a backup would run cloud-init again."""
     source = request.guest.source
+    if user_data_of(source):
+        return first_boot_mark.STAGE
     if not isinstance(source, BackupSource):
-        return ""
+        return request.guest.create_options.get(ROOT_PASSWORD, "")
     mark = _restored(request, source).content.config.mark
     return mark.login if mark is not None else ""
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 
 from qlop import age
-from qlop.manifest.convert import secrets
+from qlop.manifest.convert import secrets, user_data
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.secrets import Header, SecretUse
 from qlop.manifest.schema.service import ServiceSpec
@@ -20,7 +20,16 @@ def check_secrets(
     for path, use in secrets.uses(spec):
         yield from check_use(origins, path, use, files)
     cloud_init = spec.cloud_init
-    if cloud_init and cloud_init.password is not None and cloud_init.user_data is not None:
+    if spec.container and spec.container.password and spec.source and spec.source.clone:
+        message = "PVE writes container.password only into a container from an archive"
+        hint = "use source.archive, or set the password with provision"
+        yield origins.error(("container", "password"), "no-effect", message, hint)
+    if (
+        cloud_init
+        and cloud_init.password
+        and cloud_init.user_data
+        and not user_data.declared(spec)
+    ):
         message = "password has no effect, because userData replaces it"
         yield origins.warning(
             ("cloudInit", "password"), "no-effect", message, "remove one of them"

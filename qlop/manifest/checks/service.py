@@ -14,7 +14,7 @@ from qlop.manifest.checks.images import check_images
 from qlop.manifest.checks.network import check_networks
 from qlop.manifest.checks.replacement import check_replacement
 from qlop.manifest.checks.vm import check_vm
-from qlop.manifest.convert import options
+from qlop.manifest.convert import options, user_data
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema import suggestions
 from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE as DEFAULT_RANGE
@@ -263,7 +263,8 @@ def _volumes(spec: ServiceSpec) -> Iterator[tuple[Path, str | None]]:
         if spec.source.backup is not None:
             yield ("source", "backup"), spec.source.backup.volume
     if spec.cloud_init is not None:
-        yield ("cloudInit", "userData"), spec.cloud_init.user_data
+        if not user_data.declared(spec):
+            yield ("cloudInit", "userData"), spec.cloud_init.user_data
         yield ("cloudInit", "vendorData"), spec.cloud_init.vendor_data
         yield ("cloudInit", "networkData"), spec.cloud_init.network_data
         yield ("cloudInit", "metaData"), spec.cloud_init.meta_data

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from qlop.manifest.convert import devices, option_map, options
+from qlop.manifest.convert import devices, option_map, options, user_data
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.guest.hardware import CloudInit, Disk
 from qlop.manifest.schema.service import ServiceSpec
@@ -110,6 +110,8 @@ def _check_files(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
         )
         yield origins.error(("source", "image"), "malformed", message, hint)
     values = devices.values_of(spec.cloud_init) if spec.cloud_init is not None else {}
+    if user_data.declared(spec):
+        del values["userData"]
     for key in ("userData", "vendorData", "networkData", "metaData"):
         if values.get(key) and ":snippets/" not in values[key]:
             message = f"{values[key]} is not a snippet"

@@ -5,7 +5,7 @@ Settings that are not in the manifest are not converted, so that they stay uncha
 
 from collections.abc import Mapping
 
-from qlop.manifest.convert import devices, option_map
+from qlop.manifest.convert import devices, option_map, user_data
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.schema.values.placeholder import fill
@@ -44,6 +44,8 @@ def own_options(
         devices.values_of(spec), option_map.OWN[kind]
     ).items():
         found[option] = fill(pattern, index=index, name=name, service=service)
+    if user_data.declared(spec):
+        del found["cicustom.user"]
     if kind is GuestKind.VM and spec.cloud_init is not None:
         for position, network in enumerate(spec.networks or ()):
             option = devices.nic_slot(network, position).replace("net", "ipconfig")

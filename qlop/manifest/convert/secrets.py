@@ -16,6 +16,8 @@ def uses(spec: ServiceSpec) -> Iterator[tuple[Path, SecretUse]]:
     """Yield each place of a service that may name a secret."""
     if spec.cloud_init is not None and spec.cloud_init.password is not None:
         yield ("cloudInit", "password"), spec.cloud_init.password
+    if spec.container is not None and spec.container.password is not None:
+        yield ("container", "password"), spec.container.password
     for name, variable in (spec.provision.secrets or {}).items() if spec.provision else ():
         yield ("provision", "secrets", name), variable
     for number, check in enumerate(spec.health or ()):
@@ -43,6 +45,12 @@ def password_option(spec: ServiceSpec, files: Mapping[str, bytes]) -> dict[str, 
     return {} if part is None else {secret.PASSWORD_OPTION: _with_version(part, files)}
 
 
+def root_password(spec: ServiceSpec, files: Mapping[str, bytes]) -> dict[str, str]:
+    """Return the parameter that stands for the root password of a valid container."""
+    part = spec.container.password if spec.container is not None else None
+    return {} if part is None else {secret.ROOT_PASSWORD: _with_version(part, files)}
+
+
 def placeholder(use: FileSecret, files: Mapping[str, bytes]) -> str:
     """Return the text that stands for a valid secret in the content of a file."""
     return f"{{{_with_version(use, files)}}}"
@@ -55,15 +63,16 @@ def reference_of(use: SecretUse) -> SecretRef:
     return reference
 
 
-def _with_version(part: Password | FileSecret, files: Mapping[str, bytes]) -> str:
+def _with_version(part: SecretUse, files: Mapping[str, bytes]) -> str:
     """Return the name and the version of a secret.
 
     The default version is a digest of the encrypted file. Encryption uses a random key, so the
     digest does not help to guess the secret.
     """
     reference = reference_of(part)
-    version = str(part.version or 1)
-    if part.version is None and reference.kind is SecretKind.ENCRYPTED:
+    declared = part.version if isinstance(part, Password | FileSecret) else None
+    version = str(declared or 1)
+    if declared is None and reference.kind is SecretKind.ENCRYPTED:
         version = sha256(files[reference.name]).hexdigest()[:_VERSION_DIGITS]
     return secret.option_value(reference, version)
 

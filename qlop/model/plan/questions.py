@@ -23,7 +23,7 @@ class Questions:
     missing: frozenset[VmId] = frozenset()
     """Vanished guests: read the list of their backups."""
     deleted: frozenset[VmId] = frozenset()
-    """Vanished guests: read their tasks from the task lists of the nodes."""
+    """Vanished guests, and VMs in their first boot: read their tasks from the lists of the nodes."""
     vmid_uses: bool = False
     """Read which VMIDs are in use on storages and in backup jobs, to create a guest."""
     vmids: frozenset[VmId] = frozenset()
@@ -46,7 +46,7 @@ class Questions:
     objects: frozenset[SubjectKind] = frozenset()
     """Read the objects of the cluster of these kinds."""
     boots: frozenset[RunPlace] = frozenset()
-    """Read the boot reports of these VMs of templates."""
+    """Read the boot reports of these VMs of templates, or with user data."""
     images: str = ""
     """Read the disk images, ISO files and archives on this storage."""
     awaits_images: bool = False

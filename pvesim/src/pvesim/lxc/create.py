@@ -1,6 +1,8 @@
 """Create and destroy containers, and turn them into templates."""
 
 import re
+from dataclasses import replace
+from hashlib import sha256
 
 from pvesim.core import task_workers
 from pvesim.core.access import denied
@@ -160,6 +162,7 @@ def _create(call: Call, task: Task, given: dict[str, str], *, is_unprivileged: b
         template = call.params["ostemplate"]
         archive = _archive(call, task, template)
         yield from _unpack(call, task, guest, config, archive)
+        _set_password(call, guest, config)
     except (ApiError, TaskError) as error:
         for volume in list(volumes.of_guest(world, vmid)):
             if (volume.volid, volume.node) not in before:
@@ -196,6 +199,15 @@ def _unpack(
         if volumes.free_bytes(storage, guest.node) < more:
             raise TaskError(volumes.no_space(storage, root.volid))
         volumes.take(world, root, more)
+
+
+def _set_password(call: Call, guest: Guest, config: dict[str, str]) -> None:
+    """Write a digest of root's password into ``/etc/shadow``. PVE writes a salted hash."""
+    root = volumes.find(call.world, drives.parse(config["rootfs"])["file"], guest.node)
+    if root is not None and "password" in call.params:
+        line = f"root:{sha256(call.params['password'].encode()).hexdigest()}:::::::\n"
+        files = {**root.software.files, "/etc/shadow": line.encode()}
+        root.software = replace(root.software, files=files)
 
 
 _SYSTEMS = ("debian", "ubuntu", "alpine", "centos", "fedora", "opensuse", "archlinux", "devuan")

@@ -8,7 +8,7 @@ from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import migration, power, replication_targets
 from qlop.guests.config import device_check
-from qlop.guests.ownership import ownership
+from qlop.guests.ownership import first_boot_mark, ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability
 from qlop.model.action.action import MigrationMode, StartGuest, Verb
@@ -121,6 +121,11 @@ def _plan_hold(builder: PlanBuilder, move: Move) -> Held | None:
     held = held_in(verdict.verdict) if verdict is not None else None
     if held is not None and held.reason in _UNCERTAIN:
         return held
+    if first_boot_mark.cd_slot(have):
+        return blocked(
+            "The VM has not finished its user data, whose CD is on this node.",
+            f"The guest moves afterwards. For details: `qlop explain {move.name}`.",
+        )
     if (
         move.replica in builder.ownership.successors
         or ownership.needs_hardware_id(have)

@@ -13,6 +13,7 @@ from qlop.features.gateways.plan import vpn_peers
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_vmid, precondition_of
 from qlop.guests.config import allowed_changes
+from qlop.guests.ownership.first_boot_mark import is_pending
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import WriteFile
 from qlop.model.desired.change_policy import ChangeMode
@@ -103,7 +104,7 @@ def _guests_with_files(builder: PlanBuilder) -> Iterator[tuple[DesiredGuest, Obs
     services = (service for service in desired.services.values() if service.files)
     for name in sorted(name for service in services for name in service.guests):
         want = desired.guests[name]
-        if guest := builder.running_guest(want):
+        if (guest := builder.running_guest(want)) and not is_pending(config_of(guest)):
             yield want, guest
 
 

@@ -12,6 +12,8 @@ from qlop.features.software.plan import failed_runs, os_updates, provision
 from qlop.features.software.plan.run_steps import RunGuest, run_guest
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
+from qlop.guests.ownership.first_boot_mark import is_pending
+from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import CloneGuest, CreateGuest, Verb
 from qlop.model.desired.features.software import DesiredProvision
 from qlop.model.desired.state import DesiredService
@@ -163,7 +165,7 @@ class SoftwarePlan:
 def _running(builder: PlanBuilder, service: DesiredService) -> Iterator[RunGuest]:
     for name in service.guests:
         want = builder.source.desired.guests[name]
-        if guest := builder.running_guest(want):
+        if (guest := builder.running_guest(want)) and not is_pending(config_of(guest)):
             yield run_guest(builder, want, guest)
 
 

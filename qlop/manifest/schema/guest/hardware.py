@@ -10,7 +10,8 @@ from pydantic import Field
 
 from qlop.manifest.schema.base import ManifestModel, OptionsModel, keys
 from qlop.manifest.schema.guest.devices import ContainerDevice, Cores, LxcLine, Trunk, VendorName
-from qlop.manifest.schema.secrets import Password
+from qlop.manifest.schema.guest.user_data import ServiceUserData
+from qlop.manifest.schema.secrets import Password, SecretUse
 from qlop.manifest.schema.values import field_types, pve_limits
 
 
@@ -294,10 +295,11 @@ class CloudInit(OptionsModel):
         None, description="Upgrade packages at the first boot; PVE does by default."
     )
     type: pve_limits.CloudInitType | None = Field(None, description="The format of the drive.")
-    user_data: field_types.Volume | None = Field(
+    user_data: ServiceUserData | None = Field(
         None,
-        description="A snippet that replaces everything PVE would write"
-        " (`local:snippets/user.yaml`). `{index}`, `{name}` and `{service}`"
+        description="[Text for the first boot](templates.md#user-data), or its file in"
+        " `provision/`. Or a snippet that replaces everything PVE would write"
+        " (`local:snippets/user.yaml`); in its name `{index}`, `{name}` and `{service}`"
         " are replaced.",
     )
     vendor_data: field_types.Volume | None = Field(
@@ -343,6 +345,11 @@ class Container(OptionsModel):
         None,
         description="Public keys for root, written at creation. PVE never shows them again,"
         " so qlop does not update them.",
+    )
+    password: SecretUse | None = Field(
+        None,
+        description="Password of root, from a secret, with at least 5 characters. PVE writes it"
+        " only at creation from an archive.",
     )
     arch: pve_limits.Architecture | None = Field(
         None, description="Architecture of the archive. Fixed at creation."
