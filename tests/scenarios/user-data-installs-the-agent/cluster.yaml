@@ -1,0 +1,3 @@
+base: hospital
+mirror:
+  - {url: "https://files.example/debian/debian.qcow2"}
