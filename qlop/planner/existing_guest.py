@@ -41,6 +41,7 @@ from qlop.model.plan.verdict import Held, Hold
 
 def plan_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> None:
     """Plan the changes of an existing managed guest, or hold it with the reason."""
+    first_boot.ask_for_cds(builder, want)
     proposal = first_boot.with_cd(builder, want, needs(builder, want, guest))
     proposal = ordered_backups.first(builder, want, guest, proposal)
     builder.add_actions(want.name, guest.vmid, want.replica, proposal)

@@ -10,17 +10,32 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.template_mark import template_of
 from qlop.model.ids import Upid
 from qlop.model.observed.reading import Known
-from qlop.model.observed.state import Observed, ObservedTask
-from qlop.model.plan.plan import Planned
+from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
+from qlop.model.plan.plan import Plan, Planned
+from qlop.model.plan.verdict import Hold, held_in
+
+
+def ended(observed: Observed, plan: Plan) -> Observed:
+    """Return the cluster after the first boots for which a plan waits."""
+    stopped = {
+        guest.vmid: replace(guest, power=Power.STOPPED)
+        for one in plan.verdicts.values()
+        if (held := held_in(one.verdict)) is not None and held.reason is Hold.VERIFYING
+        if one.vmid and (guest := observed.guests.get(one.vmid)) and _has_cd(guest)
+    }
+    return replace(observed, guests={**observed.guests, **stopped}) if stopped else observed
+
+
+def _has_cd(guest: ObservedGuest) -> bool:
+    config = guest.config.value if isinstance(guest.config, Known) else None
+    return config is not None and bool(cd_slot(config)) and not template_of(config.mark)
 
 
 def after(observed: Observed, planned: Planned, at: datetime) -> Observed:
     """Return the cluster after such a start. ``at`` is by the cluster's clock."""
     action = planned.action
     guest = observed.guests.get(action.vmid) if isinstance(action, StartGuest) else None
-    if guest is None or not isinstance(guest.config, Known):
-        return observed
-    if not cd_slot(guest.config.value) or template_of(guest.config.value.mark):
+    if guest is None or not _has_cd(guest):
         return observed
     task = ObservedTask(
         upid=Upid(f"predicted:{guest.vmid}:{len(observed.tasks)}"),

@@ -85,7 +85,7 @@ def look_ahead(source: PlanInput, plan: Plan, records: Iterable[JournalRecord]) 
         folding.add(record)
     future = _Prediction(
         desired=source.desired,
-        observed=source.observed,
+        observed=first_boots.ended(source.observed, plan),
         now=source.now,
         cluster_ahead=source.cluster_ahead,
         folding=folding,

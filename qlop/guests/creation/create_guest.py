@@ -5,7 +5,13 @@ from dataclasses import replace
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.config import existing_volumes, node_check, password
-from qlop.guests.creation import choose_vmid, creation_actions, restored_content, source_images
+from qlop.guests.creation import (
+    choose_vmid,
+    creation_actions,
+    first_boot,
+    restored_content,
+    source_images,
+)
 from qlop.guests.existence import (
     interrupted_creation,
     missing_guest,
@@ -25,6 +31,7 @@ from qlop.model.plan.verdict import Held, Hold
 
 def plan_guest(builder: PlanBuilder, want: DesiredGuest) -> None:
     """Plan the creation of a missing guest, or hold it with the reason."""
+    first_boot.ask_for_cds(builder, want)
     unreadable = unreadable_guest.hold(builder, want.replica)
     if unreadable is not None:
         builder.set_verdict(want.name, unreadable[0].vmid, unreadable[1])

@@ -86,6 +86,12 @@ def with_cd(builder: PlanBuilder, want: DesiredGuest, proposal: Proposal) -> Pro
     return replace(proposal, steps=(*steps, *proposal.steps))
 
 
+def ask_for_cds(builder: PlanBuilder, want: DesiredGuest) -> None:
+    """Request the list of files: a prediction needs it early, and a used CD is deleted late."""
+    if user_data_of(want.source):
+        builder.ask(Questions(images=builder.source.desired.cluster.image_storage))
+
+
 def note(guest: ObservedGuest) -> str:
     """Return a note for a VM that stays stopped before its second boot."""
     return "its user data has not run to its end" if is_pending(config_of(guest)) else ""
