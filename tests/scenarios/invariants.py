@@ -22,7 +22,8 @@ from qlop.ports import Method, PveCall
 _GUEST = re.compile(r"/nodes/[^/]+/(?:qemu|lxc)/(\d+)(/.*)?$")
 _MARK = re.compile(
     r"^qlop/v1 cluster=(\S+) service=(\S+) index=(\d+) vmid=(\d+)(?: generation=(?P<nth>\d+))?"
-    r"(?: (?:build|yields|carries|line)=\S+| boots)*(?: until=(?P<until>\S+))? witness=(?P<witness>\S+)(?: .*)?$"
+    r"(?: (?:build|yields|carries|line)=\S+| boots)*(?: until=(?P<until>\S+))?"
+    r"(?: login=\S+)? witness=(?P<witness>\S+)(?: .*)?$"
 )
 
 

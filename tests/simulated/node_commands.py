@@ -31,13 +31,13 @@ def run(cluster: Cluster, script: str, node: str = "pve1") -> None:
 
 def _guest_command(cluster: Cluster, node: str, words: list[str]) -> None:
     match words:
-        case ["qm" | "pct", "start" | "destroy" | "migrate" as verb, vmid, *rest]:
+        case ["qm" | "pct", "start" | "shutdown" | "destroy" | "migrate" as verb, vmid, *rest]:
             path = colleague.path_of(cluster.world.guests[int(vmid)])
             options = {word[2:]: "1" for word in rest if word.startswith("--")}
             if verb == "migrate":
                 _call(cluster, "POST", f"{path}/migrate", {"target": rest[0], **options})
-            elif verb == "start":
-                _call(cluster, "POST", f"{path}/status/start", options)
+            elif verb in {"start", "shutdown"}:
+                _call(cluster, "POST", f"{path}/status/{verb}", options)
             else:
                 _call(cluster, "DELETE", path, options)
         case ["qm" | "pct", "delsnapshot", vmid, name, "--force"]:

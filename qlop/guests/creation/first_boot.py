@@ -89,7 +89,8 @@ def with_cd(builder: PlanBuilder, want: DesiredGuest, proposal: Proposal) -> Pro
 def ask_for_cds(builder: PlanBuilder, want: DesiredGuest) -> None:
     """Request the list of files: a prediction needs it early, and a used CD is deleted late."""
     if user_data_of(want.source):
-        builder.ask(Questions(images=builder.source.desired.cluster.image_storage))
+        storage = builder.source.desired.cluster.image_storage
+        builder.ask(Questions(images=storage, token_rights=True))
 
 
 def note(guest: ObservedGuest) -> str:

@@ -104,14 +104,18 @@ def test_plan_during_the_first_boot_shows_the_rest():
     assert "the user data has succeeded" in [one.reason for one in later.actions]
 
 
-@pytest.mark.parametrize("moment", ["intended", "sending", "sent", "dispatched", "ended"])
-@pytest.mark.parametrize(
-    ("at", "verb"),
-    [
+KILLS = [
+    (at, verb, moment)
+    for at, verb in [
         *((0, "add"), (9.25, "configure"), (0, "start")),
         *((60, "start"), (60, "configure"), (60, "remove"), (105, "start")),
-    ],
-)
+    ]
+    for moment in ("intended", "sending", "sent", "dispatched", "ended")
+    if moment != "intended" or verb in {"configure", "start"}  # Stories have it only for guests.
+]
+
+
+@pytest.mark.parametrize(("at", "verb", "moment"), KILLS)
 def test_first_boot_continues_after_a_kill(at, verb, moment):
     played, _ = play((at, "kill_when", f"{verb} {moment}"), (200, "qlop", "start"), until=900)
 
@@ -186,6 +190,15 @@ def test_old_guest_runs_until_the_second_boot_of_its_successor():
 
     assert_done(played, 10001)
     assert played.transcript.rindex("has succeeded") < played.transcript.index("shut down")
+
+
+def test_clones_of_a_built_template_run_it_once():
+    text = '{user: admin, userData: "#!/bin/sh\\necho ran >> /srv/log"}'
+    played, _ = play(edit("{user: admin}", text), name="template-is-built", until=900)
+
+    guests = [one for one in played.world.guests.values() if one.is_running]
+
+    assert [log_of(played, one.vmid) for one in guests] == [b"ran\n", b"ran\n"]
 
 
 def test_recreated_guest_runs_the_user_data():

@@ -20,7 +20,8 @@ from pvesim.shell import effects, interpreter, system_programs
 from pvesim.shell.session import EndlessLoop, Killed, Session, Streams
 
 _INSTANCE_ID = f"{system_programs.CLOUD_STATE}/data/instance-id"
-_SCRIPTS = f"{system_programs.CLOUD_STATE}/instance/scripts"
+_INSTANCE = f"{system_programs.CLOUD_STATE}/instance"
+_SCRIPTS = f"{_INSTANCE}/scripts"
 _MACHINE_ID = "/etc/machine-id"
 _HOST_KEY = "/etc/ssh/ssh_host_ed25519_key.pub"
 _PID = 600
@@ -80,7 +81,9 @@ def _start(session: Session, run: Run, seed: Mapping[str, bytes]) -> None:
     files.make_directory(session.world, session.guest, system_programs.CLOUD_RUN)
     instance = str(_mapping(seed["meta-data"]).get("instance-id", "nocloud"))
     errors: list[str] = []
-    if root.software.files.get(_INSTANCE_ID) != instance.encode():
+    is_new = root.software.files.get(_INSTANCE_ID) != instance.encode()
+    _run_boot_hooks(session, seed, is_new=is_new)
+    if is_new:
         _write(session, _INSTANCE_ID, instance)
         key = b64encode(_secret(session, root, Flaw.KEEPS_HOST_KEYS)).decode()
         _write(
@@ -99,8 +102,20 @@ def _start(session: Session, run: Run, seed: Mapping[str, bytes]) -> None:
     def finish() -> None:
         if run.booted_at == booted_at:
             _write(session, system_programs.CLOUD_RESULT, result + "\n")
+            if is_new:
+                _change_power(Session(world=session.world, guest=session.guest, pid=_PID), seed)
 
     session.later(finish)
+
+
+def _run_boot_hooks(session: Session, seed: Mapping[str, bytes], *, is_new: bool) -> None:
+    """Run the scripts for each boot. A new instance begins with an empty folder."""
+    if is_new:
+        files.remove(session.world, session.guest, _INSTANCE)
+    for hook in _parts(seed, b"#cloud-boothook"):
+        _write(session, f"{_INSTANCE}/boothooks/part-001", hook)
+        with suppress(EndlessLoop):
+            _run(session, ["sh", f"{_INSTANCE}/boothooks/part-001"])
 
 
 def _secret(session: Session, root: Volume, flaw: Flaw) -> bytes:
@@ -115,12 +130,27 @@ def _write(session: Session, path: str, content: str | bytes, *, appends: bool =
     effects.save(session, path, data, appends=appends)
 
 
+def _parts(seed: Mapping[str, bytes], kind: bytes) -> Iterator[bytes]:
+    """Yield the parts of the vendor data and the user data that have this first line or type."""
+    for text in (seed.get("vendor-data", b""), seed["user-data"]):
+        if text.startswith(b"#cloud-config-archive"):
+            with suppress(yaml.YAMLError, KeyError, TypeError):
+                for part in yaml.safe_load(text):
+                    if part["type"] == f"text/{kind[1:].decode()}":
+                        yield str(part["content"]).encode()
+        elif text.startswith(kind):
+            yield text
+
+
+def _config(seed: Mapping[str, bytes]) -> dict[str, Any]:
+    parts = map(_mapping, _parts(seed, b"#cloud-config"))
+    return {key: value for part in parts for key, value in part.items()}
+
+
 def _configure(session: Session, seed: Mapping[str, bytes]) -> Iterator[str]:
     """Run the modules for a new instance in cloud-init's order, and yield their errors."""
     vendor, user = seed.get("vendor-data", b""), seed["user-data"]
-    config: dict[str, Any] = {}
-    for text in (vendor, user):
-        config |= _mapping(text) if text.startswith(b"#cloud-config") else {}
+    config = _config(seed)
     modules: tuple[tuple[str, Callable[[], None]], ...] = (
         ("write_files", lambda: _write_files(session, config)),
         ("ssh", lambda: _add_keys(session, config)),
@@ -128,7 +158,6 @@ def _configure(session: Session, seed: Mapping[str, bytes]) -> Iterator[str]:
         ("scripts_vendor", lambda: _script(session, "part-001", vendor)),
         ("scripts_user", lambda: _script(session, "part-001", user)),
         ("scripts_user", lambda: _script(session, "runcmd", _runcmd(config))),
-        ("power_state_change", lambda: _change_power(session, config)),
     )
     for name, module in modules:
         try:
@@ -175,8 +204,13 @@ def _script(session: Session, name: str, text: bytes) -> None:
             raise RuntimeError(f"Runparts: 1 failures ({name}) in 1 attempted commands")
 
 
-def _change_power(session: Session, config: Mapping[str, Any]) -> None:
-    if state := config.get("power_state"):
+def _change_power(session: Session, seed: Mapping[str, bytes]) -> None:
+    """Apply ``power_state``, after cloud-init has written its result."""
+    state = _config(seed).get("power_state")
+    if not isinstance(state, dict) or "mode" not in state:
+        return
+    condition = state.get("condition", True)
+    if not _run(session, ["sh", "-c", condition]) if isinstance(condition, str) else condition:
         (effects.reboot if state["mode"] == "reboot" else effects.power_off)(session)
 
 

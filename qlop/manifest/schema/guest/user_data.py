@@ -94,9 +94,11 @@ def _has_password(config: dict[str, object]) -> bool:
     )
 
 
-def _text(text: str) -> str:
+def without_secrets(text: str) -> str:
+    """Return user data, or refuse it if it obviously has a secret."""
     for problem in problems(text):
-        raise invalid_value(*problem)
+        if problem[0] == "secret-in-manifest":
+            raise invalid_value(*problem)
     return text
 
 
@@ -104,10 +106,11 @@ def _of_service(value: str) -> str:
     if is_snippet(value) or is_path(value):
         return value
     if "\n" in value or value.startswith("#"):
-        return _text(value)
+        for problem in problems(value):
+            raise invalid_value(*problem)
+        return value
     hint = f"write text that begins with #cloud-config, {FOLDER}FILE, or STORAGE:snippets/FILE"
     raise invalid_value("malformed", "userData is not valid", hint)
 
 
-UserData = Annotated[str, AfterValidator(_text)]
 ServiceUserData = Annotated[str, AfterValidator(_of_service)]
