@@ -49,6 +49,7 @@ from qlop.safety.restore_tests import check_copies, check_load_test, removes_rem
 from qlop.safety.restores import overwrites_nothing
 from qlop.safety.software import check_runs
 from qlop.safety.templates import check_templates, is_on_template
+from qlop.safety.user_data import check_user_data
 
 Name = TypeVar("Name", GuestName, ObjectId)
 
@@ -99,6 +100,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_creations(source, plan),
         *check_copies(source, plan),
         *check_templates(source, plan),
+        *check_user_data(source, plan),
         *check_load_test(source, plan),
         *check_healing(source, plan),
         *check_balancers(source, plan),

@@ -104,6 +104,14 @@ CASES = {
         (60, "order", ("approve web 2h", {"since": BEGIN + timedelta(hours=1)})),
     ),
     "builder/missing_privilege: commands": Case("missing-privilege-added"),
+    "creation/first_boot: qm shutdown": Case(
+        "user-data-has-a-typo",
+        (
+            (0, "kill_when", "add dispatched"),
+            (20, "sim", "guest 10000 start"),
+            (60, "qlop", "start"),
+        ),
+    ),
     "config/allowed_changes: qlop approve": Case("reboot-approved"),
     "config/allowed_changes: qlop break-glass": Case("reboot-waits-for-its-window"),
     "config/disk_growth: pct rescan": Case("container-disk-rescanned"),

@@ -7,6 +7,7 @@ from typing import assert_never
 
 from qlop.features.healing.plan.heal_guests import RESTARTING_TASKS
 from qlop.guests.builder.approvals import is_used
+from qlop.guests.ownership import first_boot_mark
 from qlop.model import orders as kind
 from qlop.model.action.action import Verb
 from qlop.model.active_orders import in_force
@@ -260,7 +261,7 @@ def _subject(
         warnings=verdict.warnings,
         inflight=in_flight if in_flight is not None and in_flight.ended_at is None else None,
         health=_health(want, guest, observed) if guest is not None else None,
-        is_in_service=want is not None and _is_in_service(want, history),
+        is_in_service=want is not None and _is_in_service(want, history) and not _is_new(guest),
         was_deleted=want is not None and guest is None and _was_deleted(want, observed, history),
         is_interrupted=guest is not None
         and guest.power is not Power.RUNNING
@@ -285,6 +286,12 @@ def _has_backup_task(guest: ObservedGuest, observed: Observed) -> bool:
 def _was_deleted(want: DesiredGuest, observed: Observed, history: History) -> bool:
     gone = history.vanished.get(want.replica)
     return gone is not None and gone.guest.has_run and gone.guest.vmid not in observed.guests
+
+
+def _is_new(guest: ObservedGuest | None) -> bool:
+    """Return whether a VM has no users yet, because its user data has not succeeded."""
+    config = guest.config if guest is not None else None
+    return isinstance(config, Known) and first_boot_mark.is_pending(config.value)
 
 
 def _is_in_service(want: DesiredGuest, history: History) -> bool:

@@ -11,7 +11,9 @@ from qlop.model.desired.state import (
     ImageSource,
     IsoSource,
     Source,
+    user_data_of,
 )
+from qlop.model.desired.user_data_name import split_user_data, with_user_data
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import VmId
 
@@ -56,6 +58,10 @@ def source_name(source: Source) -> str:
 
     The way of copying (linked, to which storage) is not part of the name.
     """
+    return with_user_data(_name(source), user_data_of(source))
+
+
+def _name(source: Source) -> str:
     match source:
         case CloneSource(template=template, version=version):
             return f"{_TEMPLATE}{template}{version and '@'}{version}"
@@ -75,6 +81,9 @@ def source_text(build: str) -> str:
     """Return the name of a source for people: ``template debian-12``."""
     if build == _EMPTY_DISKS:
         return "empty disks"
+    rest, digest = split_user_data(build)
+    if digest:
+        return f"{source_text(rest)} with user data {digest}"
     kind, _, name = build.partition(":")
     if has_version(build):
         name, _, version = name.partition("@")
@@ -88,6 +97,9 @@ def is_same_source(one: str, other: str, templates: Iterable[tuple[VmId, str]]) 
     A source can have two names: the VMID and the name of a template. ``templates`` has both for
     all existing templates. The version of a template does not count.
     """
+    (one, digest), (other, other_digest) = split_user_data(one), split_user_data(other)
+    if digest != other_digest:
+        return False
     one, other = without_version(one), without_version(other)
     if one == other:
         return True

@@ -8,6 +8,7 @@ from pydantic import AfterValidator, Field
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.features.software import Provision
 from qlop.manifest.schema.guest import hardware, health_and_updates, images
+from qlop.manifest.schema.guest.user_data import without_secrets
 from qlop.manifest.schema.schedules import ScheduleText
 from qlop.manifest.schema.values import field_types, pve_limits
 from qlop.manifest.schema.values.value_formats import invalid_value
@@ -40,7 +41,7 @@ def _check_cloud_config(text: str) -> None:
         raise invalid_value("malformed", "#cloud-config must have keys, such as runcmd", hint)
 
 
-UserData = Annotated[str, AfterValidator(_user_data)]
+UserData = Annotated[str, AfterValidator(without_secrets), AfterValidator(_user_data)]
 Package = Annotated[
     str, field_types.Matching(r"^[A-Za-z0-9@][A-Za-z0-9_.+:~=/-]*$", "name of a package")
 ]
