@@ -71,9 +71,10 @@ def _start(session: Session, run: Run, seed: Mapping[str, bytes]) -> None:
     if root is None:
         return
     if not root.software.files.get(_MACHINE_ID):
-        _write(
-            session, _MACHINE_ID, _secret(session, root, Flaw.KEEPS_MACHINE_ID).hex()[:32] + "\n"
-        )
+        # In a VM, systemd takes the UUID of the board.
+        is_fixed = Flaw.KEEPS_MACHINE_ID in root.software.flaws
+        board = "" if is_fixed else session.guest.config.get("smbios1", str(session.guest.vmid))
+        _write(session, _MACHINE_ID, sha256(board.encode()).hexdigest()[:32] + "\n")
     if not seed:
         return
     if Flaw.NO_GROWTH not in root.software.flaws:

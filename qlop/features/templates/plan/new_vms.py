@@ -29,7 +29,7 @@ from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import derived_mac
 from qlop.model.guest.restore_test_copy import Purpose, service_of_copy
-from qlop.model.guest.template_mark import Build, name_for
+from qlop.model.guest.template_mark import Build, Stage, name_for
 from qlop.model.history.restore_tests import EXPECTS_RUN
 from qlop.model.ids import NodeName, ServiceName, VmId
 from qlop.model.plan.verdict import Held, Hold
@@ -241,6 +241,8 @@ def _request(
         capacity=builder.capacity,
         reason=reason,
         build=str(build),
+        # Both test clones may get one VMID. They need two UUIDs, or their machine ids are equal.
+        generation=int(build.detail) if build.stage is Stage.TEST else 0,
     )
 
 
