@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from tests.features.templates.site import BASE, CHANGED, HOUR, SINGLE, STAGES, on_site
+from tests.features.templates.site import BASE, CHANGED, HOUR, SINGLE, STAGES, on_site, play
 
 pytestmark = pytest.mark.slow  # runs the daemon
 
@@ -219,3 +219,35 @@ async def test_maintenance_of_all_nodes_keeps_the_templates(site):
 
     assert site.text.count("node-drained") == 3
     assert (site.vms(), nodes(site)) == (before, [*BOTH, "pve3"])
+
+
+@on_site()
+async def test_copy_for_a_drained_node_is_deleted(site):
+    await site.reach("copy")
+    await site.do(order="drain pve2 1h")
+    await site.green()
+
+    assert nodes(site) == ["pve1"]
+
+
+@on_site()
+async def test_unfinished_copy_is_made_again_without_its_journal(site):
+    await site.until(lambda: any(one.endswith("/migrate") for one in site.sent))
+    await site.do(qlop="kill", journal="lost")
+    await asyncio.sleep(60)
+    await site.do(qlop="start")
+    await site.held("journal-incomplete", "web-1")
+
+    assert "on pve2: the journal does not have its creation" in site.text
+    assert site.templates() == ["v1 pve1", "v1 pve2"]
+
+
+def test_token_without_commands_in_guests_begins_no_build():
+    async def course(site):
+        await site.do(write={"base.yaml": BASE})
+        held = await site.held("denied")
+
+        assert "so qlop can't build and test the template" in held.message
+        assert site.vms() == {}
+
+    play(course, base="", web="", grants=["GUESTS", "IMAGES"])
