@@ -61,7 +61,8 @@ def explain(
     ``name`` is a guest, a service, a VMID, or any subject with its kind (``pool/hospital``).
     """
     journal, subject = tuple(records), parse_subject(name)
-    if subject is not None and subject.kind in {*OBJECT_KINDS, SubjectKind.ACCESS}:
+    of_cluster = {*OBJECT_KINDS, SubjectKind.ACCESS, SubjectKind.IMAGE, SubjectKind.TEMPLATE}
+    if subject is not None and subject.kind in of_cluster:
         return _explain_object(subject.object_id, given=given, plan=plan, records=journal)
     if subject is not None and subject.kind in IN_GUEST_KINDS:
         return _explain_in_guest(subject, given=given, plan=plan)

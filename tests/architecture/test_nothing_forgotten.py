@@ -140,7 +140,12 @@ def test_every_field_of_a_guest_or_service_is_explained_or_left_out():
 
 
 def test_every_question_is_answered():
-    found = unread(Questions, text("observer/**/*.py", "pve/reads/*.py"), "asked", "questions")
+    found = unread(
+        Questions,
+        text("observer/**/*.py", "pve/reads/*.py", "features/images/run/*.py"),
+        "asked",
+        "questions",
+    )
 
     assert_only(found, (), "read its answer in observer/plan_questions/answer.py")
 
@@ -154,7 +159,7 @@ def test_every_field_of_an_observation_is_filled():
 
 NOT_AWAITED_BY_PREVIEWS = """
     missing deleted vmid_uses vmids past_of archived site files backup_contents configurations
-    migrations node_limits ha_rules balancer replication token_rights mappings
+    migrations node_limits ha_rules balancer replication token_rights mappings awaits_images
 """
 
 

@@ -317,6 +317,9 @@ CASES = {
         ),
         storage_options={"snapshot-as-volume-chain": "1"},
     ),
+    "templates/removal: qlop approve": Case(
+        "template-image-is-flawed", first=("sim", "images ok")
+    ),
     "software/failed_runs: qlop approve": Case("update-breaks-the-second-replica"),
 }
 

@@ -97,7 +97,7 @@ def with_source_sizes(
         slot
         for template in templates
         if isinstance(source, CloneSource)
-        and source.template in {template.vmid, template.name}
+        and source.means(template.vmid, template.name)
         and isinstance(template.config, Known)
         for slot, disk in template.config.value.disks.items()
         if slot in larger and larger[slot] == disk.size_bytes

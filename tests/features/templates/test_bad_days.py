@@ -122,6 +122,7 @@ async def test_build_leaves_a_drained_node(site, stage):
     await site.do(order="drain pve1 1h")
     await site.green()
     assert nodes(site) == ["pve2"]
+    assert "drain-blocked" not in site.text
 
     await site.do(order="undrain pve1 1m")
     await site.until(lambda: len(site.vms()) == 2 and site.is_green)

@@ -12,6 +12,7 @@ from qlop.cli.support.applying import plan_file
 from qlop.controller.prediction.lookahead import look_ahead
 from qlop.model.action.action import verb_of
 from qlop.render import status
+from qlop.render.explain import explain
 from qlop.render.page import attention, guests, overview
 from qlop.render.page.situation import situation_of
 from qlop.text.json_value import json_value
@@ -70,3 +71,12 @@ async def test_status_and_page_show_each_moment_of_a_build(site):
         assert {item.hold.value for item in attention.items(situation) if item.hold} <= {
             "dependency"
         }
+
+
+@on_site(built=True)
+async def test_explain_has_the_verdict_on_a_template(site):
+    await site.green()
+
+    (found,) = explain("template/base", given=site.last.source, plan=site.last.plan, records=())
+
+    assert found.verdict.verdict.note.startswith("version 1 of ")

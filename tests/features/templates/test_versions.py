@@ -118,6 +118,13 @@ async def test_templates_with_the_same_address_take_turns(site):
     assert "address-in-use" not in site.text
 
 
+@on_site(base="", web=short(SINGLE).replace("8GiB", "2GiB"))
+async def test_disk_that_is_smaller_than_its_template_keeps_the_size_of_the_template(site):
+    await site.green()
+
+    assert "size=4G" in site.guest(site.vmid("web-1")).config["scsi0"]
+
+
 @on_site(base="", web=short(WEB))
 async def test_short_name_borrows_the_address_of_a_waiting_guest(site):
     for name in ("install", "test:1", "test:2"):

@@ -101,6 +101,8 @@ def _state_hold(builder: PlanBuilder, move: Move) -> Held | None:
             f"PVE HA does not move a guest in the state {guest.ha_state}.",
             "Find the cause with `ha-manager status`.",
         )
+    if any(vm.guest.vmid == guest.vmid for vms in builder.built.values() for vm in vms):
+        return waiting("The VM belongs to a template. qlop finishes or deletes it.")
     if any(copy is guest for copy in builder.ownership.copies.values()):
         return blocked(
             "The guest is a copy on the test network, which must stay on this node.",
