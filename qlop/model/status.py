@@ -11,6 +11,7 @@ from qlop.model.dump_status import DumpStatus
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
+from qlop.model.guest.template_mark import template_in_name
 from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import CycleId, GuestName, NodeName, ObjectId, Revision, ServiceName, VmId
 from qlop.model.observed.gateway import GatewayStatus
@@ -186,6 +187,11 @@ class Status:
             subject.health is not None and subject.health.no_guest_answers
             for subject in self.subjects
         )
+
+    @property
+    def wanted(self) -> int:
+        """Return the number of guests, without the VMs in which templates are built."""
+        return sum(not template_in_name(subject.name) for subject in self.subjects)
 
     @property
     def ready(self) -> int:

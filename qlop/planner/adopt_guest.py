@@ -15,7 +15,6 @@ from qlop.guests.builder.proposal import Proposal
 from qlop.guests.config.config_diff import change_of
 from qlop.guests.existence import missing_guest
 from qlop.guests.ownership.marks import config_of
-from qlop.guests.replacement import following
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.state import DesiredGuest, ExistingSource
@@ -74,9 +73,8 @@ def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[D
     """Plan the adoption of guests; return the guests that are not to be adopted.
 
     A guest is to be adopted if somebody ordered it, or if its manifest has ``source.existing``.
-    The others are created, so they get the current version of their template.
     """
-    wants = [following.with_version(builder, want) for want in missing]
+    wants = [*missing]
     if all(want.vmid is None for want in wants):
         return wants
     scratch = PlanBuilder(builder.source)

@@ -59,7 +59,7 @@ from qlop.guests.preconditions import (
     wrong_clock,
 )
 from qlop.guests.removal import rename_check
-from qlop.guests.replacement import duties, failed_start, predecessor
+from qlop.guests.replacement import duties, failed_start, following, predecessor
 from qlop.guests.restore import missing as restore_missing
 from qlop.guests.restore import undo
 from qlop.guests.rollback import bad_revision
@@ -153,7 +153,7 @@ def _plan_guests(builder: PlanBuilder) -> None:
             **rename_check.creation_holds(builder, missing),
         }
     for want in sorted(missing, key=lambda want: (-want.memory_bytes, want.service, want.index)):
-        create_guest.plan_guest(builder, want)
+        create_guest.plan_guest(builder, following.with_version(builder, want))
     adoption_hint.suggest_adoption(builder, missing)
     bad_revision.hold_same_revision(builder)
     removed_guest.plan_removed_guests(builder)

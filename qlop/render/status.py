@@ -143,7 +143,7 @@ def parse_unmanaged(document: Plain) -> tuple[Unmanaged, ...]:
 
 def headline(status: Status) -> Line:
     """Return the number of converged guests, the revision, and whether this qlop is active."""
-    is_good = status.ready == len(status.subjects) and not status.stalled
+    is_good = status.ready == status.wanted and not status.stalled
     return line(
         *unhealthy_spans(status),
         Span(converged_text(status), Tone.GOOD if is_good else Tone.WARN),
@@ -160,7 +160,7 @@ def unhealthy_spans(status: Status) -> tuple[Span, ...]:
 
 def converged_text(status: Status) -> str:
     """Return ``converged: N/N guests``."""
-    return f"converged: {status.ready}/{len(status.subjects)} guests"
+    return f"converged: {status.ready}/{status.wanted} guests"
 
 
 def short_revision(status: Status) -> str:
@@ -326,7 +326,7 @@ def status_document(status: Status) -> Document:
         "stalled": status.stalled,
         "quorate": status.quorate,
         "ready": status.ready,
-        "wanted": len(status.subjects),
+        "wanted": status.wanted,
         "down": json_value(outages(status)),
         "zone": status.zone,
         "nodes": json_value(status.nodes),

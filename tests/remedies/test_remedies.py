@@ -76,7 +76,23 @@ INTERRUPTED = (
     (10, "write", {"files.yaml": NEW + "  networks: [{bridge: vmbr0}]"}),
 )
 
+SHORT_NAME: Step = (
+    100,
+    "write",
+    {
+        "files.yaml": NEW.replace(
+            "local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst", "debian-12"
+        )
+    },
+)
+
 CASES = {
+    "creation/source_images: pvesm set": Case(
+        "files-by-url", ((60, "hand", "PUT /storage/local content=iso,backup"), SHORT_NAME)
+    ),
+    "builder/image_failures: pveam update": Case(
+        "files-by-url", ((60, "sim", "mirror aplinfo missing"), SHORT_NAME)
+    ),
     "firewall/evidence: pvesh set": Case(
         "firewall-rule-would-lock-qlop-out", ((100, "order", "approve access/web 1h"),)
     ),
@@ -324,6 +340,7 @@ CASES = {
 }
 
 NOT_HOLDS = (
+    "images/plan_images: pvesm free",
     "restore_tests/restore_warnings: commands",
     "restore_tests/restore_warnings: qlop restore",
     "existing_guest: qm set",

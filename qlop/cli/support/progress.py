@@ -87,7 +87,7 @@ class Progress:
     def cycle(self, result: CycleResult) -> None:
         """Update the bars after a cycle."""
         status = result.status
-        total = len(status.subjects)
+        total = status.wanted
         done = f"{status.ready}/{total}"
         self._bars.update(self._total, completed=status.ready, total=total or None, done=done)
         running = {

@@ -88,7 +88,7 @@ class FleetMember:
             passed=self._soak.passed,
             objection=objection[:TEXT_LENGTH_MAX],
             waiting=self._waiting(),
-            guests=len(status.subjects),
+            guests=status.wanted,
             ready=status.ready,
             approvals=len(status.awaiting_approval),
             outages=tuple(down),

@@ -58,7 +58,8 @@ def creation(
     """
     held = existence_hold(builder, want, generation)
     if held is not None:
-        return Proposal(held=held)
+        is_short = held.reason is Hold.CONFIG_UNREAD  # Each clone of a build causes this briefly.
+        return Proposal(held=(_template_hold(builder, want) if is_short else None) or held)
     builder.ask(Questions(configurations=frozenset(builder.lookalikes.maybe_edited(want))))
     held = _backup_hold(builder, want) or _template_hold(builder, want)
     if held is not None:

@@ -99,7 +99,7 @@ def _totals(situation: Situation) -> Fields:
     return {
         "up": (up, len(serving)),
         "online": (sum(node.online for node in status.nodes), len(status.nodes)),
-        "converged": (status.ready, len(status.subjects)),
+        "converged": (status.ready, status.wanted),
         "backed_up": (good, len(status.backups)),
     }
 

@@ -52,7 +52,7 @@ def _next_grace_end(status: Status) -> float:
 
 
 GAUGES = (
-    single("guests_wanted", "Guests in the manifests.", lambda status: len(status.subjects)),
+    single("guests_wanted", "Guests in the manifests.", lambda status: status.wanted),
     single("guests_ready", "Guests that match their manifests.", lambda status: status.ready),
     single(
         "guests_drifted",

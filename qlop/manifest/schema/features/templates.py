@@ -69,9 +69,7 @@ class TemplateSpec(ManifestModel):
     packages: list[Package] | None = Field(
         None, description="Packages to install, besides the guest agent."
     )
-    user_data: UserData | None = Field(
-        None, description="Text for cloud-init, which runs after the packages. No secrets."
-    )
+    user_data: UserData | None = Field(None, description="Text for cloud-init. No secrets.")
     provision: Provision | None = Field(
         None, description="Playbooks or a script, which run last. See [software](software.md)."
     )
