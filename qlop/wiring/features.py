@@ -130,6 +130,7 @@ FEATURES = (
     Feature("templates", templates.GAUGES, None, {}, None),
     Feature("healing", (), None, healing.ROUTES, None),
     Feature("files", (), None, {}, None),
+    Feature("images", (), None, {}, None),
     Feature("objects", (), None, {}, None),
 )
 """Metrics are listed in this order, and problems of one topic in the reverse order."""

@@ -69,6 +69,7 @@ class FakeExecutor:
 
     finished_count: int = 0
     journal_error: str = ""
+    progress: dict[str, str] = field(default_factory=dict)
     started: list[ActionId] = field(default_factory=list)
     noted: list[object] = field(default_factory=list)
     heartbeats: list[object] = field(default_factory=list)

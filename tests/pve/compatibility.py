@@ -48,9 +48,8 @@ UPID = Upid("UPID:pve1:00003869:0003B2E9:6B04FC3A:qmcreate:101:root@pam!test:")
 
 
 def _image_calls() -> Iterator[PveCall]:
-    yield image_calls.download(NODE, "local:import/a.qcow2", "https://a.example/a", "sha256:00")
-    yield image_calls.pull(NODE, "local:vztmpl/a.tar", "a.example/app:1")
-    yield image_calls.upload(NODE, "local:import/a.raw", Upload(size=0, parts=list))
+    yield image_calls.download(NODE, "local:iso/a.iso", "https://a.example/a", "sha256:00")
+    yield image_calls.upload(NODE, "local:iso/a.iso", Upload(size=0, parts=list))
     yield image_calls.head(NODE, "https://a.example/a")
     yield image_calls.storage_status(NODE, "local:import/a.raw")
     yield image_calls.appliances(NODE)
@@ -116,7 +115,8 @@ def every_call() -> Iterator[PveCall]:
 
 def optional_calls() -> Iterator[PveCall]:
     """Yield the calls that a supported version may lack. qlop then works without them."""
-    yield from map(read_calls.mappings, ("pci", "usb", "dir"))
+    yield from (read_calls.mappings(kind) for kind in ("pci", "usb", "dir"))
+    yield image_calls.pull(NODE, "local:vztmpl/a.tar", "a.example/app:1")
     yield lease_calls.read("qlop-lease")
     yield lease_calls.write("qlop-lease", "free", "0a")
     for kind in GuestKind:

@@ -7,7 +7,7 @@ import pytest
 
 from qlop.ports import PveCall
 from qlop.pve import versions
-from qlop.pve.calls import action_calls, lease_calls, read_calls
+from qlop.pve.calls import action_calls, image_calls, lease_calls, read_calls
 from tests.pve import compatibility
 from tests.pve.compatibility import REFERENCE, VERSIONS
 
@@ -93,7 +93,9 @@ def test_every_call_is_checked() -> None:
         and function.__module__ == module.__name__
         and name != action_calls.call_for.__name__
     }
-    source = inspect.getsource(compatibility.every_call)
+    source = "".join(
+        map(inspect.getsource, (compatibility.every_call, compatibility.optional_calls))
+    )
 
     assert {name for name in reads if f"calls.{name}(" not in source} == set()
     assert len(routes) > 30
@@ -101,3 +103,17 @@ def test_every_call_is_checked() -> None:
 
 def test_page_is_up_to_date() -> None:
     assert PAGE.read_text(encoding="utf-8") == compatibility.page()
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+def test_token_can_fetch_disk_images_from_8_4_and_oci_images_from_9_1(version: str) -> None:
+    disk = image_calls.download(
+        compatibility.NODE, "local:import/a.qcow2", "https://a.example/a", "sha256:00"
+    )
+    oci = image_calls.pull(compatibility.NODE, "local:vztmpl/a.tar", "a.example/app:1")
+    release = tuple(map(int, version.split(".")))
+
+    for call, since in ((disk, (8, 4)), (oci, (9, 1))):
+        assert (not compatibility.errors_in(call, compatibility.load(version))) is (
+            release >= since
+        )

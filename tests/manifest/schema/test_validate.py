@@ -172,7 +172,7 @@ def test_ambiguous_value_is_reported_only_once() -> None:
             "apiVersion: qlop/v1\nkind: Deployment\n",
             "unknown-kind",
             "Deployment is not a valid kind",
-            "valid kinds: Cluster, Profile, Service, DatabaseDump, RestoreTest, Vpn, LoadBalancer",
+            "valid kinds: Cluster, Profile, Service, DatabaseDump, RestoreTest, Vpn, LoadBalancer, Template",
         ),
         ("apiVersion: qlop/v1\nkind: [a]\n", "unknown-kind", "['a'] is not a valid kind", None),
         ("apiVersion: qlop/v1\nkind:\n", "empty-value", None, None),

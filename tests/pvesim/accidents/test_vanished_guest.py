@@ -86,7 +86,14 @@ def _of_both(new: str, at: str, sid: str) -> dict[str, list[str]]:
 
 STORIES = _of_both(NEW_VM, VM, "vm:101") | _of_both(NEW_CT, CT, "ct:101")
 """Calls that prepare a guest, and then the call whose tasks lose it."""
-WITHOUT_GUEST = {"imgcopy", "download", "imgdel", "prunebackups", "reloadnetworkall"}
+WITHOUT_GUEST = {
+    "imgcopy",
+    "download",
+    "ociregistrypull",
+    "imgdel",
+    "prunebackups",
+    "reloadnetworkall",
+}
 MAY_SUCCEED = {"hastart", "hastop", "hamigrate", "vncproxy"}
 """These tasks do not read the configuration."""
 QUIET_S = 62
