@@ -7,10 +7,18 @@ from typing import assert_never
 
 from qlop.model.desired.backup_job import declared_job
 from qlop.model.desired.features.healing import HealingRule
-from qlop.model.desired.state import DesiredDisk, DesiredGuest, DesiredService, Placement
+from qlop.model.desired.state import (
+    DesiredDisk,
+    DesiredGuest,
+    DesiredService,
+    DesiredTemplate,
+    ImageSource,
+    Placement,
+)
 from qlop.model.guest.guest import OptionValue, Power, Properties
 from qlop.model.guest.health import Condition, Health, check_text
 from qlop.model.guest.option import base_of, render_properties
+from qlop.model.guest.template_mark import template_in_name
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName, ObjectId, ServiceName, SubjectId
 from qlop.model.observed.cluster_object import DesiredObject
@@ -93,19 +101,37 @@ def _explain_object(
         for service in given.desired.services.values()
         if service.access is not None
     )
-    objects = (*cluster.objects, *rules, *(job for job in jobs if job is not None))
+    templates = map(_declared_template, given.desired.templates.values())
+    objects = (*cluster.objects, *rules, *templates, *(job for job in jobs if job is not None))
     declared = {item.subject.object_id: item for item in objects}
     return (
         Explanation(
             name=name,
             verdict=verdict,
-            actions=tuple(
-                planned for planned in plan.on_objects if planned.action.subject == name
-            ),
+            actions=tuple(planned for planned in plan.actions if _object_of(planned) == name),
             entries=entries(records, name),
             declared=declared.get(name),
         ),
     )
+
+
+def _object_of(planned: Planned) -> SubjectId:
+    """Return the subject of an action. For a VM of a template, return the template."""
+    template = template_in_name(planned.action.subject)
+    return (
+        Subject(SubjectKind.TEMPLATE, template).object_id if template else planned.action.subject
+    )
+
+
+def _declared_template(template: DesiredTemplate) -> DesiredObject:
+    source = template.guest.source
+    assert isinstance(source, ImageSource), "a template has an image"
+    options = {
+        "image": source.image.url.partition("?")[0] if source.image else source.volume,
+        "packages": ", ".join(template.packages),
+    }
+    subject = Subject(SubjectKind.TEMPLATE, template.name)
+    return DesiredObject(subject=subject, options=options, origin=template.guest.origin)
 
 
 def _explain_in_guest(
@@ -248,8 +274,9 @@ def _manifest_lines(found: Explanation) -> list[Line]:
     if found.declared is not None:
         declared = {"origin": str(found.declared.origin), **found.declared.options}
         return _field_section("In the manifests", declared)
-    if want is None and parse_subject(found.name) is not None:
-        return [line("  It is not in the manifests.")]
+    if want is None and (subject := parse_subject(found.name)) is not None:
+        is_file = subject.kind is SubjectKind.IMAGE
+        return [] if is_file else [line("  It is not in the manifests.")]
     if want is None:
         return [line("  The guest is not in the manifests.")]
     fields = {

@@ -73,13 +73,20 @@ def test_first_vm_needs_three_commands(guide: Guide, tmp_path: Path, nodes: int)
         assert "FAILURES: 0" in guide.run(shell, "qlop doctor")
 
 
-def test_plan_shows_the_build_in_a_few_lines(tmp_path: Path) -> None:
+def test_plan_file_shows_the_build_in_a_few_lines_and_covers_it(tmp_path: Path) -> None:
     spec = replace(empty(2), storages=(cluster_spec.LOCAL, cluster_spec.LOCAL_LVM))
     with served.serve_site(tmp_path, spec, speed=30) as site:
         assert site.qlop("new", "web", "--ssh-key", KEY).returncode == 0
 
-        later = site.qlop("plan").stdout.partition("Then")[2]
+        later = site.qlop("plan", "--out", str(tmp_path / "plan")).stdout.partition("Then")[2]
+        before = site.qlop("explain", "template/debian-13").stdout
+        applied = site.qlop("apply", "--plan", str(tmp_path / "plan"))
+        after = site.qlop("explain", "template/debian-13").stdout
 
+    assert applied.returncode == 0, applied.stdout
+    assert "Waiting for the file" in before
+    assert "https://cloud.debian.org/" in before
+    assert "version 1 of" in after
     steps = re.findall(r"^    (\w+ template \S+|start \w+|.*@v1)", later, re.MULTILINE)
     assert steps == [
         "build template debian-13",
