@@ -13,6 +13,7 @@ import pytest
 from pvesim import cluster_spec
 from pvesim.accidents import commands
 from pvesim.http.server import SimServer
+from pvesim.lab import Lab
 from qlop.render import pveum
 from tests.e2e import node_shell
 from tests.e2e.commands import qlop, served_cluster
@@ -263,3 +264,12 @@ def test_doctor_prints_the_commands_for_missing_privileges(
 def is_listening(url: str) -> bool:
     with socket.socket() as client:
         return client.connect_ex(("127.0.0.1", int(url.rpartition(":")[2]))) == 0
+
+
+def test_served_cluster_leads_setup_only_to_loopback(server: SimServer) -> None:
+    lab = Lab()
+    lab.cluster, lab.now = server.cluster, server.cluster.now
+
+    rows = lab.call("GET", "/cluster/status").data
+
+    assert {row["ip"] for row in rows if row["type"] == "node"} == {"127.0.0.1"}

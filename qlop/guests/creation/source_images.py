@@ -16,7 +16,6 @@ from qlop.model.observed.reading import Known, Unknown
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
 
-_FOR_FILES = frozenset({"dir", "nfs", "cifs", "cephfs", "btrfs", "glusterfs"})
 GRANT = "Run `qlop doctor`. It prints the commands that grant all privileges for files."
 
 
@@ -129,7 +128,7 @@ def _refusal(builder: PlanBuilder, image: DesiredImage, node: NodeName) -> Held 
             message=f"An API token can fetch {what} only with PVE {'.'.join(map(str, since))} or newer.",
             remedy="Upgrade PVE, or create a template by hand and use source.clone.",
         )
-    if storage is None or storage.plugin not in _FOR_FILES:
+    if storage is None or not storage.holds_files:
         return Held(
             reason=Hold.NO_STORAGE,
             message=f"Node {node} has no active storage {name} for files, such as {image.name}.",

@@ -324,6 +324,8 @@ class Node:
     version: str
     ip: str
     boot_at: float
+    api_ip: str = ""
+    """Where the API listens, if not at ``ip``. Clients connect to the addresses in the status."""
     up: bool = True
     down_at: float = 0.0
     daemon_up: bool = True

@@ -36,7 +36,7 @@ def cluster_status(call: Call) -> Json:
             "id": f"node/{node.name}",
             "name": node.name,
             "nodeid": node.node_id if len(world.nodes) > 1 else 0,
-            "ip": node.ip,
+            "ip": node.api_ip or node.ip,
             "online": 1 if world.is_online(node.name) else 0,
             "local": 1 if node.name == call.contacted else 0,
             "level": "",

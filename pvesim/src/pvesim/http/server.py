@@ -72,6 +72,10 @@ class SimServer:
             "fingerprint": self.fingerprint,
             "pem": self._certificate.certificate_pem.decode("ascii"),
         }
+        for node, spec in zip(
+            cluster.world.nodes.values(), cluster.world.spec.nodes, strict=False
+        ):
+            node.api_ip = spec.ip or _HOST
         self._proxy = Proxy(cluster, self._clock, speed=speed, update_ports=self.update_ports)
         self._listeners: dict[str, Listener] = {}
         self._connections: dict[Connection, str] = {}
