@@ -294,11 +294,15 @@ def test_invalid_schedule_is_refused(text: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("waits_s", "error"),
-    [(0, "No common base snapshot on volume(s) tank:vm-101-disk-0"), (ROUND_S * 2, None)],
+    ("waits_s", "force", "ended", "error"),
+    [
+        (0, 0, "snapshot 'before' needed by replication job '101-0' - run replication first", ""),
+        (0, 1, "OK", "No common base snapshot on volume(s) tank:vm-101-disk-0"),
+        (ROUND_S * 2, 0, "OK", ""),
+    ],
 )
 def test_replication_after_a_rollback_needs_its_snapshot_once(
-    guest: str, waits_s: int, error: str | None
+    guest: str, waits_s: int, force: int, ended: str, error: str
 ) -> None:
     lab = replicated(schedule="*/1")
     assert lab.do("POST", f"{guest}/snapshot", snapname="before") == "OK"
@@ -306,7 +310,7 @@ def test_replication_after_a_rollback_needs_its_snapshot_once(
 
     assert lab.do("POST", f"{guest}/snapshot/before/rollback") == "OK"
     lab.later(waits_s)
-    assert lab.do("DELETE", f"{guest}/snapshot/before") == "OK"
+    assert lab.do("DELETE", f"{guest}/snapshot/before", force=force) == ended
     lab.later(ROUND_S * 2)
 
-    assert status(lab).get("error") == error
+    assert status(lab).get("error", "").partition("\n")[0] == error

@@ -34,6 +34,7 @@ from pvesim.core.state import (
     Volume,
     Worker,
 )
+from pvesim.core.truth import Truth
 from pvesim.messages import ApiError, LockWait, TaskError
 
 LOCK_WAIT_S = 10.0
@@ -94,6 +95,7 @@ class World:
     pools: dict[str, Pool] = field(default_factory=dict)
     access: Access = field(default_factory=Access)
     ha: HaState = field(default_factory=HaState)
+    truth: Truth = field(default_factory=Truth)
     options: dict[str, str] = field(default_factory=dict)
     log: deque[LogEntry] = field(default_factory=lambda: deque(maxlen=_LOG_MAX))
     faults: list[Fault] = field(default_factory=list)

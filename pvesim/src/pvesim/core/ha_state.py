@@ -69,6 +69,8 @@ class HaState:
     returning: set[str] = field(default_factory=set)
     """Nodes whose maintenance is about to end. Requests may move services to them already."""
     offline_since: dict[str, float] = field(default_factory=dict)
+    lock_ends_at: dict[str, float] = field(default_factory=dict)
+    """For each node that is being fenced: when the lock of its local manager expires."""
     asked: set[str] = field(default_factory=set)
     """Nodes for which maintenance was ever requested or ended."""
     disarmed: str = ""

@@ -75,6 +75,8 @@ def launch(world: World, guest: Guest, *, boot_s: float | None = None) -> Run:
         TaskError: the node can't run it (missing volume or bridge, too many CPUs).
     """
     _check_startable(world, guest)
+    if _runs_elsewhere(world, guest):
+        world.truth.ran_twice.append((world.now, guest.vmid))
     wait_s = world.spec.timing.boot_s if boot_s is None else boot_s
     if guest.kind is Kind.LXC:
         wait_s = 0.5
@@ -87,6 +89,16 @@ def launch(world: World, guest: Guest, *, boot_s: float | None = None) -> Run:
         world.on_boot(world, guest)
     world.changed(guest)
     return guest.run
+
+
+def _runs_elsewhere(world: World, guest: Guest) -> bool:
+    """Return whether another node has a process of the guest, with or without its file."""
+    nodes = {node for node, _, vmid in world.left_running if vmid == guest.vmid}
+    for viewer, part in world.copies.items():
+        other = part["guests"].get(guest.vmid)
+        if other is not None and other.is_running and other.node == viewer:
+            nodes.add(viewer)
+    return bool(nodes - {guest.node})
 
 
 def _clean_temporary(world: World, guest: Guest) -> None:
@@ -105,7 +117,7 @@ def _check_startable(world: World, guest: Guest) -> None:
         if is_disk:
             volid = drives.parse(value).get("file", "none")
             if ":" in volid and volumes.find(world, volid, guest.node) is None:
-                raise TaskError(f"volume '{volid}' does not exist")
+                _create_missing(world, guest, volid)
         elif key.startswith("net") and key[3:].isdigit():
             option_rules.check_nic_at_start(world, guest, key)
     if guest.kind is Kind.LXC:
@@ -118,6 +130,23 @@ def _check_startable(world: World, guest: Guest) -> None:
         )
     if cpus(guest.config) > node.cores:
         raise TaskError(f"MAX {node.cores} vcpus allowed per VM on this node")
+
+
+def _create_missing(world: World, guest: Guest, volid: str) -> None:
+    """Create a cloud-init drive again (``commit_cloudinit_disk``). Other volumes must exist."""
+    storage = world.storages.get(volid.partition(":")[0])
+    _, is_drive, ending = volid.partition(f"vm-{guest.vmid}-cloudinit")
+    if not is_drive or storage is None or not volumes.is_on_node(storage, guest.node):
+        raise TaskError(f"volume '{volid}' does not exist")
+    volumes.allocate(
+        world,
+        storage=storage,
+        node=guest.node,
+        vmid=guest.vmid,
+        size=4 * 1024**2,
+        format_=ending.removeprefix("."),
+        name="cloudinit",
+    )
 
 
 def restart_system(world: World, guest: Guest, *, boot_s: float) -> None:
@@ -156,6 +185,9 @@ def kill(world: World, guest: Guest) -> None:
     if guest.run is None:
         return
     guest.run = None
+    for volume in volumes.of_guest(world, guest.vmid):
+        if volume.node in {"", guest.node}:
+            volume.written_until = world.now
     world.changed(guest)
 
 

@@ -349,12 +349,22 @@ def delete(call: Call) -> Json:
     return call.fork(_names(call).delete, call.vmid, lambda task: _delete(call, task))
 
 
+def _exclude_replication(call: Call, task: Task) -> Worker:
+    if call.flag("force"):
+        return
+    try:
+        yield from call.world.hold(task, migration_lock(call.vmid, call.node))
+    except TaskError as error:
+        raise TaskError("Failed to obtain guest migration lock - replication running?") from error
+
+
 def _delete(call: Call, task: Task) -> Worker:
     world = call.world
     name = call.params["snapname"]
     world.note(
         call.node, call.who.full, _log_line(call, f"delete snapshot VM {call.vmid}: {name}")
     )
+    yield from _exclude_replication(call, task)
     yield from world.hold(task, guest_lock(call.vmid))
     guest = call.guest()
     if name not in guest.snapshots:
@@ -363,6 +373,8 @@ def _delete(call: Call, task: Task) -> Worker:
         raise TaskError(f"snapshot '{name}' does not exist")
     check_lock(guest)
     _check_tpm(world, guest, name)
+    if not call.flag("force"):
+        copies.check_snapshot_unneeded(world, guest, name)
     section = guest.snapshots[name]
     section["snapstate"] = "delete"
     guest.config["lock"] = "snapshot-delete"

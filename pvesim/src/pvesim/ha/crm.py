@@ -25,6 +25,12 @@ _FENCED_S = 120.0
 
 _STEPS_MAX = 5
 
+_LEFT_LOCKS = frozenset({
+    "backup", "mounted", "migrate", "clone", "rollback", "snapshot", "snapshot-delete",
+    "suspending", "suspended",
+})  # fmt: skip
+"""The lock marks that a recovery removes."""
+
 
 def begin(world: World) -> None:
     """Start the rounds of the manager and of the local managers."""
@@ -56,6 +62,9 @@ def _tick(world: World) -> None:
         world.ha.master = min(here, default=world.ha.master)
     for _, service in sorted(world.ha.services.items()):
         _update(world, service)
+    for name, at in list(world.ha.lock_ends_at.items()):
+        if at <= world.now:
+            del world.ha.lock_ends_at[name]
 
 
 def _update(world: World, service: Service) -> None:
@@ -73,6 +82,8 @@ def _update(world: World, service: Service) -> None:
     for _ in range(_STEPS_MAX):
         before = service.state
         _step(world, service, guest)
+        if service.state != before:
+            service.command = None  # ``change_service_state`` forgets it.
         if service.state in {before, "started"}:
             return
 
@@ -89,21 +100,23 @@ def _step(world: World, service: Service, guest: Guest) -> None:
 
 
 def _await_stop(world: World, service: Service, _guest: Guest) -> None:
-    if service.node in world.ha.offline_since:
-        _fence_if_overdue(world, service)
-    elif service.result:
+    if service.result:
         service.enter("stopped" if service.result == "ok" else "error")
+    else:
+        _fence_if_overdue(world, service)
 
 
 def _check_stopped(world: World, service: Service, guest: Guest) -> None:
     service.node = guest.node
-    if not _start_move(world, service) and service.request == "started":
+    if _start_move(world, service) or service.request == "disabled":
+        return
+    _fence_if_overdue(world, service)
+    if service.state == "stopped" and service.request == "started":
         service.enter("request_start")
 
 
 def _await_fence(world: World, service: Service, _guest: Guest) -> None:
-    host = world.nodes[service.node]
-    if not host.up and world.now - host.down_at >= _FENCED_S:
+    if world.ha.lock_ends_at.get(service.node, 0.0) <= world.now:
         service.enter("recovery")
 
 
@@ -182,9 +195,9 @@ def _place(world: World, service: Service, guest: Guest) -> None:
 
 
 def _await_move(world: World, service: Service, _guest: Guest) -> None:
-    if service.node in world.ha.offline_since:
+    if not service.result:
         _fence_if_overdue(world, service)
-    elif service.result:
+    else:
         if service.result == "ok":
             service.node = service.target
         service.target = ""
@@ -192,19 +205,32 @@ def _await_move(world: World, service: Service, _guest: Guest) -> None:
 
 
 def _fence_if_overdue(world: World, service: Service) -> None:
-    if world.now - world.ha.offline_since[service.node] >= _OFFLINE_S:
+    node = service.node
+    if world.now - world.ha.offline_since.get(node, world.now) >= _OFFLINE_S:
+        gone_at = world.isolated_at.get(node, world.nodes[node].down_at)
+        world.ha.lock_ends_at.setdefault(node, gone_at + _FENCED_S)
         service.busy = service.target = ""
         service.enter("fence")
 
 
 def _recover(world: World, service: Service, guest: Guest) -> None:
-    """Move a service from a failed node to another one. PVE starts no task for this."""
-    node = ha_rules.choose(world, service, elsewhere=True)
+    """Move a service from a failed node to another one. PVE starts no task for this.
+
+    The failed node itself is chosen only if it is back, and no other one is allowed.
+    """
+    node = guest.node  # A migration may have ended just before the failure.
+    if node == service.node:
+        node = ha_rules.choose(world, service, elsewhere=True) or ha_rules.choose(world, service)
     if not node:
+        if service.request == "disabled":
+            service.enter("stopped")
         return
+    if node != guest.node:
+        copies.stolen(world, guest, node)
+        guest.run = None  # The process of an isolated node stays there.
     guest.node = service.node = node
-    guest.config.pop("lock", None)
-    copies.follow_guest(world, guest)
+    if guest.lock in _LEFT_LOCKS:
+        del guest.config["lock"]
     world.wrote(guest)
     service.enter("started" if service.request == "started" else "request_stop")
 

@@ -50,3 +50,22 @@ def update(call: Call) -> None:
         groups[name].pop(key, None)
     groups[name].update(_options(call))
     call.world.wrote_file("ha/groups.cfg")
+
+
+def read(call: Call) -> Json:
+    """Answer ``GET /cluster/ha/groups/{group}``."""
+    groups, name = _groups(call, "read group"), call.params["group"]
+    if name not in groups:
+        raise ApiError(f"no such ha group '{name}'")
+    return _row(name, groups[name])
+
+
+def remove(call: Call) -> None:
+    """Answer ``DELETE /cluster/ha/groups/{group}``. A missing group is not an error."""
+    groups, name = _groups(call, "delete group"), call.params["group"]
+    call.world.need_quorum("domain-ha")
+    for sid, service in call.world.ha.services.items():
+        if service.options.get("group") == name:
+            raise ApiError(f"delete group failed: ha group is used by service '{sid}'")
+    groups.pop(name, None)
+    call.world.wrote_file("ha/groups.cfg")

@@ -59,9 +59,11 @@ def _tick(world: World, name: str, beginning: int) -> None:
 
 
 def _check_services(world: World, name: str) -> None:
-    if not world.is_online(name):
+    if not world.nodes[name].up:
         return
-    if not world.is_quorate():
+    if world.nodes[name].boot_at > world.ha.heard_at.get(name, world.now):
+        world.ha.active_nodes.discard(name)  # A node boots without an armed watchdog.
+    if not world.is_quorate() or name in world.ha.lock_ends_at:
         _check_watchdog(world, name)
         return
     world.ha.heard_at[name] = world.now
@@ -127,6 +129,8 @@ def _work(job: _Job) -> None:
                 _fork(job, "stop", _stopping(job))
             else:
                 _fork(job, "shutdown", _asking(job))
+        case "stopped" if _runs(guest):
+            _fork(job, "shutdown", _asking(job))
         case "migrate" | "relocate" if not service.result:
             _move(job)
         case _:
@@ -244,7 +248,7 @@ def _own_call(world: World, guest: Guest, target: str) -> Call:
     path = f"/nodes/{guest.node}/{guest.kind.value}/{guest.vmid}/migrate"
     params = {"node": guest.node, "vmid": str(guest.vmid), "target": target}
     if guest.kind is Kind.QEMU:
-        params |= {"online": "1", "with-local-disks": "1"}
+        params |= {"online": "1", "with-local-disks": "1", "force": "1"}
     else:
         params |= {"restart": "1"}
     return Call(

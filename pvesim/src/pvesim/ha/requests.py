@@ -16,6 +16,8 @@ from pvesim.messages import TaskError
 _FILING_S = 1.5
 """How long a task takes that only stores a request."""
 
+_SHUTDOWN_S = 60
+
 _FAILBACK_S = 92.0
 """Time from the end of a node's maintenance until the manager uses it again."""
 
@@ -23,7 +25,7 @@ _FAILBACK_S = 92.0
 def is_managed(world: World, vmid: int) -> bool:
     """Return whether the HA manager controls the guest."""
     service = world.ha.of(vmid)
-    return service is not None and service.request != "ignored"
+    return service is not None and service.request != "ignored" and world.ha.disarmed != "ignore"
 
 
 def manage(world: World, guest: Guest, state: str) -> None:
@@ -48,7 +50,8 @@ def _file(call: Call, task: Task, text: str, state: str) -> Worker:
     service = world.ha.of(call.vmid)
     if service is None:
         return
-    timeout = str(call.number("timeout", 0))
+    is_shutdown = call.route.template.endswith("/shutdown")
+    timeout = str(call.number("timeout", _SHUTDOWN_S) if is_shutdown else 0)
     if service.state == "error":
         task.say(f"service '{service.sid}' in error state, must be disabled and fixed first")
         command = f"ha-manager set {service.sid} --state {state}"
@@ -70,6 +73,11 @@ def request_move(call: Call, kind: str, text: str, target: str) -> str:
         task.say(text)
         yield _FILING_S
         service = call.world.ha.of(call.vmid)
+        if service is not None and service.state == "error":
+            task.say(f"service '{service.sid}' in error state, must be disabled and fixed first")
+            raise TaskError(
+                f"command 'ha-manager migrate {service.sid} {target}' failed: exit code 255"
+            )
         if service is not None and ha_rules.blocking(call.world, service.sid, target):
             task.say(f"cannot migrate resource '{service.sid}' to node '{target}':")
             raise TaskError(

@@ -50,6 +50,8 @@ def _row(call: Call, service: Service) -> Row:
     for key, value in service.options.items():
         row[key] = int(value) if key in _INTEGERS else value
     row["digest"] = _digest(call.world)
+    if (group := service.options.get("group")) and group not in call.world.ha.groups:
+        row["errors"] = {"group": f"group '{group}' does not exist"}
     return row
 
 
@@ -112,10 +114,22 @@ def _rename_enabled(options: dict[str, str]) -> None:
         options["state"] = "started"
 
 
+def _refuse_in_error(service: Service) -> None:
+    if service.state == "error" and service.request != "ignored":
+        raise ApiError(f"service '{service.sid}' in error state, must be disabled and fixed first")
+
+
 def update(call: Call) -> None:
     """Answer ``PUT /cluster/ha/resources/{sid}``."""
     world = call.world
     service = _service(call, "update resources config failed: ")
+    if group := call.get("group"):
+        if not ha_rules.has_groups(world):
+            raise ApiError("invalid parameter 'group': ha groups have been migrated to rules")
+        if group not in world.ha.groups:
+            raise ApiError(f"HA group '{group}' does not exist")
+    if call.get("state") != "disabled":
+        _refuse_in_error(service)
     if (digest := call.get("digest")) and digest != _digest(world):
         raise ApiError(
             "update resources config failed: detected modified configuration - file changed by "
@@ -155,8 +169,9 @@ def move(call: Call) -> Json:
     """Answer ``POST …/{sid}/migrate`` and ``POST …/{sid}/relocate``. Every target is accepted."""
     sid = _sid(call)
     service = call.world.ha.services.get(sid)
-    if service is None:
+    if service is None or service.request == "ignored":
         raise ApiError(f"resource '{sid}' is not HA managed")
+    _refuse_in_error(service)
     call.world.need_quorum("domain-ha")
     node = call.params["node"]
     service.command = (call.route.template.rpartition("/")[2], node)
@@ -183,7 +198,9 @@ HANDLERS: Handlers = {
     "GET /cluster/ha": constant([{"id": name} for name in _INDEX]),
     "GET /cluster/ha/groups": groups,
     "POST /cluster/ha/groups": groups,
+    "GET /cluster/ha/groups/{group}": ha_groups.read,
     "PUT /cluster/ha/groups/{group}": ha_groups.update,
+    "DELETE /cluster/ha/groups/{group}": ha_groups.remove,
     "GET /cluster/ha/status": constant([{"name": "current"}, {"name": "manager_status"}]),
     "POST /cluster/ha/status/disarm-ha": disarm,
     "POST /cluster/ha/status/arm-ha": disarm,

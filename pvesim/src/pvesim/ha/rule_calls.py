@@ -45,6 +45,8 @@ def _row(world: World, name: str) -> Row:
         "digest": _digest(world),
         "order": list(world.ha.rules).index(name) + 1,
     }
+    if errors := ha_rules.errors(world, world.ha.rules).get(name):
+        row["errors"] = {"resources": list[Json](errors)}
     return row
 
 
@@ -57,12 +59,7 @@ def rules(call: Call) -> Json:
             continue
         if sid is not None and sid not in split_list(rule["resources"]):
             continue
-        row = _row(world, name)
-        complaint = "" if rule.get("disable") == "1" else ha_rules.complaint(world, name, rule)
-        if complaint:
-            option, _, text = complaint.partition(": ")
-            row["errors"] = {option: [text]}
-        rows.append(row)
+        rows.append(_row(world, name))
     return rows
 
 
@@ -91,8 +88,17 @@ def add_rule(call: Call) -> None:
     _check_names(world, given, "create ha rule failed: ")
     if complaint := ha_rules.complaint(world, name, given):
         raise ApiError(f"create ha rule failed: 400 Rule '{name}' is invalid.\n{complaint}")
-    world.ha.rules[name] = given
+    world.ha.rules[name] = _stored(given)
     world.wrote_file("ha/rules.cfg")
+
+
+def _stored(given: dict[str, str]) -> dict[str, str]:
+    """Return options as PVE stores them. It ignores ``disable=0``, and sorts the lists."""
+    return {
+        key: ",".join(sorted(split_list(value))) if key in {"nodes", "resources"} else value
+        for key, value in given.items()
+        if (key, value) != ("disable", "0")
+    }
 
 
 def _check_names(world: World, rule: dict[str, str], prefix: str) -> None:
@@ -124,9 +130,11 @@ def update_rule(call: Call) -> None:
         if option in given:
             raise ApiError(f"update HA rules failed: unexpected property '{option}'")
     _check_names(world, given, "update HA rules failed: ")
-    for key in split_list(call.text("delete")):
-        stored.pop(key, None)
-    stored.update(given)
+    unset = split_list(call.text("delete"))
+    changed = {key: value for key, value in stored.items() if key not in unset} | _stored(given)
+    if complaint := ha_rules.complaint(world, name, changed):
+        raise ApiError(f"update HA rules failed: 400 Rule '{name}' is invalid.\n{complaint}")
+    world.ha.rules[name] = changed
     world.wrote_file("ha/rules.cfg")
 
 

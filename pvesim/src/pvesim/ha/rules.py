@@ -3,6 +3,7 @@
 from pvesim.core.engine import World
 from pvesim.core.ha_state import Service
 from pvesim.core.state import Guest
+from pvesim.ha import feasibility
 from pvesim.messages import Row
 from pvesim.outside import Json
 from pvesim.qemu.config import split_list
@@ -24,24 +25,30 @@ def has_groups(world: World) -> bool:
 
 
 def rules_for(world: World, sid: str, kind: str) -> list[dict[str, str]]:
-    """Return the enabled rules of a type that include a service. A group counts as a node rule."""
+    """Return the valid, enabled rules of a type that include a service. A group counts as a node rule."""
     service = world.ha.services.get(sid)
     group = world.ha.groups.get(service.options.get("group", "")) if service else None
     if group is not None and kind == "node-affinity":
         return [{"nodes": group["nodes"], "strict": group.get("restricted", "0")}]
-    return [
-        rule
-        for rule in world.ha.rules.values()
+    found = {
+        name: rule
+        for name, rule in world.ha.rules.items()
         if rule.get("type") == kind
         and rule.get("disable") != "1"
         and sid in split_list(rule.get("resources", ""))
-    ]
+    }
+    dropped = errors(world, world.ha.rules) if found else {}
+    return [rule for name, rule in found.items() if name not in dropped]
+
+
+def errors(world: World, rules: feasibility.Rules) -> dict[str, list[str]]:
+    """Return the errors of rules by their names."""
+    return feasibility.errors(rules, len(world.nodes))
 
 
 def priorities(rule: dict[str, str]) -> dict[str, int]:
     """Return the nodes of a node affinity rule and their priorities. The default is 0."""
-    pairs = (item.partition(":") for item in split_list(rule.get("nodes", "")))
-    return {name: int(priority or 0) for name, _, priority in pairs}
+    return feasibility.priorities(rule)
 
 
 def companions(world: World, sid: str, affinity: str) -> list[str]:
@@ -94,11 +101,13 @@ def choose(world: World, service: Service, *, elsewhere: bool = False) -> str:
             named = dict.fromkeys(allowed - named.keys(), 0)
         if named:
             best = max(named.values())
-            stays = service.node in named and service.options.get("failback", "1") == "0"
+            stays = service.node in named and not _fails_back(world, service)
             allowed = {name for name, value in named.items() if value == best or stays}
         elif rule.get("strict") == "1":
             return ""
-    allowed -= _nodes_of(world, companions(world, service.sid, "negative"))
+    if elsewhere:
+        allowed -= set(service.failed_nodes)
+    allowed -= _used_by(world, companions(world, service.sid, "negative"))
     together = _nodes_of(world, companions(world, service.sid, "positive")) & allowed
     allowed = together or allowed
     if service.left_for_maintenance in allowed:
@@ -106,6 +115,18 @@ def choose(world: World, service: Service, *, elsewhere: bool = False) -> str:
     if service.node in allowed:
         return service.node
     return min(allowed, key=lambda name: (_load(world, name), name), default="")
+
+
+def _fails_back(world: World, service: Service) -> bool:
+    group = world.ha.groups.get(service.options.get("group", ""), {})
+    return service.options.get("failback", "1") == "1" and group.get("nofailback") != "1"
+
+
+def _used_by(world: World, sids: list[str]) -> set[str]:
+    """Return the nodes on which services run or to which they move."""
+    found = (world.ha.services.get(sid) for sid in sids)
+    active = [one for one in found if one and one.state not in {"", "stopped", "request_start"}]
+    return {node for service in active for node in (service.node, service.target)}
 
 
 def _nodes_of(world: World, sids: list[str]) -> set[str]:
@@ -118,7 +139,10 @@ def _nodes_of(world: World, sids: list[str]) -> set[str]:
 
 
 def _load(world: World, name: str) -> int:
-    return sum(service.node == name for service in world.ha.services.values())
+    return sum(
+        name in {service.node, service.target} and service.state != "stopped"
+        for service in world.ha.services.values()
+    )
 
 
 def purge(world: World, sid: str) -> None:
@@ -132,47 +156,6 @@ def purge(world: World, sid: str) -> None:
 
 
 def complaint(world: World, name: str, rule: dict[str, str]) -> str:
-    """Return what is wrong with a rule. Empty: nothing."""
-    for sid in split_list(rule.get("resources", "")):
-        if sid not in world.ha.services:
-            return f"resources: resource '{sid}' is not managed by HA"
-    others = [other for key, other in world.ha.rules.items() if key != name]
-    if rule.get("type") == "node-affinity":
-        return _node_complaint(rule, others)
-    return _resource_complaint(world, rule, others)
-
-
-def _node_complaint(rule: dict[str, str], others: list[dict[str, str]]) -> str:
-    taken = {
-        sid
-        for other in others
-        if other.get("type") == "node-affinity"
-        for sid in split_list(other.get("resources", ""))
-    }
-    for sid in split_list(rule.get("resources", "")):
-        if sid in taken:
-            return f"resources: resource '{sid}' is already used in another node affinity rule"
-    return ""
-
-
-def _resource_complaint(world: World, rule: dict[str, str], others: list[dict[str, str]]) -> str:
-    sids = set(split_list(rule.get("resources", "")))
-    is_negative = rule.get("affinity") == "negative"
-    shared = [(other, sids & set(split_list(other.get("resources", "")))) for other in others]
-    opposite = "positive" if is_negative else "negative"
-    errors = {
-        "rule is ineffective as there are less than two resources": len(sids) < 2,
-        "rule defines more resources than available nodes": is_negative
-        and len(sids) > len(world.nodes),
-        f"rule shares two or more resources with a {opposite} resource affinity rule": any(
-            (other.get("type"), other.get("affinity")) == ("resource-affinity", opposite)
-            and other.get("disable") != "1"
-            and len(both) > 1
-            for other, both in shared
-        ),
-        "resources are in node affinity rules with multiple priorities": any(
-            both and len(set(priorities(other).values())) > 1 for other, both in shared
-        ),
-    }
-    text = ", ".join(error for error, applies in errors.items() if applies)
+    """Return what would be wrong with a new or changed rule. Empty: nothing."""
+    text = ", ".join(errors(world, {**world.ha.rules, name: rule}).get(name, ()))
     return text and f"resources: {text}"

@@ -10,6 +10,7 @@ from pvesim.messages import ApiError, Row, TaskError
 from pvesim.outside import Json
 from pvesim.qemu import migrate as qemu_migrate
 from pvesim.replication import copies
+from pvesim.replication import run as replication_run
 from pvesim.storage import volumes
 
 _SHUTDOWN_TIMEOUT_S = 60
@@ -166,6 +167,7 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
     yield from world.hold(task, migration_lock(vmid, task.node))
     yield from world.hold(task, guest_lock(vmid))
     guest = call.guest()
+    copies.check_removal(world, guest, target)
     check_lock(guest)
     log, was_running = qemu_migrate.Log(world, task), guest.is_running
     if was_running and not call.flag("restart"):
@@ -209,6 +211,9 @@ def _copy_volumes(
     moves: list[tuple[str, Volume, Volume]],
 ) -> Worker:
     target = call.params["target"]
+    for volid in qemu_migrate.missing_volumes(world, guest):
+        raise TaskError(f"volume '{volid}' does not exist")
+    yield from replication_run.before_migration(world, guest, target)
     for key, volume in qemu_migrate.attached(world, guest):
         if not volume.node:
             if not volumes.is_on_node(world.storages[volume.storage], target):
@@ -217,8 +222,6 @@ def _copy_volumes(
             continue
         log.say(f"found local volume '{volume.volid}' (in current VM config)")
         if copies.has_copy(world, volume, target):
-            yield 1.0
-            copies.refresh(world, volume, target)
             continue
         name = call.text("target-storage") or volume.storage
         storage = volumes.on_node(world, name, target)
@@ -231,7 +234,8 @@ def _copy_volumes(
             format_=volume.format,
             content="rootdir",
         )
-        copy.snapshots = dict(volume.snapshots)
+        copy.snapshots, copy.syncs = dict(volume.snapshots), dict(volume.syncs)
+        copy.ctime, copy.written_until = volume.ctime, volume.written_until
         moves.append((key, volume, copy))
         yield world.spec.timing.migrate_s_per_gib_disk * volume.used_bytes / 1024**3
         volumes.fill_copy(world, volume, copy)
@@ -248,7 +252,7 @@ def _arrive(
         volumes.drop(world, volume)
     guest.config.pop("lock", None)
     world.changed(guest)
-    copies.moved(world, guest.vmid, guest.node, target)
+    copies.migrated(world, guest, target)
     guest.node = target
     world.wrote(guest)
 

@@ -12,6 +12,7 @@ from pvesim.messages import ApiError, Row, TaskError
 from pvesim.outside import Json
 from pvesim.qemu import options as qemu_options
 from pvesim.replication import copies
+from pvesim.replication import run as replication_run
 from pvesim.storage import volumes
 
 _POSTMIGRATE_S = 6.0
@@ -131,6 +132,22 @@ def attached(world: World, guest: Guest) -> list[tuple[str, Volume]]:
     return found
 
 
+def missing_volumes(world: World, guest: Guest) -> list[str]:
+    """Return the local disks of a guest that its node does not have."""
+    named = (
+        drives.parse(value).get("file", "")
+        for key, value in sorted(guest.config.items())
+        if (drives.is_drive(key) or drives.is_mount(key)) and not drives.is_cdrom(value)
+    )
+    return [
+        volid
+        for volid in named
+        if (storage := world.storages.get(volid.partition(":")[0])) is not None
+        and not storage.shared
+        and volumes.find(world, volid, guest.node) is None
+    ]
+
+
 def local_disks(world: World, guest: Guest) -> list[tuple[str, Volume]]:
     """Return the disks that exist only on the guest's node, without ISOs."""
     return [
@@ -188,6 +205,7 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
     guest = world.guests.get(vmid)
     if guest is None or guest.node != source:
         raise TaskError(f"unable to find configuration file for VM {vmid} on node '{source}'")
+    copies.check_removal(world, guest, target)
     check_lock(guest)
     copies.check_migration(world, guest, target, force=call.flag("force"))
     log = Log(world, task)
@@ -206,6 +224,7 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
         _check_devices(world, guest, target)
         yield from _scan(world, guest, call, log)
         yield 1.0
+        yield from replication_run.before_migration(world, guest, target)
         yield from _copy_disks(world, task, guest, call, log=log, moves=moves)
         if run is not None:
             yield from _copy_memory(world, guest, run, target, log)
@@ -256,6 +275,9 @@ def _check_devices(world: World, guest: Guest, target: str) -> None:
 
 def _scan(world: World, guest: Guest, call: Call, log: Log) -> Worker:
     problems = False
+    for volid in missing_volumes(world, guest):
+        log.say(f"can't migrate local disk '{volid}': unable to determine size for volume")
+        problems = True
     target = call.params["target"]
     for key, volume in attached(world, guest):
         if not volume.node:
@@ -327,10 +349,16 @@ def _copy_disks(
     for key, volume in disks:
         if copies.has_copy(world, volume, target):
             log.say(f"volume '{volume.volid}' is replicated")
-            yield 1.0
-            copies.refresh(world, volume, target)
             continue
         storage = volumes.on_node(world, _storage_for(volume, call), target)
+        if (
+            "cloudinit" in volume.name
+            and (f"{storage.name}:{volume.name}", target) in world.volumes
+        ):
+            raise TaskError(  # A failover has left it there, and it may not get another name.
+                f"storage migration for '{volume.volid}' to storage '{storage.name}' failed - "
+                f"volume '{volume.name}' already exists"
+            )
         copy = volumes.allocate(
             world,
             storage=storage,
@@ -341,6 +369,9 @@ def _copy_disks(
             name="cloudinit" if "cloudinit" in volume.name else "",
         )
         copy.snapshots = dict(volume.snapshots)
+        if not guest.is_running:  # A live migration mirrors the data without ZFS.
+            copy.syncs, copy.ctime = dict(volume.syncs), volume.ctime
+            copy.written_until = volume.written_until
         moves.append((key, volume, copy))
         task.say(volumes.format_line(storage, copy))
         yield world.spec.timing.migrate_s_per_gib_disk * volume.used_bytes / 1024**3
@@ -393,7 +424,7 @@ def _arrive(
             guest.run.devices[key] = value
         volumes.drop(world, volume)
     world.changed(guest)
-    copies.moved(world, guest.vmid, guest.node, target)
+    copies.migrated(world, guest, target)
     guest.node = target
     if guest.run is not None:
         guest.run.pid = world.new_pid(target)

@@ -8,6 +8,7 @@ import hashlib
 from pvesim.core import calendar_event
 from pvesim.core.call import Call, Handlers, constant
 from pvesim.core.state import Replication
+from pvesim.ha import rules as ha_rules
 from pvesim.messages import ApiError, Row, bad_parameters
 from pvesim.outside import Json
 from pvesim.qemu.config import split_list
@@ -38,6 +39,14 @@ def _job(call: Call, missing: str) -> Replication:
     return found
 
 
+def _demand(call: Call) -> None:
+    """Check the privilege to change a job. ``VM.Replicate`` is new in PVE 9."""
+    if ha_rules.is_older(call.world, 9):
+        call.demand("/storage", "Datastore.Allocate")
+    else:
+        call.demand(f"/vms/{call.params['id'].partition('-')[0]}", "VM.Replicate")
+
+
 def listing(call: Call) -> Json:
     """Answer ``GET /cluster/replication``."""
     return [
@@ -60,7 +69,7 @@ def create(call: Call) -> None:
     name = call.params["id"]
     vmid = int(name.partition("-")[0])
     calendar_event.check(call.get("schedule"))
-    call.demand(f"/vms/{vmid}", "VM.Replicate")
+    _demand(call)
     guest = world.guests.get(vmid)
     if guest is None:
         raise ApiError(f"Guest '{vmid}' does not exist.")
@@ -91,7 +100,7 @@ def create(call: Call) -> None:
 def update(call: Call) -> None:
     """Answer ``PUT /cluster/replication/{id}``."""
     calendar_event.check(call.get("schedule"))
-    call.demand(f"/vms/{call.params['id'].partition('-')[0]}", "VM.Replicate")
+    _demand(call)
     call.world.need_quorum("file-replication_cfg")
     if (digest := call.get("digest")) and digest != _digest(call):
         raise ApiError("detected modified configuration - file changed by other user? Try again.")
@@ -114,7 +123,7 @@ def update(call: Call) -> None:
 
 def delete(call: Call) -> None:
     """Answer ``DELETE /cluster/replication/{id}``. The job deletes itself at its next run."""
-    call.demand(f"/vms/{call.params['id'].partition('-')[0]}", "VM.Replicate")
+    _demand(call)
     call.world.need_quorum("file-replication_cfg")
     if call.flag("force"):
         if call.flag("keep"):
@@ -145,13 +154,14 @@ def _status(call: Call, job: Replication) -> Row:
     return row
 
 
-def _here(call: Call, *, disabled: bool) -> list[Replication]:
+def _here(call: Call) -> list[Replication]:
+    call.world.need_quorum("file-replication_cfg")
+    copies.follow_guests(call.world, call.node)
     return [
         job
         for _, job in sorted(call.world.replications.items())
         if job.vmid in call.world.guests
         and call.world.guests[job.vmid].node == call.node
-        and (disabled or job.options.get("disable") != "1")
         and (job.target != call.node or job.removal)
     ]
 
@@ -160,14 +170,14 @@ def node_listing(call: Call) -> Json:
     """Answer ``GET /nodes/{node}/replication``."""
     return [
         _status(call, job)
-        for job in _here(call, disabled=True)
+        for job in _here(call)
         if call.number("guest", job.vmid) == job.vmid and call.may(f"/vms/{job.vmid}", "VM.Audit")
     ]
 
 
 def job_status(call: Call) -> Json:
     """Answer ``GET /nodes/{node}/replication/{id}/status``."""
-    for job in _here(call, disabled=False):
+    for job in _here(call):
         if job.id == call.params["id"]:
             call.demand(f"/vms/{job.vmid}", "VM.Audit")
             return _status(call, job)
@@ -187,9 +197,11 @@ def log(call: Call) -> Json:
 
 def schedule_now(call: Call) -> None:
     """Answer ``POST /nodes/{node}/replication/{id}/schedule_now``."""
+    _demand(call)
     job = _job(call, "no such replication job")
-    call.demand(f"/vms/{job.vmid}", "VM.Replicate")
-    job.last_try = 0
+    guest = call.world.guests.get(job.vmid)
+    if guest is not None and guest.node == call.node and not job.pid:
+        job.last_try = 0
 
 
 _INDEX = ("schedule_now", "log", "status")

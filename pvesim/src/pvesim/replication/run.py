@@ -5,9 +5,9 @@ It follows ``replicate`` and ``run_replication`` (pve-guest-common, ``PVE/Replic
 guest can't be migrated while its job runs.
 """
 
+import contextlib
 import datetime as dt
 import functools
-from dataclasses import replace
 
 from pvesim.core.engine import World, migration_lock
 from pvesim.core.state import Guest, Kind, Replication, Volume, Worker
@@ -33,17 +33,20 @@ def _run_due_jobs(world: World) -> None:
         return
     world.schedule(_ROUND_S, functools.partial(_run_due_jobs, world))
     for node in world.nodes:
-        is_at_work = any(
-            job.pid and job.options["source"] == node for job in _jobs_on(world, node)
-        )
-        if world.nodes[node].up and not is_at_work:
+        if _has_quorum(world, node) and not any(job.pid for job in _jobs_on(world, node)):
+            copies.follow_guests(world, node)
             _run_next(world, node, world.stamp())
+
+
+def _has_quorum(world: World, node: str) -> bool:
+    """Return whether a node gets the lock of ``replication.cfg``, which its scheduler needs."""
+    return world.nodes[node].up and node not in world.isolated_at and world.is_quorate()
 
 
 def _run_next(world: World, node: str, iteration: int) -> None:
     """Run the next due job of a node in this round. The others follow when it ends."""
     job = _due(world, node, iteration)
-    if job is None:
+    if job is None or not _has_quorum(world, node):
         return
     guest = world.guests[job.vmid]
     job.iteration = iteration
@@ -51,10 +54,9 @@ def _run_next(world: World, node: str, iteration: int) -> None:
     if world.locks.get(key):
         _run_next(world, node, iteration)  # The guest is being migrated. PVE records no attempt.
         return
-    job.pid, job.last_try, job.log = world.new_pid(node), world.stamp(), []
+    job.pid = world.new_pid(node)
     world.locks[key] = {f"pvesr {job.id}": False}
-    _say(world, job, "start replication job")
-    work = _copy(world, job, guest)
+    work = _recorded(world, job, guest)
     _step(world, job, guest, work, (node, world.now, iteration))
 
 
@@ -86,30 +88,36 @@ def _step(
     world: World, job: Replication, guest: Guest, work: Worker, run: tuple[str, float, int]
 ) -> None:
     node, began, iteration = run
-    error = ""
-    if not world.nodes[node].up:
-        job.pid = 0  # The job died with its node. Its state only shows the attempt.
-        _unlock(world, job, guest, node)
-        return
-    try:
-        wait_s = next(work)
-    except StopIteration:
-        pass
-    except ApiError as failure:
-        error = failure.text
-    else:
-        world.schedule(wait_s, functools.partial(_step, world, job, guest, work, run))
-        return
-    job.pid, job.duration = 0, round(world.now - began, 6)
-    if error:
-        job.fail_count, job.error = job.fail_count + 1, error
-        _say(world, job, f"end replication job with error: {error}")
-    else:
-        job.last_sync, job.fail_count, job.error = job.last_try, 0, ""
-        job.has_own_snapshot = True
-        _say(world, job, "end replication job")
+    if world.nodes[node].up and world.nodes[node].boot_at <= began:
+        with contextlib.suppress(StopIteration, ApiError):
+            world.schedule(next(work), functools.partial(_step, world, job, guest, work, run))
+            return
+    job.pid = 0  # If the job died with its node, its state only shows the attempt.
     _unlock(world, job, guest, node)
     _run_next(world, node, iteration)
+
+
+def before_migration(world: World, guest: Guest, target: str) -> Worker:
+    """Run the guest's job for ``target``, if it has one (``handle_replication``)."""
+    for job in copies.of_guest(world, guest.vmid):
+        if job.target == target:
+            yield from _recorded(world, job, guest)
+
+
+def _recorded(world: World, job: Replication, guest: Guest) -> Worker:
+    """Run a job, and record the result in its state."""
+    began, job.last_try, job.log = world.now, world.stamp(), []
+    _say(world, job, "start replication job")
+    try:
+        yield from _copy(world, job, guest)
+    except ApiError as failure:
+        job.duration = round(world.now - began, 6)
+        job.fail_count, job.error = job.fail_count + 1, failure.text
+        _say(world, job, f"end replication job with error: {failure.text}")
+        raise
+    job.duration = round(world.now - began, 6)
+    job.fail_count, job.error, job.has_own_snapshot = 0, "", True
+    _say(world, job, "end replication job")
 
 
 def _unlock(world: World, job: Replication, guest: Guest, node: str) -> None:
@@ -134,33 +142,44 @@ def _copy(world: World, job: Replication, guest: Guest) -> Worker:
         yield _VOLUME_S
         _remove(world, job, guest)
         return
-    _check_target(world, job)
-    new, old = (f"__replicate_{job.id}_{at}__" for at in (job.last_try, job.last_sync))
+    _check_target(world, job, guest)
+    began = world.stamp()
+    new, old = (f"__replicate_{job.id}_{at}__" for at in (began, job.last_sync))
     for volume in wanted:
         copies.check_base(world, job, volume)
         _say(world, job, f"create snapshot '{new}' on {volume.volid}")
     rate = job.options.get("rate", "")
     limit = f"{rate} MByte/s" if rate else "none"
     _say(world, job, f"using secure transmission, rate limit: {limit}")
-    for volume in wanted:
+    taken_at = world.now
+    for volume, sent in [(one, copies.snapshot(world, one, job.target)) for one in wanted]:
+        sent.syncs[job.id] = taken_at
         copy = world.volumes.get((volume.volid, job.target))
         what = f"full sync '{volume.volid}' ({new})"
         if copy is not None:
             what = f"incremental sync '{volume.volid}' ({old} => {new})"
         _say(world, job, what)
         yield _VOLUME_S + _seconds(world, job, _changed_bytes(job, guest, volume, copy))
-        _check_target(world, job)
-        if copy is None:
-            volumes.add(world, replace(volume, node=job.target, snapshots=dict(volume.snapshots)))
-        else:
-            copies.refresh(world, volume, job.target)
+        _check_target(world, job, guest)
+        _check_room(world, sent, copy)
+        copies.receive(world, sent)
+        volume.syncs[job.id] = taken_at
     if job.last_sync:
         for volume in wanted:
             _say(world, job, f"delete previous replication snapshot '{old}' on {volume.volid}")
+    job.last_sync = began
 
 
-def _check_target(world: World, job: Replication) -> None:
-    if not world.nodes[job.target].up:
+def _check_room(world: World, sent: Volume, older: Volume | None) -> None:
+    storage = volumes.on_node(world, sent.storage, sent.node)
+    more = sent.used_bytes - (older.used_bytes if older else 0)
+    if volumes.free_bytes(storage, sent.node) <= max(0, more):
+        what = f"set -o pipefail && pvesm export {sent.volid} zfs - -with-snapshots 1"
+        raise ApiError(f"command '{what}' failed: exit code 1")
+
+
+def _check_target(world: World, job: Replication, guest: Guest) -> None:
+    if not world.nodes[job.target].up or {job.target, guest.node} & world.isolated_at.keys():
         where = f"-o 'HostKeyAlias={job.target}' root@{world.nodes[job.target].ip}"
         what = f"pvesr prepare-local-job {job.id} --last_sync {job.last_sync}"
         command = f"/usr/bin/ssh -e none -o 'BatchMode=yes' {where} -- {what}"
@@ -187,8 +206,10 @@ def _seconds(world: World, job: Replication, size_bytes: int) -> float:
 def _remove(world: World, job: Replication, guest: Guest) -> None:
     _say(world, job, f"start job removal - mode '{job.removal}'")
     if job.removal == "full" and job.target != guest.node:
+        _check_target(world, job, guest)
         for volume in list(copies.copies(world, job)):
             volumes.drop(world, volume)
+    copies.drop_snapshots(world, job, guest.node)
     world.replications.pop(job.id, None)
     world.wrote_file("replication.cfg")
     _say(world, job, "job removed")

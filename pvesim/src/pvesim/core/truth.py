@@ -1,0 +1,28 @@
+"""Record what really happened to guests, which no call of the API shows. Tests read it."""
+
+from dataclasses import dataclass, field
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Failover:
+    """The HA manager has moved a guest away from a fenced node."""
+
+    vmid: int
+    source: str
+    target: str
+    at: float
+    written_until: float
+    """The time of the guest's last write."""
+    lost_s: float
+    """The seconds of writes that the oldest copy on the target lacks. 0 on shared storage."""
+    missing: tuple[str, ...]
+    """The volumes that the target lacks, or where it has another disk of that name."""
+
+
+@dataclass(slots=True, kw_only=True)
+class Truth:
+    """The events since the start of the cluster."""
+
+    failovers: list[Failover] = field(default_factory=list)
+    ran_twice: list[tuple[float, int]] = field(default_factory=list)
+    """When a guest was started while it ran on another node, and its VMID."""
