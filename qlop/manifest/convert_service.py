@@ -12,6 +12,7 @@ from qlop.manifest.checks.load_tests import check_load_test
 from qlop.manifest.checks.secrets import check_secrets
 from qlop.manifest.checks.service import check_service
 from qlop.manifest.checks.software import check_software
+from qlop.manifest.checks.survive import check_survive
 from qlop.manifest.checks.user_data import check_user_data
 from qlop.manifest.convert import (
     backups,
@@ -27,6 +28,7 @@ from qlop.manifest.convert.exporters import with_exporters
 from qlop.manifest.convert.firewall import declared_access
 from qlop.manifest.convert.load_tests import load_test
 from qlop.manifest.convert.source import Sources
+from qlop.manifest.convert.survive import survival
 from qlop.manifest.inherit.resolve import Resolved, ValueOrigins
 from qlop.manifest.schema import maintenance_windows
 from qlop.manifest.schema.cluster.policy import PolicyPart
@@ -115,6 +117,7 @@ def convert_service(
     if errors := (
         *check_exporters(origins, guests),
         *check_load_test(origins, spec, cluster, guests),
+        *check_survive(origins, spec, cluster, guests),
     ):
         findings, guests = (*findings, *errors), ()
     clone = spec.source.clone if spec.source is not None else None
@@ -170,6 +173,7 @@ def _service(
         rollback=health_and_updates.rollback(spec),
         depends_on=frozenset(map(ServiceName, spec.depends_on or ())),
         backup=backups.backup_policy(spec, cluster) if is_valid else None,
+        survive=survival(spec) if is_valid else None,
         files=files,
         os_updates=software.os_updates(spec, *_cluster_windows(cluster))
         if is_valid and spec.os_updates

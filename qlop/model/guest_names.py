@@ -12,7 +12,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Hold, held_in
-from qlop.model.subject import SubjectKind, parse_subject
+from qlop.model.subject import SURVIVE_KINDS, SubjectKind, parse_subject
 
 
 class AmbiguousNameError(ValueError):
@@ -55,7 +55,7 @@ def resolve(text: str, source: PlanInput | None, plan: Plan | None) -> Named:
     subject = parse_subject(text)
     if subject is None:
         return _resolve(text, [*_candidates(source, plan)])
-    if subject.kind in {SubjectKind.NODE, SubjectKind.POOL}:
+    if subject.kind in {SubjectKind.NODE, SubjectKind.POOL, *SURVIVE_KINDS}:
         return Named(name=text)
     first, slash, rest = subject.name.partition("/")
     found = _resolve(first, [*_candidates(source, plan)])

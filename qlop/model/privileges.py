@@ -29,6 +29,9 @@ class Feature(Enum):
     IMAGES = "fetch and delete images"
     RANDOM_NUMBERS = "use the random number generator of a node"
     MAPPINGS = "use resource mappings"
+    HA = "manage HA resources and rules"
+    REPLICATION = "manage replication jobs"
+    REPLICATION_BEFORE_9 = "manage replication jobs on PVE 8"
 
 
 STANDARD: Final = frozenset(
@@ -265,6 +268,30 @@ GRANTS: Final = (
         role="QlopMappings",
         use="`rng: {source: /dev/hwrng}`, in newer versions of PVE 9",
     ),
+    Grant(
+        feature=Feature.HA,
+        privileges=("Sys.Console",),
+        path="/",
+        role="QlopHa",
+        use="HA resources and rules, for [`survive`](survive.md#privileges). With propagation, it"
+        " would also open the consoles of the nodes",
+        propagates=False,
+    ),
+    Grant(
+        feature=Feature.REPLICATION,
+        privileges=("VM.Replicate",),
+        path="/vms",
+        role="QlopReplication",
+        use="replication jobs, for [`survive`](survive.md#privileges)",
+    ),
+    Grant(
+        feature=Feature.REPLICATION_BEFORE_9,
+        privileges=("Datastore.Allocate",),
+        path="/storage",
+        role="QlopStorageSettings",
+        use="the same on PVE 8. It also allows adding and removing storages",
+        propagates=False,
+    ),
 )
 
 STANDBY_GROUP: Final = "qlop-daemons"
@@ -290,6 +317,7 @@ FENCING: Final = (
 BEFORE_9: Final = {
     "VM.GuestAgent.Audit": "VM.Monitor",
     "VM.GuestAgent.Unrestricted": "VM.Monitor",
+    "VM.Replicate": "VM.Audit",  # See Feature.REPLICATION_BEFORE_9.
 }
 """The names of privileges before PVE 9."""
 

@@ -28,9 +28,18 @@ class SubjectKind(Enum):
     OS_UPDATES = "os-updates"
     IMAGE = "image"
     TEMPLATE = "template"
+    SURVIVE = "survive"
+    REPLICATION = "replication"
+    HA_RESOURCE = "ha"
+    HA_RULE = "ha-rule"
+    HA_GROUP = "ha-group"
 
 
-OBJECT_KINDS = frozenset({SubjectKind.POOL, SubjectKind.BACKUP_JOB})
+SURVIVE_KINDS = frozenset(
+    {SubjectKind.REPLICATION, SubjectKind.HA_RESOURCE, SubjectKind.HA_RULE, SubjectKind.HA_GROUP}
+)
+"""Objects that qlop derives for the guests in use."""
+OBJECT_KINDS = frozenset({SubjectKind.POOL, SubjectKind.BACKUP_JOB, *SURVIVE_KINDS})
 """Kinds that belong to the cluster as a whole, not to a node."""
 IN_GUEST_KINDS = (
     SubjectKind.FILE,

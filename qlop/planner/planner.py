@@ -22,6 +22,7 @@
 10. *Drains* are planned just before the budgets. So a guest whose changes have to wait can still
     leave its node. *Rebalancing* comes last, and only if nothing else is being changed.
 11. *Load balancers*: a guest leaves its balancer only for a change that has passed all gates.
+12. *Replication and PVE HA* come last, because PVE HA gets a guest only between two changes.
 """
 
 from dataclasses import replace
@@ -37,6 +38,8 @@ from qlop.features.load_tests.plan import gate as load_tests
 from qlop.features.objects.plan import cluster_objects
 from qlop.features.restore_tests.plan import plan_copies, restore_proof, restore_warnings
 from qlop.features.software.plan.plan_software import SoftwarePlan
+from qlop.features.survive.plan import room
+from qlop.features.survive.plan.plan_survive import plan_survive
 from qlop.features.templates.plan.plan_templates import plan_templates
 from qlop.guests import unmanaged_guests
 from qlop.guests.adoption import claim, cluster_rename, release, renaming
@@ -109,7 +112,9 @@ def plan(source: PlanInput) -> Plan:
     software.hold_further_runs()
     fuse.trip(builder, disruptions)
     move_order.hold_later_moves(builder, moves)
-    drains, balance = progress.drains(builder, moves), rebalance.plan_move(builder)
+    drains = progress.drains(builder, moves)
+    with room.kept_free(builder):
+        balance = rebalance.plan_move(builder)
     balancers.plan_servers(builder)
     restore_warnings.warn(builder)
     spread.warn(builder)
@@ -117,6 +122,7 @@ def plan(source: PlanInput) -> Plan:
     for template in templates:
         template.set_verdict()
     guest_files.set_verdicts(builder, differing_files)
+    plan_survive(builder)
     duties.hold_unprotected(builder)
     failed_start.recommend_undo(builder)
     own_backups.ask_for_proofs(builder)
@@ -152,8 +158,11 @@ def _plan_guests(builder: PlanBuilder) -> None:
             **missing_under_old_name.creation_holds(builder, missing),
             **rename_check.creation_holds(builder, missing),
         }
-    for want in sorted(missing, key=lambda want: (-want.memory_bytes, want.service, want.index)):
-        create_guest.plan_guest(builder, following.with_version(builder, want))
+        with room.kept_free(builder):
+            for want in sorted(
+                missing, key=lambda one: (-one.memory_bytes, one.service, one.index)
+            ):
+                create_guest.plan_guest(builder, following.with_version(builder, want))
     adoption_hint.suggest_adoption(builder, missing)
     bad_revision.hold_same_revision(builder)
     removed_guest.plan_removed_guests(builder)

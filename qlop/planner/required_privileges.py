@@ -17,6 +17,10 @@ from qlop.model.subject import OBJECT_KINDS, SubjectKind
 _FEATURES_OF_OBJECTS = {
     SubjectKind.POOL: Feature.POOLS,
     SubjectKind.BACKUP_JOB: Feature.BACKUP_JOBS,
+    SubjectKind.REPLICATION: Feature.REPLICATION,
+    SubjectKind.HA_RESOURCE: Feature.HA,
+    SubjectKind.HA_RULE: Feature.HA,
+    SubjectKind.HA_GROUP: Feature.HA,
 }
 assert _FEATURES_OF_OBJECTS.keys() == OBJECT_KINDS, "a kind of object has no privileges"
 
@@ -51,7 +55,17 @@ def required_features(desired: Desired) -> frozenset[Feature]:
         found.add(Feature.BACKUP_JOBS)
     for guest in desired.guests.values():
         found.update(_features_of_guest(guest, desired))
-    return frozenset(found)
+    return frozenset(found | _features_to_survive(desired))
+
+
+def _features_to_survive(desired: Desired) -> set[Feature]:
+    return {
+        feature
+        for service in desired.services.values()
+        if (wanted := service.survive) is not None
+        for feature, part in ((Feature.HA, wanted.ha), (Feature.REPLICATION, wanted.replication))
+        if part is not None
+    }
 
 
 def setup_features(desired: Desired | None) -> frozenset[Feature]:
@@ -166,6 +180,8 @@ def check_features(
 ) -> tuple[PrivilegeCheck, ...]:
     """Return the result for each of ``features``. ``desired`` is None without manifests."""
     features = frozenset(features)
+    if before_9 and Feature.REPLICATION in features:
+        features |= {Feature.REPLICATION_BEFORE_9}
     found: dict[Feature, list[Grant]] = {feature: [] for feature in Feature if feature in features}
     for grant in required_grants(features, desired):
         places = _narrower_paths(grant.path, desired)

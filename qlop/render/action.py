@@ -14,6 +14,7 @@ from qlop.model.history.drain import HA_MODE
 from qlop.model.history.records import AnyIntended, Finished, Intended, Outcome
 from qlop.model.observed import images
 from qlop.model.observed.firewall import service_of
+from qlop.model.observed.survive import RUN_ON
 from qlop.model.units import format_size
 from qlop.text.duration import duration_text
 
@@ -38,6 +39,8 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
             return f"delete {file}"
         origin = action.options[images.ORIGIN]
         return f"download {origin} to {file}" if origin else f"upload {file}"
+    if isinstance(action, act.EditObject) and RUN_ON in action.options:
+        return f"run {action.subject} again"
     if isinstance(action, act.AddObject | act.EditObject | act.RemoveObject):
         is_edit = isinstance(action, act.EditObject)
         written = f": {', '.join(sorted(action.options))}" if is_edit else ""

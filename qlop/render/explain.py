@@ -70,7 +70,7 @@ def explain(
     """
     journal, subject = tuple(records), parse_subject(name)
     of_cluster = {*OBJECT_KINDS, SubjectKind.ACCESS, SubjectKind.IMAGE, SubjectKind.TEMPLATE}
-    if subject is not None and subject.kind in of_cluster:
+    if subject is not None and subject.kind in {*of_cluster, SubjectKind.SURVIVE}:
         return _explain_object(subject.object_id, given=given, plan=plan, records=journal)
     if subject is not None and subject.kind in IN_GUEST_KINDS:
         return _explain_in_guest(subject, given=given, plan=plan)

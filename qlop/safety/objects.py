@@ -12,11 +12,12 @@ from qlop.model.observed.cluster_object import COMMENT, ObservedObject, is_ours
 from qlop.model.observed.reading import Known
 from qlop.model.orders import RenameCluster
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
-from qlop.model.subject import Subject, SubjectKind
+from qlop.model.subject import SURVIVE_KINDS, Subject, SubjectKind
 from qlop.safety.backup_jobs import check_job, has_successor
 from qlop.safety.finding import broken, refused
 from qlop.safety.firewall import check_access
 from qlop.safety.images import check_images
+from qlop.safety.survive import check_survive
 
 
 def check_objects(source: PlanInput, plan: Plan) -> Iterator[Finding]:
@@ -43,16 +44,26 @@ def check_objects(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         have = listing.found.value.get(subject)
         if have != planned.found or (have is None) is not isinstance(planned.action, AddObject):
             yield refused(planned, "premise", "expects another state of the object")
-        if have is not None and not is_ours(have, names):
-            yield broken("not-ours", f"{planned.id} changes {subject}, which qlop does not manage")
-        if planned.action.about.kind is SubjectKind.BACKUP_JOB:
-            yield from check_job(source, planned, names)
-        if isinstance(planned.action, RemoveObject):
-            yield from _check_removal(source, planned, names, is_declared=subject in declared)
-        elif subject not in declared and not _changes_only_guests(planned):
-            yield refused(planned, "unwanted", "adds or edits an object that no manifest declares")
-        elif not _keeps_mark(planned, names):
-            yield refused(planned, "unsigned", "leaves the object without an owner mark")
+        if planned.action.about.kind in SURVIVE_KINDS:
+            yield from check_survive(source, planned, names)
+        else:
+            yield from _check_declared(source, planned, names, is_declared=subject in declared)
+
+
+def _check_declared(
+    source: PlanInput, planned: PlannedObject, names: set[ClusterName], *, is_declared: bool
+) -> Iterator[Finding]:
+    have, subject = planned.found, planned.action.subject
+    if have is not None and not is_ours(have, names):
+        yield broken("not-ours", f"{planned.id} changes {subject}, which qlop does not manage")
+    if planned.action.about.kind is SubjectKind.BACKUP_JOB:
+        yield from check_job(source, planned, names)
+    if isinstance(planned.action, RemoveObject):
+        yield from _check_removal(source, planned, names, is_declared=is_declared)
+    elif not is_declared and not _changes_only_guests(planned):
+        yield refused(planned, "unwanted", "adds or edits an object that no manifest declares")
+    elif not _keeps_mark(planned, names):
+        yield refused(planned, "unsigned", "leaves the object without an owner mark")
 
 
 def _changes_only_guests(planned: PlannedObject) -> bool:

@@ -202,6 +202,8 @@ class Invariants:
                 self._report(f"{what}: no manifest says snapshots.prune")
         elif call.route.endswith("/content/{volume}"):
             self._check_file_removal(str(call.at["volume"]), what)
+        elif call.route.startswith(("/cluster/ha/", "/cluster/replication/")):
+            pass  # Protection follows the guest in use, with any policy.
         elif call.route == "/cluster/backup/{id}" and self._has_other_job(str(call.at["id"])):
             pass  # Its service was renamed.
         elif Prune.DESTROY not in {

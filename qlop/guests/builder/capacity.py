@@ -44,6 +44,8 @@ class Capacity:
             if want.subject.kind is SubjectKind.POOL
         )
         """Pools that qlop adds if they do not exist."""
+        self.for_failover: Mapping[NodeName, int] = {}
+        """The memory that must stay free for the guests of a failed node."""
         self.was_used = False
         """Whether the plan depends on free memory or space."""
         self._needs_site = False
@@ -144,7 +146,7 @@ class Capacity:
     def memory_free(self, node: NodeName) -> int:
         """Return the memory that new guests may still use on a node."""
         self.was_used = True
-        return self.memory_usable(node) - self._memory[node]
+        return self.memory_usable(node) - self._memory[node] - self.for_failover.get(node, 0)
 
     def memory_usable(self, node: NodeName) -> int:
         """Return the memory that all guests together may use on a node, 0 if it is unknown."""

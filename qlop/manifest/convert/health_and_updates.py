@@ -34,6 +34,9 @@ _NOT_IN_FINGERPRINT = {
     "update",
     "depends_on",
     "backup",
+    "survive",
+    "ha",
+    "replication",
     "os_updates",
     "provision",  # Its digest is added later.
 }

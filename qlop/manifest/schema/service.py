@@ -10,6 +10,7 @@ from qlop.manifest.schema.features.balancer import Publish
 from qlop.manifest.schema.features.firewall import AccessPart, AllowFrom
 from qlop.manifest.schema.features.load_tests import LoadTest
 from qlop.manifest.schema.features.software import OsUpdates, Provision
+from qlop.manifest.schema.features.survive import Ha, Replication, Survive
 from qlop.manifest.schema.guest import devices, hardware, health_and_updates, lifecycle
 from qlop.manifest.schema.guest.exporters import Exporter
 from qlop.manifest.schema.guest.source import Source
@@ -170,6 +171,15 @@ class GuestSpec(OptionsModel):
     )
     backup: backups.Backup | None = Field(
         None, description="Regular backups of the guests. See [backups](backups.md)."
+    )
+    survive: Survive | None = Field(
+        None, description="Survive the failure of a node. See [survive](survive.md)."
+    )
+    ha: Ha | None = Field(
+        None, description="[PVE HA](survive.md#ha-and-replication) for the guests."
+    )
+    replication: Replication | None = Field(
+        None, description="[Copies](survive.md#ha-and-replication) of the disks on other nodes."
     )
     files: list[guest_files.GuestFile] | None = Field(
         None, description="Configuration files in the VMs. See [files](files.md)."

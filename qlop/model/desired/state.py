@@ -17,6 +17,7 @@ from qlop.model.desired.features.images import DEFAULT_STORAGE, DesiredImage
 from qlop.model.desired.features.load_tests import DesiredLoadTest
 from qlop.model.desired.features.restore_tests import DesiredRestoreTest, TestNetwork
 from qlop.model.desired.features.software import DesiredProvision, OsUpdates
+from qlop.model.desired.features.survive import Survival
 from qlop.model.desired.features.vpn import Vpn
 from qlop.model.desired.inventory import NodeHardware
 from qlop.model.desired.maintenance_window import Window
@@ -324,6 +325,7 @@ class DesiredService:
     balancer: Balancer | None = None
     """Set if the guests of this service are a load balancer."""
     backup: BackupPolicy | None = None
+    survive: Survival | None = None
     files: tuple[DesiredFile, ...] = ()
     provision: DesiredProvision | None = None
     os_updates: OsUpdates | None = None

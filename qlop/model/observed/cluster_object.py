@@ -67,10 +67,15 @@ class ObservedObjects:
 
 def is_ours(found: ObservedObject, clusters: Collection[ClusterName]) -> bool:
     """Return whether qlop manages an object. ``clusters`` are all names that the cluster had."""
-    mark = found.mark
-    return (
-        mark is not None and mark.cluster in clusters and mark.object_id == found.subject.object_id
-    )
+    mark, name = found.mark, found.subject.object_id
+    # The upgrade to PVE 9 makes a rule of each HA group, with its comment (PVE/HA/Groups.pm).
+    names = {name, name.replace("ha-rule/ha-rule-", "ha-group/", 1)}
+    return mark is not None and mark.cluster in clusters and mark.object_id in names
+
+
+def without_mark(comment: str) -> str:
+    """Return a comment without its owner mark."""
+    return _MARK.sub("", comment).strip()
 
 
 def with_mark(want: DesiredObject, cluster: ClusterName) -> Mapping[str, str]:

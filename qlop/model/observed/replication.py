@@ -24,6 +24,11 @@ class ReplicationJob:
     source: NodeName | None = None
     is_being_removed: bool = False
     """PVE keeps a deleted job until it has removed the copy. Such a job is not enabled."""
+    tried_at: datetime | None = None
+    """The start of its last run. None if it has never run, or was asked to run now."""
+    failures: int = 0
+    """How many runs have failed since the last successful one."""
+    error: str = ""
 
 
 ReplicationJobs = Mapping[VmId, tuple[ReplicationJob, ...]]

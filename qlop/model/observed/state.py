@@ -250,6 +250,8 @@ class Observed:
     """The backups that PVE would delete, for each question that was asked."""
     replication: Known[ReplicationJobs] | Unknown | None = None
     """The replication jobs of all guests. None if not read."""
+    has_qdevice: Known[bool] | Unknown | None = None
+    """Whether a QDevice gives a cluster of two nodes its third vote. None if not read."""
     token_rights: TokenRights | None = None
     """None if not read, or unreadable."""
     mappings: Mappings = field(default_factory=dict)

@@ -71,6 +71,8 @@ class Questions:
     """Read which backups PVE would delete."""
     replication: bool = False
     """Read the replication jobs of all guests."""
+    qdevice: bool = False
+    """Read whether the cluster has a QDevice."""
     token_rights: bool = False
     """Read the privileges of the API token."""
     mappings: frozenset[str] = frozenset()

@@ -1,5 +1,6 @@
 """Read the data that a plan needs, and keep it."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -12,10 +13,13 @@ from qlop.features.firewall.run.read_firewalls import FirewallReader
 from qlop.features.images.run.read_images import ImageReader
 from qlop.features.objects.run.read_objects import ObjectReader
 from qlop.features.software.run.run_records import RunReader
+from qlop.features.survive.run.read_protection import ProtectionReader
 from qlop.features.templates.run.read_boots import read_boot
 from qlop.model.guest.software_run import RunState
-from qlop.model.ids import VmId
+from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import Observed, ObservedTask
+from qlop.model.plan.questions import Questions
+from qlop.model.subject import SURVIVE_KINDS
 from qlop.observer.plan_questions.earlier_qlop import PastReader
 from qlop.observer.plan_questions.guest_tasks import GuestTaskReader
 from qlop.observer.plan_questions.in_guests import InGuestReader
@@ -24,6 +28,7 @@ from qlop.observer.plan_questions.migrations import MigrationReader
 from qlop.observer.plan_questions.token_rights import TokenRightsReader
 from qlop.observer.plan_questions.vmid_uses import VmidUseReader
 from qlop.ports import Clock, GuestLogins, PveApi
+from qlop.pve.parsers.payload import Row
 from qlop.pve.reads.assemble import Overview
 from qlop.pve.reads.guest_files import GuestFileReader
 from qlop.pve.reads.limits import WantedReads
@@ -54,6 +59,7 @@ class AnswerReader:
         self._backup_contents = BackupContentReader(api)
         self._guest_files = GuestFileReader(api)
         self._replication = ReplicationReader(api)
+        self._protection = ProtectionReader(api)
         self._token_rights = TokenRightsReader(api)
         self._mappings = MappingReader(api)
 
@@ -66,6 +72,7 @@ class AnswerReader:
     def forget_objects(self) -> None:
         """Read cluster objects again in the next observation, because qlop has changed one."""
         self._objects.forget()
+        self._protection.forget()
         self._site.forget()
         self._images.forget()
 
@@ -105,7 +112,7 @@ class AnswerReader:
             now, wanted=asked.site or bool(asked.files), files=asked.files, overview=overview
         )
         await self.firewalls.read_due(now, asked.firewalls)
-        await self._objects.read_due(now, asked.objects)
+        await self._objects.read_due(now, asked.objects - SURVIVE_KINDS)
         await self._archives.read_due(
             now,
             wanted=asked.archives,
@@ -121,12 +128,6 @@ class AnswerReader:
         await self._migrations.read_due(now, asked.migrations)
         await self.balancers.read_due(now, asked.load_balancers)
         await self._migrations.read_balancer(wanted=asked.balancer)
-        await self._replication.read_due(
-            now,
-            online,
-            wanted=asked.replication,
-            for_report=asked.node_limits and len(overview.nodes) > 1,
-        )
         await self._token_rights.read_due(now, wanted=asked.token_rights)
         await self._mappings.read_due(now, asked.mappings)
         if asked.node_limits:
@@ -137,6 +138,29 @@ class AnswerReader:
             await self._past.read_tasks(asked.past_of, online)
         if asked.archived:
             await self._past.read_archived(self._vmid_uses.found, guests)
+
+    async def read_protection(
+        self, now: datetime, asked: Questions, overview: Overview, rows: Sequence[Row]
+    ) -> None:
+        """Read the replication jobs and the objects of PVE HA. ``rows`` has the guests."""
+        if await self._protection.read_due(now, asked, rows) and asked.replication:
+            self._replication.forget()
+        nodes_of = None
+        if asked.replication and self._protection.found and self._replication.is_due(now):
+            nodes_of = {
+                VmId(vmid): NodeName(str(row.get("node")))
+                for row in rows
+                if isinstance(vmid := row.get("vmid"), int)
+            }
+        await self._replication.read_due(
+            now,
+            sorted(overview.online),
+            wanted=asked.replication,
+            for_report=asked.node_limits and len(overview.nodes) > 1,
+            nodes_of=nodes_of,
+        )
+        if nodes_of is not None:
+            self._protection.compare(self._replication.found)
 
     def added_to(self, observed: Observed) -> Observed:
         """Return the observation with the answers."""
@@ -153,7 +177,8 @@ class AnswerReader:
             site=self._site.found,
             sought_files=self._site.sought,
             firewalls=self.firewalls.found,
-            objects=self._objects.found,
+            objects={**self._objects.found, **self._protection.found},
+            has_qdevice=self._protection.has_qdevice,
             archives=self._archives.found,
             guest_runs=self._guest_runs.found,
             boots=self._boots.found,

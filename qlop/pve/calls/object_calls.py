@@ -7,6 +7,7 @@ from collections.abc import Mapping
 
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
 from qlop.model.observed import backup_job
+from qlop.model.observed.survive import RUN_ON
 from qlop.model.subject import OBJECT_KINDS, SubjectKind
 from qlop.ports import Method, PveCall
 
@@ -19,6 +20,16 @@ _METHODS: Mapping[type[ObjectAction], Method] = {
 _LISTS: Mapping[SubjectKind, str] = {
     SubjectKind.POOL: "/pools",
     SubjectKind.BACKUP_JOB: "/cluster/backup",
+    SubjectKind.REPLICATION: "/cluster/replication",
+    SubjectKind.HA_RESOURCE: "/cluster/ha/resources",
+    SubjectKind.HA_RULE: "/cluster/ha/rules",
+    SubjectKind.HA_GROUP: "/cluster/ha/groups",
+}
+_IDS: Mapping[SubjectKind, str] = {
+    SubjectKind.REPLICATION: "id",
+    SubjectKind.HA_RESOURCE: "sid",
+    SubjectKind.HA_RULE: "rule",
+    SubjectKind.HA_GROUP: "group",
 }
 assert _LISTS.keys() == OBJECT_KINDS, "a kind of object has no route"
 
@@ -30,8 +41,24 @@ def listing(kind: SubjectKind) -> PveCall:
 
 def call_for(action: ObjectAction) -> PveCall:
     """Return the call that executes ``action``."""
-    build = {SubjectKind.POOL: _on_pool, SubjectKind.BACKUP_JOB: _on_job}[action.about.kind]
-    return build(action, _METHODS[type(action)])
+    special = {SubjectKind.POOL: _on_pool, SubjectKind.BACKUP_JOB: _on_job}
+    return special.get(action.about.kind, _on_derived)(action, _METHODS[type(action)])
+
+
+def _on_derived(action: ObjectAction, method: Method) -> PveCall:
+    kind, name, params = action.about.kind, action.about.name, dict(action.options)
+    if RUN_ON in params:
+        route = "/nodes/{node}/replication/{id}/schedule_now"
+        return PveCall(method=Method.POST, route=route, at={"node": params[RUN_ON], "id": name})
+    key, route = _IDS[kind], _LISTS[kind]
+    if isinstance(action, AddObject):
+        more = {"type": "local"} if kind is SubjectKind.REPLICATION else {}
+        return PveCall(method=method, route=route, params={key: name, **more, **params})
+    # A rule stays disabled after disable=0 (PVE/API2/HA/Rules.pm).
+    unset = [one for one, value in params.items() if not value or (one, value) == ("disable", "0")]
+    params = {one: value for one, value in params.items() if one not in unset}
+    params |= {"delete": ",".join(unset)} if unset else {}
+    return PveCall(method=method, route=f"{route}/{{{key}}}", at={key: name}, params=params)
 
 
 def _on_pool(action: ObjectAction, method: Method) -> PveCall:

@@ -197,6 +197,11 @@ def backup_jobs() -> PveCall:
     return _read("/cluster/backup")
 
 
+def qdevice() -> PveCall:
+    """Read the status of the QDevice."""
+    return PveCall(method=Method.GET, route="/cluster/config/qdevice")
+
+
 def replication_jobs() -> PveCall:
     """List the replication jobs of the cluster."""
     return _read("/cluster/replication")

@@ -7,6 +7,7 @@ from qlop.model.ids import ObjectId
 from qlop.model.observed.cluster_object import COMMENT, ObservedObject
 from qlop.model.subject import OBJECT_KINDS, Subject, SubjectKind
 from qlop.ports import Json
+from qlop.pve.parsers import parse_survive
 from qlop.pve.parsers.parse_backup_job import parse_job
 from qlop.pve.parsers.payload import Row, name_in, reading_of, rows_of, text
 
@@ -15,7 +16,7 @@ from qlop.pve.parsers.payload import Row, name_in, reading_of, rows_of, text
 class _Listing:
     """How PVE lists a kind of object, and what the token needs for it."""
 
-    parse: Callable[[Row], ObservedObject]
+    parse: Callable[[Row], ObservedObject | None]
     privilege: str
     """Without this privilege PVE leaves objects out of the list."""
     paths: tuple[str, ...]
@@ -40,6 +41,22 @@ _LISTINGS: Mapping[SubjectKind, _Listing] = {
         paths=("/",),
         to_change=(("Sys.Modify", "/"), ("Datastore.Allocate", "/storage")),
     ),
+    SubjectKind.REPLICATION: _Listing(
+        parse=parse_survive.parse_job,
+        privilege="VM.Audit",
+        paths=("/vms", "/"),
+        to_change=(("VM.Replicate", "/vms"),),
+    ),
+    **{
+        kind: _Listing(
+            parse=parse, privilege="Sys.Audit", paths=("/",), to_change=(("Sys.Console", "/"),)
+        )
+        for kind, parse in (
+            (SubjectKind.HA_RESOURCE, parse_survive.parse_resource),
+            (SubjectKind.HA_RULE, parse_survive.parse_rule),
+            (SubjectKind.HA_GROUP, parse_survive.parse_group),
+        )
+    },
 }
 assert _LISTINGS.keys() == OBJECT_KINDS, "a kind of object can't be read"
 
@@ -48,7 +65,7 @@ assert _LISTINGS.keys() == OBJECT_KINDS, "a kind of object can't be read"
 def parse_objects(kind: SubjectKind, payload: Json) -> Mapping[ObjectId, ObservedObject]:
     """Return the objects of a list. If one is invalid, all are unknown."""
     found = [_LISTINGS[kind].parse(row) for row in rows_of(payload)]
-    return {listed.subject.object_id: listed for listed in found}
+    return {listed.subject.object_id: listed for listed in found if listed is not None}
 
 
 def missing_privilege(kind: SubjectKind, rights: Mapping[str, frozenset[str]]) -> str:

@@ -22,6 +22,9 @@ def parse_replication(payload: Json) -> tuple[ReplicationJob, ...]:
             synced_at=instant(row, "last_sync") if integer(row, "last_sync") else None,
             source=NodeName(text(row, "source")) or None,
             is_being_removed=bool(row.get("remove_job")),
+            tried_at=instant(row, "last_try") if integer(row, "last_try") else None,
+            failures=integer(row, "fail_count"),
+            error=text(row, "error").strip(),
         )
         for row in rows_of(payload)
     )

@@ -1,7 +1,7 @@
 """Read the replication jobs of the cluster, for a plan or for the check of node failures."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 
 from qlop.model.ids import NodeName, VmId
@@ -27,28 +27,64 @@ class ReplicationReader:
     def __init__(self, api: PveApi) -> None:
         self._api = api
         self._read_at: datetime | None = None
+        self._listed: Known[tuple[ReplicationJob, ...]] | Unknown | None = None
         self.found: Known[ReplicationJobs] | Unknown | None = None
 
+    def forget(self) -> None:
+        """Read the list and the states again in the next observation."""
+        self._read_at = self._listed = None
+
+    def is_due(self, now: datetime) -> bool:
+        """Return whether the jobs are too old for a plan."""
+        return self._read_at is None or abs(now - self._read_at) >= PERIOD
+
     async def read_due(
-        self, now: datetime, online: Sequence[NodeName], *, wanted: bool, for_report: bool = False
+        self,
+        now: datetime,
+        online: Sequence[NodeName],
+        *,
+        wanted: bool,
+        for_report: bool = False,
+        nodes_of: Mapping[VmId, NodeName] | None = None,
     ) -> None:
-        """Read the jobs if they are needed and missing or old; forget them if they are not."""
+        """Read the jobs if they are needed and missing or old; forget them if they are not.
+
+        With the nodes of the guests, only the nodes with jobs are asked. The list of the cluster is
+        then kept until ``forget``.
+        """
         period = PERIOD if wanted else SLOW_PERIOD
         if not (wanted or for_report):
-            self.found = self._read_at = None
+            self.found = self._read_at = self._listed = None
         elif self._read_at is None or abs(now - self._read_at) >= period:
-            found, self._read_at = await self._read(online), now
+            found, self._read_at = await self._read(online, nodes_of), now
             if wanted or self.found is None or isinstance(found, Known):
                 self.found = found
 
-    async def _read(self, online: Sequence[NodeName]) -> Known[ReplicationJobs] | Unknown:
+    async def _read(
+        self, online: Sequence[NodeName], nodes_of: Mapping[VmId, NodeName] | None
+    ) -> Known[ReplicationJobs] | Unknown:
         """Return the jobs. Only the node of a guest knows when they have last succeeded."""
-        listed = await self._ask(read_calls.replication_jobs())
+        listed = self._listed
+        if nodes_of is None or not isinstance(listed, Known):
+            listed = self._listed = await self._ask(read_calls.replication_jobs())
         if isinstance(listed, Unknown):
             return listed
-        calls = map(read_calls.replication_states, online if listed.value else ())
-        answers = await asyncio.gather(*map(self._ask, calls))
+        nodes = list(online) if listed.value else []
+        if nodes_of is not None:
+            sources = {nodes_of.get(job.vmid) for job in listed.value}
+            nodes = [node for node in nodes if node in sources]
+        answers = await asyncio.gather(*map(self._ask, map(read_calls.replication_states, nodes)))
         states = {job.id: job for one in answers if isinstance(one, Known) for job in one.value}
+        answered = {
+            node for node, one in zip(nodes, answers, strict=True) if isinstance(one, Known)
+        }
+        unreported = {
+            job.id
+            for job in listed.value
+            if job.id not in states and (nodes_of or {}).get(job.vmid) in answered
+        }
+        if unreported or not states.keys() <= {job.id for job in listed.value}:
+            self._listed = None
         found: dict[VmId, tuple[ReplicationJob, ...]] = {}
         for job in sorted(listed.value, key=lambda job: job.id):
             found[job.vmid] = (*found.get(job.vmid, ()), states.get(job.id, job))

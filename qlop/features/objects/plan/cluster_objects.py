@@ -26,7 +26,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import Change, PlannedObject
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Converged, Held, Hold
-from qlop.model.subject import Subject, SubjectKind
+from qlop.model.subject import SURVIVE_KINDS, Subject, SubjectKind
 
 Objects = Mapping[ObjectId, ObservedObject]
 
@@ -55,7 +55,12 @@ def declared(desired: Desired) -> tuple[ObjectId, ...]:
     jobs = (job_of(name) for name, service in desired.services.items() if service.backup)
     rules = (access_of(name) for name, service in desired.services.items() if service.access)
     subjects = (*(want.subject for want in desired.cluster.objects), *jobs, *rules)
-    return tuple(subject.object_id for subject in subjects)
+    surviving = (
+        Subject(SubjectKind.SURVIVE, name)
+        for name, want in desired.guests.items()
+        if desired.services[want.service].survive
+    )
+    return tuple(subject.object_id for subject in (*subjects, *surviving))
 
 
 def _kinds(
@@ -72,7 +77,7 @@ def _kinds(
         if not isinstance(objects.found, Known)
         or any(is_ours(have, names) for have in objects.found.value.values())
     }
-    return frozenset(may_be_ours | {want.subject.kind for want in wanted.values()})
+    return frozenset(may_be_ours | {want.subject.kind for want in wanted.values()}) - SURVIVE_KINDS
 
 
 def _plan_kind(

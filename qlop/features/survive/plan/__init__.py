@@ -1,0 +1,1 @@
+"""Derive replication jobs, HA resources and HA rules, in a safe order."""

@@ -1,0 +1,263 @@
+"""Find the nodes that could run a guest after a failure, or the reason why there are none."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+
+from qlop.guests.builder import missing_privilege
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.ownership.marks import config_of
+from qlop.model import privileges
+from qlop.model.desired.features import survive
+from qlop.model.desired.features.survive import Survival
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest import node_device, node_ties
+from qlop.model.guest.guest import Disk
+from qlop.model.ids import NodeName, StorageId
+from qlop.model.observed.node import ObservedStorage
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.subject import SubjectKind
+from qlop.model.text import sentence
+from qlop.model.units import format_span
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Needs:
+    """What a guest needs on another node."""
+
+    volumes: frozenset[str]
+    """The volumes on local ZFS, which jobs must copy. Empty on shared storage."""
+    nodes: tuple[NodeName, ...]
+    """The allowed nodes that have its storages, bridges and mapped devices."""
+    lacks: Mapping[NodeName, str]
+    """Why each other node is not among them."""
+    ties: tuple[Held, ...]
+    """Why the guest can't start on any other node."""
+
+
+def why_not(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest | None) -> Held | None:
+    """Return why a guest can't get its protection, with the smallest change; None if it can.
+
+    ``guest`` is None if it does not exist yet. Disks that the manifest is about to add count too.
+    """
+    wanted = builder.source.desired.services[want.service].survive
+    if wanted is None:
+        return None
+    needs = needs_of(builder, want, guest, with_declared=True)
+    others = [node for node in needs.nodes if guest is None or node != guest.node]
+    if needs.ties:
+        return needs.ties[0]
+    if len(others) < (1 if guest else 2):
+        lacks = {node: why for node, why in needs.lacks.items() if not guest or node != guest.node}
+        reasons = "".join(f" {node} {why}." for node, why in sorted(lacks.items())[:4])
+        return Held(
+            reason=Hold.NO_NODE,
+            message=f"No second node can run the guest.{reasons}",
+            remedy="Give one more node what it lacks, or allow another node in the manifest.",
+        )
+    return (_votes(builder) if wanted.ha else None) or _denied(builder, wanted, needs)
+
+
+def too_short(wanted: Survival, needs: Needs) -> Held | None:
+    """Return a hold if even the shortest interval does not keep ``maxDataLoss``."""
+    least = survive.least_data_loss(survive.MINUTE)
+    if not needs.volumes or wanted.data_loss_max is None or wanted.data_loss_max >= least:
+        return None
+    return Held(
+        reason=Hold.NO_STORAGE,
+        message="PVE replicates at most once a minute. This does not keep maxDataLoss:"
+        f" {format_span(wanted.data_loss_max)}.",
+        remedy=f"Write maxDataLoss: {format_span(least)}, or move the disks to a shared storage.",
+    )
+
+
+def needs_of(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest | None,
+    *,
+    with_declared: bool = False,
+) -> Needs:
+    """Return what a guest needs now, or ``with_declared`` also after the changes of its manifest."""
+    wanted = builder.source.desired.services[want.service].survive or Survival()
+    have = config_of(guest) if guest is not None else None
+    disks = dict(have.disks) if have else {}
+    if with_declared or have is None:
+        disks = {disk.slot: disk for disk in _declared(want)} | disks
+    storages = {name: found for (name, _), found in builder.source.observed.storages.items()}
+    local = {
+        disk.slot: found
+        for disk in disks.values()
+        if disk.storage is not None and (found := storages.get(disk.storage)) and not found.shared
+    }
+    if all(_is_cloud_init(disks[slot]) for slot in local):
+        local = {}  # PVE writes this drive again at the start (PVE/QemuServer/Cloudinit.pm).
+    ties = [held for slot in sorted(local) if (held := _tie(disks[slot], local[slot], wanted))]
+    options = have.options if have else want.options
+    paths = {slot: (disk.volume, disk.properties) for slot, disk in disks.items()}
+    devices = node_ties.of_options(options) | node_ties.of_disks(paths)
+    for key, hint in devices.items() if wanted.ha else ():
+        message = f"{key} exists only on one node, so the guest can't start on another node."
+        ties.append(
+            Held(reason=Hold.NO_DEVICE, message=message, remedy=sentence(hint.capitalize()))
+        )
+    nics = have.nics.values() if have else want.nics
+    bridges = {nic.properties["bridge"] for nic in nics if "bridge" in nic.properties}
+    used = {disk.storage for disk in disks.values() if disk.storage in storages and disk.storage}
+    lacks = {
+        node: _excluded(want, wanted, node) or _lacks(builder, node, used, bridges, options)
+        for node in builder.source.desired.cluster.nodes
+    }
+    return Needs(
+        volumes=frozenset(
+            disk.volume
+            for slot, storage in local.items()
+            if storage.plugin == "zfspool"
+            and (disk := disks[slot]).properties.get("replicate") != "0"
+        ),
+        nodes=tuple(sorted(node for node, why in lacks.items() if not why)),
+        lacks={node: why for node, why in lacks.items() if why},
+        ties=tuple(ties),
+    )
+
+
+def _declared(want: DesiredGuest) -> Iterator[Disk]:
+    for disk in want.disks:
+        volume = disk.volume or f"new-{disk.slot}"
+        storage = StorageId(volume.partition(":")[0]) if ":" in volume else disk.storage
+        yield Disk(
+            slot=disk.slot,
+            volume=volume,
+            storage=storage,
+            size_bytes=disk.size_bytes,
+            properties=disk.properties,
+        )
+
+
+def _is_cloud_init(disk: Disk) -> bool:
+    return "cloudinit" in disk.volume and ":iso/" not in disk.volume
+
+
+def _tie(disk: Disk, storage: ObservedStorage, wanted: Survival) -> Held | None:
+    """Return why no other node gets a disk on a local storage."""
+    where, reason = f"{disk.slot} is on {storage.storage}", Hold.NO_STORAGE
+    if disk.is_cdrom and not _is_cloud_init(disk):
+        if wanted.ha is None:
+            return None
+        reason, message = Hold.NO_DEVICE, f"The CD in {where}, which other nodes can't read."
+        remedy = "Empty the drive, or use an ISO file on a shared storage."
+    elif disk.properties.get("replicate") == "0":
+        if wanted.ha is None:
+            return None
+        message = (
+            f"Disk {disk.slot} has replicate: false, so the guest can't start on another node."
+        )
+        remedy = "Write replicate: true for the disk, or move it to a shared storage."
+    elif storage.plugin != "zfspool":
+        message = f"Disk {where} ({storage.plugin}). PVE can replicate only ZFS."
+        remedy = "Move the disk to local ZFS or to a shared storage in PVE, and write this storage in the manifest."
+    elif wanted.replication is None:
+        message = f"Disk {where}, and the manifest has no replication."
+        remedy = "Write `survive: {maxDataLoss: 5m}`, or add `replication: {every: 15m}`."
+    else:
+        return None
+    return Held(reason=reason, message=message, remedy=remedy)
+
+
+def _excluded(want: DesiredGuest, wanted: Survival, node: NodeName) -> str:
+    chosen = wanted.replication.nodes if wanted.replication else None
+    if chosen is not None:
+        return "" if node in chosen else "is not in replication.nodes"
+    allowed = want.placement.allowed
+    return "" if allowed is None or node in allowed else "is not in placement.nodes"
+
+
+def _lacks(
+    builder: PlanBuilder,
+    node: NodeName,
+    storages: set[StorageId],
+    bridges: set[str],
+    options: node_device.Options,
+) -> str:
+    """Return what a node is known to lack. PVE lists the storages of offline nodes too."""
+    observed = builder.source.observed
+    if node not in observed.nodes:
+        return "is not in the cluster"
+    for storage in sorted(storages):
+        if (storage, node) not in observed.storages:
+            return f"has no storage {storage}"
+    offered = observed.node_limits.bridges
+    # A bridge that no node lists may be a VNet that the token can't see.
+    for bridge in sorted(bridges - offered[node].keys()) if node in offered else ():
+        if any(bridge in found for found in offered.values()):
+            return f"has no bridge {bridge}"
+    for device in node_device.mappings(options):
+        mapping = builder.capacity.mapping(device)
+        if isinstance(mapping, Known) and node not in mapping.value.devices:
+            return f"is not in the {device}"
+    return ""
+
+
+def _votes(builder: PlanBuilder) -> Held | None:
+    observed = builder.source.observed
+    if len(observed.nodes) != 2:
+        return None
+    builder.ask(Questions(qdevice=True))
+    if not isinstance(observed.has_qdevice, Known):
+        why = observed.has_qdevice.reason if isinstance(observed.has_qdevice, Unknown) else ""
+        return Held(
+            reason=Hold.OBSERVATION_INCOMPLETE,
+            message=sentence(f"It is unknown whether there is a QDevice: {why or 'not read yet'}"),
+            remedy="No action needed: qlop reads it again.",
+        )
+    if observed.has_qdevice.value:
+        return None
+    return Held(
+        reason=Hold.NO_NODE,
+        message="The cluster has two nodes and no third vote. If one node fails, the other loses"
+        " the quorum. With PVE HA, it would then reboot.",
+        remedy="Add a third node, or a QDevice on another machine: `pvecm qdevice setup ADDRESS`.",
+    )
+
+
+def _denied(builder: PlanBuilder, wanted: Survival, needs: Needs) -> Held | None:
+    kinds = {
+        SubjectKind.REPLICATION: bool(needs.volumes),
+        SubjectKind.HA_RESOURCE: bool(wanted.ha),
+    }
+    holds = [
+        held for kind, is_needed in kinds.items() if is_needed and (held := denied(builder, kind))
+    ]
+    if not holds:
+        return None
+    return Held(
+        reason=Hold.DENIED,
+        message=" ".join(held.message for held in holds),
+        remedy=" ".join(held.remedy for held in holds),
+    )
+
+
+def denied(builder: PlanBuilder, kind: SubjectKind) -> Held | None:
+    """Return a hold with root's command if the token may not change objects of a kind."""
+    listing = builder.source.observed.objects.get(kind)
+    if listing is None or not listing.lacking:
+        return None
+    builder.ask(Questions(ha_rules=True))
+    privilege, _, path = listing.lacking.partition(" on ")
+    grant = next(
+        one for one in privileges.GRANTS if (one.privileges, one.path) == ((privilege,), path)
+    )
+    caller = builder.source.caller or missing_privilege.CALLER
+    user = caller.partition("!")[0]
+    grantees = f"--users {user}" + (f" --tokens '{caller}'" if caller != user else "")
+    warning = " With propagation, it would also open the consoles of the nodes."
+    return Held(
+        reason=Hold.DENIED,
+        message=f"The token lacks {listing.lacking} to {grant.feature.value}."
+        + (warning if path == "/" else ""),
+        remedy=f"As root on any node: `pveum role add {grant.role} 2>/dev/null; pveum role modify"
+        f" {grant.role} --append 1 --privs {privilege} && pveum acl modify {path} {grantees}"
+        f" --roles {grant.role} --propagate {int(grant.propagates)}`.",
+    )

@@ -1,0 +1,197 @@
+"""Give each guest in use the protection that its manifest declares, and take it from old guests.
+
+The subject ``survive/GUEST`` has the verdict. The objects have one only while they are changed.
+"""
+
+from collections.abc import Mapping
+
+from qlop.features.survive.plan import apart, jobs, obstacles, protect, removal, room, writes
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.ownership import first_boot_mark
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.preconditions import suspend
+from qlop.guests.removal import waiting_for_deletion
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.ids import GuestName, VmId
+from qlop.model.observed import survive
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.subject import SURVIVE_KINDS, Subject, SubjectKind, parse_subject
+from qlop.model.text import sentence
+
+_MOVING = frozenset({"migrate", "relocate", "fence", "recovery"})
+"""In these states of PVE HA, the node of a guest is about to change."""
+
+
+def plan_survive(builder: PlanBuilder) -> None:
+    """Plan the replication jobs, HA resources and HA rules."""
+    source, found = builder.source, writes.by_guest(builder)
+    own = {
+        vmid: have
+        for vmid, have in found.items()
+        if any(writes.is_own(builder, one) for one in have.objects)
+    }
+    declared = {
+        name: source.desired.guests[name]
+        for service in source.desired.services.values()
+        if service.survive is not None
+        for name in service.guests
+    }
+    rules = survive.objects_of(source.observed, SubjectKind.HA_RULE).values()
+    in_flight = _in_flight(builder)
+    if not (declared or own or in_flight or any(writes.is_own(builder, one) for one in rules)):
+        # Until the lists are read, qlop may own the resource of any guest in PVE HA.
+        listing = source.observed.objects.get(SubjectKind.HA_RESOURCE)
+        is_unknown = listing is not None and not isinstance(listing.found, Known)
+        if is_unknown and any(guest.ha_state for guest in builder.ownership.owned.values()):
+            builder.ask(Questions(objects=SURVIVE_KINDS))
+        return
+    builder.ask(Questions(objects=SURVIVE_KINDS, replication=True, node_limits=True))
+    if held := _unread(builder):
+        for name in declared:
+            builder.set_object_verdict(Subject(SubjectKind.SURVIVE, name).object_id, held)
+        return
+    for vmid in sorted(own.keys() - in_flight.keys()):
+        if want := _plan_unless_in_use(builder, vmid, own[vmid]):
+            declared[want.name] = want
+    _plan_declared(builder, declared, found, in_flight)
+    if not (
+        builder.orders.freezes or builder.ownership.unread or in_flight or _has_steps(builder)
+    ):
+        apart.plan_rules(builder, found)
+
+
+_WAITS = frozenset({Hold.IN_FLIGHT, Hold.TASK_RUNNING})
+
+
+def _plan_declared(
+    builder: PlanBuilder,
+    declared: Mapping[GuestName, DesiredGuest],
+    found: Mapping[VmId, writes.Protection],
+    in_flight: Mapping[VmId | None, Held],
+) -> None:
+    without_room = room.without_room(builder)
+    for name, want in sorted(declared.items()):
+        guest = builder.ownership.owned.get(want.replica)
+        if guest is None:
+            verdict = (
+                obstacles.why_not(builder, want, None)
+                or without_room.get(name)
+                or _later(builder, want)
+            )
+        else:
+            have = found.get(guest.vmid, writes.Protection())
+            verdict = in_flight.get(guest.vmid) or _plan_guest(builder, want, guest, have)
+            if isinstance(verdict, Converged) or verdict.reason in _WAITS:
+                verdict = without_room.get(name, verdict)
+        builder.set_object_verdict(Subject(SubjectKind.SURVIVE, name).object_id, verdict)
+
+
+def _has_steps(builder: PlanBuilder) -> bool:
+    return any(one.action.about.kind in SURVIVE_KINDS for one in builder.object_actions.values())
+
+
+def _later(builder: PlanBuilder, want: DesiredGuest) -> Held | Converged:
+    """Return the verdict for a guest that does not exist yet. Its own verdict says why."""
+    wanted = builder.source.desired.services[want.service].survive
+    asks = wanted is not None and wanted.ha is not None and protect.is_first(builder)
+    note = f" qlop then asks for an approval {protect.FIRST}." if asks else ""
+    return protect.waiting(f"The guest is protected after its creation.{note}")
+
+
+def _plan_guest(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: writes.Protection
+) -> Held | Converged:
+    if not builder.source.observed.is_online(guest.node):
+        return Held(
+            reason=Hold.NODE_OFFLINE,
+            message=f"Node {guest.node} is offline, so the protection of the guest is not changed.",
+            remedy=f"Start {guest.node}.",
+        )
+    chain = builder.actions.get(want.name, ())
+    is_new = not have.objects and (
+        first_boot_mark.is_pending(config_of(guest))
+        or (guest.power is Power.STOPPED and (bool(chain) or want.replica in builder.in_flight))
+    )
+    if is_new or guest.ha_state in _MOVING or guest.lock not in {"", "backup"}:
+        return protect.waiting("The protection is checked after the current change of the guest.")
+    needs = obstacles.needs_of(builder, want, guest)
+    found = jobs.jobs_of(builder, guest, have, needs)
+    if found is None:
+        builder.replan_at(builder.source.now)
+        return protect.waiting("The replication jobs have changed, and are read again.")
+    before = set(builder.object_actions)
+    verdict = protect.GuestProtection(builder, want, guest, have, found=found, needs=needs).plan()
+    if paused := suspend.hold_of_guest(builder.orders, want, (guest.node,)):
+        for name in builder.object_actions.keys() - before:
+            builder.set_object_verdict(name, paused)
+            verdict = paused
+    return verdict
+
+
+def _plan_unless_in_use(
+    builder: PlanBuilder, vmid: VmId, have: writes.Protection
+) -> DesiredGuest | None:
+    """Plan the objects of an old, removed or released guest. Return the manifest of one in use."""
+    ownership, guest = builder.ownership, builder.source.observed.guests.get(vmid)
+    replica, held = builder.replicas.get(vmid), None
+    is_in_use = replica is not None and ownership.owned.get(replica) is guest
+    if replica is not None and is_in_use and replica in builder.wanted:
+        return builder.wanted[replica]
+    if builder.orders.freezes or vmid in builder.vmids:
+        return None
+    if guest is None:
+        held = removal.retire(builder, have, None, f"guest {vmid} no longer exists")
+    elif replica is None:
+        if any(one is guest for one in ownership.unmanaged) and config_of(guest).mark is None:
+            held = removal.hand_over(builder, have)
+    elif suspend.service_hold(builder, replica[0], [guest]):
+        return None
+    elif not is_in_use:
+        held = removal.retire(builder, have, guest, f"guest {vmid} is no longer in use")
+    elif guest.power is Power.STOPPED and waiting_for_deletion.valid_tombstone(
+        builder, replica, guest, config_of(guest)
+    ):
+        held = removal.retire(builder, have, guest, f"guest {vmid} was removed from the manifests")
+    if held is not None and held.reason is not Hold.IN_FLIGHT:
+        builder.set_object_verdict(have.objects[0].subject.object_id, held)
+    return None
+
+
+def _in_flight(builder: PlanBuilder) -> Mapping[VmId | None, Held]:
+    """Return the holds of the guests for which an action on an object has no result yet."""
+    found = {}
+    for name, action in builder.source.history.objects_in_flight.items():
+        subject = parse_subject(name)
+        if subject is None or subject.kind not in SURVIVE_KINDS:
+            continue
+        summary = action.intended.summary
+        held = Held(reason=Hold.IN_FLIGHT, message=f"Running: {summary}")
+        if action.ambiguous:
+            held = Held(
+                reason=Hold.AMBIGUOUS,
+                message=f"The answer to '{summary}' was lost, so the result is not known yet.",
+                remedy="No action needed: qlop checks the result.",
+            )
+        rule = survive.objects_of(builder.source.observed, subject.kind).get(name)
+        sids = survive.resources_in(rule.options) if rule is not None else frozenset()
+        for text in (subject.name.removeprefix(writes.GROUP_PREFIX), *sids):
+            found[survive.vmid_of(text)] = held
+    return found
+
+
+def _unread(builder: PlanBuilder) -> Held | None:
+    observed = builder.source.observed
+    listings = (observed.objects.get(kind) for kind in sorted(SURVIVE_KINDS, key=str))
+    for reading in (*(one and one.found for one in listings), observed.replication):
+        if reading is None or isinstance(reading, Unknown):
+            why = reading.reason if reading is not None else "not read yet"
+            return Held(
+                reason=Hold.OBSERVATION_INCOMPLETE,
+                message=sentence(f"Replication and PVE HA could not be read: {why}"),
+                remedy="Check that an API endpoint answers, and the privileges of the token.",
+            )
+    return None

@@ -1,0 +1,264 @@
+"""Protect a guest in use. Each cycle takes the first step that is missing.
+
+1. Nodes without all disks leave the rule.
+2. Jobs are added and corrected.
+3. After the first complete copy, the HA resource is added as ``ignored``. PVE accepts a rule only
+   for an existing resource, and does nothing with an ignored one.
+4. The rule is added, or gets the nodes with a new copy.
+5. The resource gets the state that the guest has. qlop does not write this state again.
+6. Jobs that are no longer needed are removed.
+"""
+
+from datetime import timedelta
+
+from qlop.features.survive.plan import jobs, obstacles, removal, rules, writes
+from qlop.guests.builder import approvals
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.desired.features.survive import Ha, Survival
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.ids import NodeName
+from qlop.model.observed import survive
+from qlop.model.observed.cluster_object import COMMENT, ObservedObject, without_mark
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import PlannedObject
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.subject import SubjectKind
+from qlop.model.text import sentence
+
+WAITS = "Waits for its rule."
+"""The comment of a new resource. It tells qlop's ``ignored`` from that of a person."""
+
+FIRST = (
+    "to add the first HA resource of the cluster. From then on, a node with HA guests reboots"
+    " itself when it loses the quorum for a minute"
+)
+
+_RECENT = timedelta(days=1)
+
+
+class GuestProtection:
+    """The steps for one guest. Each returns what the guest waits for, or None if it is done."""
+
+    def __init__(
+        self,
+        builder: PlanBuilder,
+        want: DesiredGuest,
+        guest: ObservedGuest,
+        have: writes.Protection,
+        *,
+        found: dict[NodeName, jobs.Job],
+        needs: obstacles.Needs,
+    ) -> None:
+        self._builder, self._want, self._guest = builder, want, guest
+        self._have, self._jobs, self._needs = have, found, needs
+        self._wanted = builder.source.desired.services[want.service].survive or Survival()
+        self._rule = next((one for one in have.rules if writes.is_own(builder, one)), None)
+        self._targets = jobs.targets(builder, want, guest, needs, found)
+        self._nodes = frozenset({guest.node, *self._other_nodes()})
+
+    def _other_nodes(self) -> list[NodeName]:
+        """Return the other nodes on which PVE HA may start the guest."""
+        allowed, before = self._want.placement.allowed, rules.proven(self._rule)
+        nodes = list(self._needs.nodes)
+        if self._needs.volumes:
+            nodes = [
+                node
+                for node, job in self._jobs.items()
+                if node in self._targets and (job.has_copy or (job.is_current and node in before))
+            ]
+        return [] if self._needs.ties else [n for n in nodes if allowed is None or n in allowed]
+
+    def plan(self) -> Held | Converged:
+        """Plan the next step."""
+        wanted = self._wanted
+        held = (
+            self._narrow()
+            or (None if wanted.ha else removal.undeclared_ha(self._builder, self._have))
+            or obstacles.why_not(self._builder, self._want, self._guest)
+            or self._keep_jobs()
+            or (self._keep_ha(wanted.ha) if wanted.ha else None)
+            or self._remove_jobs()
+            or self._adopt_jobs()
+            or self._missing_copy()
+            or obstacles.too_short(wanted, self._needs)
+        )
+        others = ", ".join(
+            sorted(self._nodes - {self._guest.node} if wanted.ha else self._targets)
+        )
+        note = f"can start on {others}" if wanted.ha else f"copied to {others or 'no node'}"
+        return held or Converged(note=note)
+
+    def _narrow(self) -> Held | None:
+        if self._rule is None or self._wanted.ha is None or self._have.resource is None:
+            return None
+        if survive.nodes_in(self._rule.options) | rules.proven(self._rule) <= self._nodes:
+            return None
+        return self._send(rules.write(self._builder, self._guest, self._rule, self._nodes))
+
+    def _keep_jobs(self) -> Held | None:
+        builder, wanted = self._builder, self._wanted.replication
+        if wanted is None:
+            return None
+        kept = {node: job for node, job in self._jobs.items() if node in self._targets}
+        own = (job for job in kept.values() if job.is_own)
+        steps = [
+            *filter(None, (jobs.correction(builder, job, self._needs, wanted) for job in own)),
+            *jobs.additions(builder, self._guest, self._needs, wanted, self._targets),
+        ] or list(jobs.retries(builder, self._guest, kept))
+        ready = [step for step in steps if builder.backoff_hold(step.id) is None]
+        if ready or (steps and len(self._nodes) < 2):
+            return writes.send(builder, *(ready or steps))
+        return None
+
+    def _keep_ha(self, ha: Ha) -> Held | None:
+        builder, resource = self._builder, self._have.resource
+        subject = survive.resource_of(self._guest)
+        limits = {"max_restart": str(ha.max_restart), "max_relocate": str(ha.max_relocate)}
+        if resource is None:
+            options = {"state": survive.IGNORED, COMMENT: WAITS}
+            step = writes.write(builder, subject, None, options, "the guest is not in PVE HA")
+            assert step is not None, "a missing object is added"
+            asked = approvals.approval_hold(builder, step, FIRST) if is_first(builder) else None
+            return asked or self._first_copy() or writes.send(builder, step)
+        if not writes.is_own(builder, resource):
+            builder.ask(Questions(ha_rules=True))
+            notes = {COMMENT: without_mark(resource.options.get(COMMENT, ""))}
+            step = writes.write(builder, subject, resource, notes, "the manifest declares HA")
+            assert step is not None, "a foreign resource lacks the mark"
+            what = f"to manage {subject}, which somebody else has added"
+            return self._first_copy() or writes.send_approved(builder, step, what)
+        return self._keep_rule() or self._keep_resource(resource, limits)
+
+    def _keep_rule(self) -> Held | None:
+        builder, guest, rule = self._builder, self._guest, self._rule
+        foreign = [one for one in self._have.rules if one is not rule]
+        if foreign:
+            is_in_conflict = rule is not None and not rules.has_groups(builder)
+            held = self._first_copy() or rules.foreign_hold(
+                builder, guest, foreign[0], self._nodes, has_own=is_in_conflict
+            )
+            builder.ask(Questions(ha_rules=held is not None))
+            return held
+        if step := rules.write(builder, guest, rule, self._nodes):
+            return writes.send(builder, step)
+        if rule is None:
+            return Held(
+                reason=Hold.NOT_OURS,
+                message=f"An HA rule or group of another owner is called qlop-{guest.vmid}.",
+                remedy="Remove it in PVE: Datacenter > HA.",
+            )
+        held = rules.error_hold(rule)
+        builder.ask(Questions(ha_rules=held is not None))
+        return held
+
+    def _keep_resource(self, resource: ObservedObject, limits: dict[str, str]) -> Held | None:
+        notes, state = without_mark(resource.options[COMMENT]), resource.options["state"]
+        options, reason = {**limits, COMMENT: notes}, "the resource differs from the manifest"
+        if rules.has_groups(self._builder) and self._have.rules == [self._rule] and self._rule:
+            options["group"] = self._rule.subject.name
+        if notes == WAITS:
+            if held := self._first_copy() or self._unsettled():
+                return held
+            options[COMMENT], reason = "", "the rule is in force"
+            if state == survive.IGNORED:
+                options["state"] = "stopped" if self._guest.power is Power.STOPPED else "started"
+        step = writes.write(self._builder, resource.subject, resource, options, reason)
+        if step is not None or state not in {survive.IGNORED, "disabled"}:
+            return self._send(step)
+        state_wanted = "stopped" if self._guest.power is Power.STOPPED else "started"
+        return Held(
+            reason=Hold.HA_MANAGED,
+            message=f"Somebody set {resource.subject} to {state}. PVE HA does not recover the guest.",
+            remedy=f"Run on a node: `ha-manager set {resource.subject.name} --state {state_wanted}`.",
+        )
+
+    def _unsettled(self) -> Held | None:
+        """Return a hold while the power of the guest may be about to change."""
+        builder, guest = self._builder, self._guest
+        is_changed = self._want.name in builder.actions or self._want.replica in builder.in_flight
+        if not (is_changed or guest.power is Power.UNKNOWN or builder.is_busy(guest)):
+            return None
+        builder.replan_at(builder.source.now)
+        return waiting("PVE HA gets the guest after its current change.")
+
+    def _remove_jobs(self) -> Held | None:
+        """Remove own jobs to other nodes than the targets, when all targets have their copy."""
+        spare = {n: job for n, job in self._jobs.items() if job.is_own and n not in self._targets}
+        if not spare or self._missing_copy():
+            return None
+        found = [job.found for job in spare.values()]
+        if held := removal.relied_on(self._have, spare) if self._needs.volumes else None:
+            return held
+        if self._wanted.replication is None:
+            return removal.undeclared_jobs(self._builder, self._guest, found)
+        return removal.unsteady(self._builder) or writes.send(
+            self._builder, *(writes.removal(one, "the node needs no copy") for one in found)
+        )
+
+    def _adopt_jobs(self) -> Held | None:
+        wanted = self._wanted.replication
+        for node, job in sorted(self._jobs.items()):
+            if (
+                wanted
+                and node in self._targets
+                and not (job.is_own or jobs.is_enough(job, wanted))
+            ):
+                step = jobs.correction(self._builder, job, self._needs, wanted)
+                assert step is not None, "a foreign job lacks the mark"
+                what = f"to manage {job.found.subject}, and to run it at {wanted.schedule}"
+                return writes.send_approved(self._builder, step, what)
+        return None
+
+    def _first_copy(self) -> Held | None:
+        return self._missing_copy() if len(self._nodes) < 2 else None
+
+    def _missing_copy(self) -> Held | None:
+        """Return why a target has no complete copy yet."""
+        for node in sorted(set(self._targets) - self._nodes):
+            job = self._jobs.get(node)
+            if job is not None and job.has_copy:
+                continue
+            if not self._builder.source.observed.is_online(node):
+                message = f"Node {node} is offline, so it gets no copy."
+                return Held(reason=Hold.NODE_OFFLINE, message=message, remedy=f"Start {node}.")
+            if job is not None and job.state.error:
+                return Held(
+                    reason=Hold.BACKOFF,
+                    message=sentence(f"The first copy to {node} has failed: {job.state.error}"),
+                    remedy=f"Read the log of job {job.state.id} in PVE: Guest > Replication.",
+                )
+            if job is not None and not job.state.is_enabled:
+                return self._adopt_jobs()
+            if job is None and self._wanted.replication is not None:
+                added = jobs.additions(
+                    self._builder,
+                    self._guest,
+                    self._needs,
+                    self._wanted.replication,
+                    self._targets,
+                )
+                if held := next(
+                    filter(None, (self._builder.backoff_hold(s.id) for s in added)), None
+                ):
+                    return held
+            return waiting(f"Waiting for the first complete copy to {node}.")
+        return None
+
+    def _send(self, step: PlannedObject | None) -> Held | None:
+        return writes.send(self._builder, step) if step is not None else None
+
+
+def is_first(builder: PlanBuilder) -> bool:
+    """Return whether the cluster has no HA resource. One that a successor takes over counts."""
+    source = builder.source
+    return not survive.objects_of(source.observed, SubjectKind.HA_RESOURCE) and not any(
+        action.startswith("ha/") and "/remove/" in action and source.now - at < _RECENT
+        for action, at in source.history.tried.items()
+    )
+
+
+def waiting(message: str) -> Held:
+    """Return a hold that ends without a person."""
+    return Held(reason=Hold.TASK_RUNNING, message=message, remedy="No action needed.")

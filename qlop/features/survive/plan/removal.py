@@ -1,0 +1,118 @@
+"""Remove protection in reverse order: the HA resource, its rule, then the replication jobs."""
+
+from collections.abc import Collection, Sequence
+from datetime import timedelta
+
+from qlop.features.survive.plan import writes
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.action.action import EditObject, RemoveObject
+from qlop.model.action.action_id import action_id
+from qlop.model.ids import NodeName
+from qlop.model.observed import survive
+from qlop.model.observed.cluster_object import COMMENT, ObservedObject, without_mark
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.subject import SubjectKind
+
+SAME_REMOVAL = timedelta(minutes=15)
+"""For this time, the approval to remove the HA resource of a guest also covers its jobs."""
+
+
+def unsteady(builder: PlanBuilder) -> Held | None:
+    """Return a hold while the manifests may still be being written."""
+    reads, settle = builder.source.reads, builder.source.desired.cluster.policy.prune.settle
+    if reads.is_steady(settle):
+        return None
+    builder.awaits_manifests = True
+    builder.replan_at(reads.changed_at + settle)
+    return Held(
+        reason=Hold.REMOVAL_UNCONFIRMED,
+        message="The manifest declares less protection. qlop waits in case it is still being written.",
+        remedy="No action needed. To keep the protection, declare it again.",
+    )
+
+
+def undeclared_ha(builder: PlanBuilder, have: writes.Protection) -> Held | None:
+    """Take a guest in use out of PVE HA, after an approval."""
+    reason = "the manifest no longer declares HA"
+    if have.resource is not None and writes.is_own(builder, have.resource):
+        what = "to take the guest out of PVE HA. It then stays down if its node fails"
+        step = writes.removal(have.resource, reason)
+        return unsteady(builder) or writes.send_approved(builder, step, what)
+    rule = next((one for one in have.rules if writes.is_own(builder, one)), None)
+    if rule is None or have.resource is not None:
+        return None
+    return writes.send(builder, writes.removal(rule, reason))
+
+
+def undeclared_jobs(
+    builder: PlanBuilder, guest: ObservedGuest, found: Sequence[ObservedObject]
+) -> Held:
+    """Remove the jobs of a guest in use, after an approval. PVE deletes their copies."""
+    if held := unsteady(builder):
+        return held
+    steps = [writes.removal(one, "the manifest no longer declares replication") for one in found]
+    left_ha = builder.source.history.tried.get(
+        action_id(RemoveObject(about=survive.resource_of(guest)))
+    )
+    if left_ha is not None and builder.source.now - left_ha < SAME_REMOVAL:
+        return writes.send(builder, *steps)
+    what = "to end the replication. PVE then deletes the copy"
+    return [writes.send_approved(builder, step, what) for step in steps][0]  # noqa: RUF015 - asks for all
+
+
+def relied_on(have: writes.Protection, nodes: Collection[NodeName]) -> Held | None:
+    """Return a hold if PVE HA could start the guest on one of the nodes that would lose its copy."""
+    if have.resource is None:
+        return None
+    is_excluded = any(
+        "1" in {rule.options.get("strict"), rule.options.get("restricted")}
+        and rule.options.get("affinity") != "negative"
+        and "errors" not in rule.options
+        and survive.nodes_in(rule.options).isdisjoint(nodes)
+        for rule in have.rules
+    )
+    if is_excluded:
+        return None
+    listed = ", ".join(sorted(nodes))
+    return Held(
+        reason=Hold.HA_MANAGED,
+        message=f"The copies on {listed} are kept, because PVE HA may start the guest there.",
+        remedy=f"Take {listed} out of the guest's HA rule, or run on a node:"
+        f" `ha-manager remove {have.resource.subject.name}`.",
+    )
+
+
+def retire(
+    builder: PlanBuilder, have: writes.Protection, guest: ObservedGuest | None, reason: str
+) -> Held | None:
+    """Remove the objects of a guest that is no longer in use. Copies of a missing guest stay."""
+    own = [one for one in have.objects if writes.is_own(builder, one)]
+    if have.resource is not None and have.resource not in own:
+        return None  # The resource of another owner relies on the rule and on the jobs.
+    if own[0].subject.kind is not SubjectKind.REPLICATION:
+        return writes.send(builder, writes.removal(own[0], reason))
+    if guest is not None and not builder.source.observed.is_online(guest.node):
+        return None
+    options = {"force": "1"} if guest is None else {}
+    return writes.send(builder, *(writes.removal(one, reason, **options) for one in own))
+
+
+def hand_over(builder: PlanBuilder, have: writes.Protection) -> Held:
+    """Remove the marks from the objects of a released guest. The guest stays protected."""
+    steps = (
+        writes.planned(
+            EditObject(
+                about=one.subject,
+                options={
+                    COMMENT: without_mark(one.options[COMMENT]),
+                    **{key: one.options[key] for key in one.options.keys() & {"type"}},
+                },
+            ),
+            "qlop no longer manages the guest",
+            one,
+        )
+        for one in have.objects
+        if writes.is_own(builder, one)
+    )
+    return writes.send(builder, *steps)

@@ -1,0 +1,108 @@
+"""Keep the strict rule with the nodes that have a guest's disks. On PVE 8 it is a group."""
+
+from collections.abc import Collection
+
+from qlop.features.survive.plan import writes
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.ids import NodeName
+from qlop.model.observed import survive
+from qlop.model.observed.cluster_object import COMMENT, ObservedObject, without_mark
+from qlop.model.observed.reading import Absent
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import PlannedObject
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.subject import Subject, SubjectKind
+
+_NODES = " can run on "
+
+
+def has_groups(builder: PlanBuilder) -> bool:
+    """Return whether PVE has groups instead of rules."""
+    return isinstance(builder.source.observed.objects[SubjectKind.HA_RULE].found, Absent)
+
+
+def proven(rule: ObservedObject | None) -> frozenset[NodeName]:
+    """Return the nodes that qlop has put into its rule, not those that somebody else has added.
+
+    They stay while they have a job, because PVE forgets the last runs when a node fails.
+    """
+    if rule is None:
+        return frozenset()
+    listed = without_mark(rule.options[COMMENT]).partition(_NODES)[2]
+    return survive.nodes_in({"nodes": listed})
+
+
+def write(
+    builder: PlanBuilder,
+    guest: ObservedGuest,
+    have: ObservedObject | None,
+    nodes: Collection[NodeName],
+) -> PlannedObject | None:
+    """Return the action after which the guest may run only on ``nodes``; None if that is so."""
+    listed = ",".join(sorted(nodes))
+    options = {"nodes": listed, COMMENT: f"Guest {guest.vmid}{_NODES}{listed}"}
+    if has_groups(builder):
+        kind, options = SubjectKind.HA_GROUP, {**options, "restricted": "1"}
+    else:
+        kind = SubjectKind.HA_RULE
+        options |= {"type": survive.NODE_RULE, "resources": survive.sid_of(guest)}
+        options |= {"strict": "1", "disable": "0"}
+        options |= {"affinity": "positive"} if have and _is_negative(have) else {}
+    subject = have.subject if have else Subject(kind, f"{writes.GROUP_PREFIX}{guest.vmid}")
+    if have is None and subject.object_id in survive.objects_of(builder.source.observed, kind):
+        return None
+    return writes.write(builder, subject, have, options, f"the disks are on {listed}")
+
+
+def foreign_hold(
+    builder: PlanBuilder,
+    guest: ObservedGuest,
+    rule: ObservedObject,
+    nodes: frozenset[NodeName],
+    *,
+    has_own: bool,
+) -> Held | None:
+    """Return a hold unless the rule of another owner allows two nodes, all with the disks."""
+    options, sid, name = rule.options, survive.sid_of(guest), rule.subject.name
+    allowed = survive.nodes_in(options)
+    if _is_negative(rule):
+        allowed = frozenset(builder.source.observed.nodes) - allowed
+    is_strict = "1" in {options.get("strict"), options.get("restricted")}
+    is_safe = (is_strict and allowed <= nodes) or nodes >= builder.source.observed.nodes.keys()
+    if is_safe and (len(allowed) > 1 or not is_strict) and not has_own and "errors" not in options:
+        return None
+    others = survive.resources_in(options) - {sid}
+    if rule.subject.kind is SubjectKind.HA_GROUP:
+        command = f"ha-manager set {sid} --delete group"
+    elif others:
+        command = (
+            f"ha-manager rules set node-affinity {name} --resources {','.join(sorted(others))}"
+        )
+    elif has_own:
+        command = f"ha-manager rules remove {name}"
+    else:
+        step = write(builder, guest, rule, nodes)
+        assert step is not None, "a foreign rule lacks the mark"
+        what = f"to manage {rule.subject}, and to limit it to the nodes with the disks"
+        return writes.send_approved(builder, step, what)
+    return Held(
+        reason=Hold.NOT_OURS,
+        message=f"The guest is in {rule.subject}, which qlop does not manage. The guest needs a"
+        f" strict rule for the nodes with its disks: {', '.join(sorted(nodes))}.",
+        remedy=f"Take the guest out, and qlop adds its own rule. Run on a node: `{command}`.",
+    )
+
+
+def error_hold(rule: ObservedObject) -> Held | None:
+    """Return a hold if PVE does not apply a rule."""
+    if "errors" not in rule.options:
+        return None
+    return Held(
+        reason=Hold.NOT_OURS,
+        message=f"PVE does not apply {rule.subject}, because of another rule: {rule.options['errors']}.",
+        remedy="Correct the other rule in PVE: Datacenter > HA > Affinity Rules.",
+    )
+
+
+def _is_negative(rule: ObservedObject) -> bool:
+    return rule.options.get("affinity") == "negative"

@@ -1,0 +1,126 @@
+"""Index the jobs, resources and rules by guest, and propose changes to them."""
+
+from collections import defaultdict
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from qlop.features.survive.plan import obstacles
+from qlop.guests.builder import approvals
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
+from qlop.model.action.action_id import action_id
+from qlop.model.guest.impact import Impact
+from qlop.model.ids import VmId
+from qlop.model.observed import survive
+from qlop.model.observed.cluster_object import COMMENT, ObservedObject, is_ours, mark_text
+from qlop.model.plan.plan import Change, PlannedObject
+from qlop.model.plan.verdict import Held, Hold
+from qlop.model.subject import Subject, SubjectKind
+
+GROUP_PREFIX = "qlop-"
+"""The rule or group with the nodes of a guest is called ``qlop-VMID``."""
+
+
+@dataclass(slots=True)
+class Protection:
+    """The objects of one guest, whoever owns them. ``rules`` are its node rules or groups."""
+
+    jobs: dict[str, ObservedObject] = field(default_factory=dict)
+    resource: ObservedObject | None = None
+    rules: list[ObservedObject] = field(default_factory=list)
+
+    @property
+    def objects(self) -> list[ObservedObject]:
+        """Return all objects, in the order of their removal."""
+        return [*filter(None, [self.resource]), *self.rules, *self.jobs.values()]
+
+
+def by_guest(builder: PlanBuilder) -> Mapping[VmId, Protection]:
+    """Return the objects of each guest that has some."""
+    observed = builder.source.observed
+    found: defaultdict[VmId | None, Protection] = defaultdict(Protection)
+    groups = survive.objects_of(observed, SubjectKind.HA_GROUP)
+    for job in survive.objects_of(observed, SubjectKind.REPLICATION).values():
+        found[survive.vmid_of(job.subject.name)].jobs[job.subject.name] = job
+    for resource in survive.objects_of(observed, SubjectKind.HA_RESOURCE).values():
+        own = found[survive.vmid_of(resource.subject.name)]
+        own.resource = resource
+        name = Subject(SubjectKind.HA_GROUP, resource.options.get("group", "")).object_id
+        own.rules += [groups[name]] if name in groups and not is_own(builder, groups[name]) else []
+    for group in groups.values():
+        if is_own(builder, group):
+            found[survive.vmid_of(group.subject.name.removeprefix(GROUP_PREFIX))].rules.append(
+                group
+            )
+    for _, rule in sorted(survive.objects_of(observed, SubjectKind.HA_RULE).items()):
+        if rule.options.get("type") != survive.NODE_RULE:
+            continue
+        if is_own(builder, rule):
+            name_in_mark = rule.options[COMMENT].rpartition("Guest ")[2]
+            found[survive.vmid_of(name_in_mark)].rules.append(rule)
+        elif rule.options["disable"] == "0":
+            for sid in survive.resources_in(rule.options):
+                found[survive.vmid_of(sid)].rules.append(rule)
+    return {vmid: one for vmid, one in found.items() if vmid is not None}
+
+
+def is_own(builder: PlanBuilder, found: ObservedObject) -> bool:
+    """Return whether qlop manages an object."""
+    return is_ours(found, builder.cluster_names)
+
+
+def write(
+    builder: PlanBuilder,
+    subject: Subject,
+    have: ObservedObject | None,
+    options: Mapping[str, str],
+    reason: str,
+) -> PlannedObject | None:
+    """Return the action that gives an object these options and the mark; None if it has them."""
+    mark = mark_text(builder.source.desired.cluster.name, subject)
+    options = {**options, COMMENT: f"{options.get(COMMENT, '')} {mark}".strip()}
+    if have is None:
+        given = {key: value for key, value in options.items() if value and key != "disable"}
+        return planned(AddObject(about=subject, options=given), reason, None)
+    differing = {
+        key: value for key, value in options.items() if have.options.get(key, "") != value
+    }
+    if not differing:
+        return None
+    if subject.kind is SubjectKind.HA_RULE:
+        differing["type"] = have.options["type"]  # PVE requires it.
+    return planned(EditObject(about=subject, options=differing), reason, have)
+
+
+def removal(have: ObservedObject, reason: str, **options: str) -> PlannedObject:
+    """Return the action that removes an object."""
+    return planned(RemoveObject(about=have.subject, options=options), reason, have)
+
+
+def planned(action: ObjectAction, reason: str, have: ObservedObject | None) -> PlannedObject:
+    """Return an action with its changes."""
+    old = have.options if have is not None else {}
+    changes = (
+        Change(field=key, old=old.get(key, ""), new=value, impact=Impact.NONE)
+        for key, value in action.options.items()
+        if old.get(key) != value and not isinstance(action, RemoveObject)
+    )
+    return PlannedObject(
+        id=action_id(action), action=action, reason=reason, found=have, changes=tuple(changes)
+    )
+
+
+def send(builder: PlanBuilder, *steps: PlannedObject) -> Held:
+    """Add actions to the plan. Return what their guest waits for."""
+    first = steps[0]
+    held = obstacles.denied(builder, first.action.about.kind) or builder.backoff_hold(first.id)
+    if held is not None:
+        return held
+    for step in steps:
+        builder.add_object_action(step)
+    return Held(reason=Hold.IN_FLIGHT, message=f"Changing {first.action.subject}: {first.reason}.")
+
+
+def send_approved(builder: PlanBuilder, step: PlannedObject, what: str) -> Held:
+    """Add an action if a person has approved it, and ask otherwise."""
+    return approvals.approval_hold(builder, step, what) or send(builder, step)

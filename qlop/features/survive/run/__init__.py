@@ -1,0 +1,1 @@
+"""Read replication jobs, HA resources and HA rules."""

@@ -1,0 +1,116 @@
+"""Read the replication jobs, HA resources and HA rules: rarely, and after a sign of a change."""
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
+from functools import partial
+
+from qlop.model.ids import ObjectId
+from qlop.model.observed.cluster_object import ObservedObject, ObservedObjects
+from qlop.model.observed.reading import Absent, Known, Reading, Unknown
+from qlop.model.observed.replication import ReplicationJobs
+from qlop.model.plan.questions import Questions
+from qlop.model.privileges import privileges_at
+from qlop.model.subject import SURVIVE_KINDS, SubjectKind
+from qlop.ports import PveApi
+from qlop.pve.calls import object_calls, read_calls
+from qlop.pve.parsers import parse, parse_objects, parse_survive
+from qlop.pve.parsers.payload import Row
+from qlop.pve.reads import api_reads
+
+TIMEOUT_S = 5.0
+
+PERIOD = timedelta(minutes=15)
+"""After this time a change by hand is noticed, if nothing else shows it."""
+
+RETRY = timedelta(minutes=1)
+"""The period while a list is unreadable, or while a plan waits for a person (``ha_rules``)."""
+
+
+class ProtectionReader:
+    """Reads and keeps these objects as long as a plan asks for them.
+
+    PVE 8 has no rules, and PVE 9 has no groups. That list is ``Absent``.
+    """
+
+    def __init__(self, api: PveApi) -> None:
+        self._api = api
+        self._read_at: datetime | None = None
+        self._in_ha: frozenset[str] = frozenset()
+        self._qdevice_at: datetime | None = None
+        self.found: Mapping[SubjectKind, ObservedObjects] = {}
+        self.has_qdevice: Known[bool] | Unknown | None = None
+
+    def forget(self) -> None:
+        """Read everything again in the next observation."""
+        self._read_at = None
+
+    async def read_due(self, now: datetime, asked: Questions, rows: Sequence[Row]) -> bool:
+        """Read the lists if they are due, and return whether they were. ``rows`` are the guests."""
+        is_unknown = any(isinstance(one.found, Unknown) for one in self.found.values())
+        period = RETRY if is_unknown or asked.ha_rules else PERIOD
+        await self._read_qdevice(now, period, wanted=asked.qdevice)
+        if asked.objects.isdisjoint(SURVIVE_KINDS):
+            self.found, self._read_at = {}, None
+            return False
+        in_ha = frozenset(
+            f"{row.get('id')} {row.get('node')} {row['hastate']}"
+            for row in rows
+            if "hastate" in row
+        )
+        if self._read_at and abs(now - self._read_at) < period and in_ha == self._in_ha:
+            return False
+        self._read_at, self._in_ha = now, in_ha
+        self.found = await self._read(now)
+        return True
+
+    def compare(self, jobs: Known[ReplicationJobs] | Unknown | None) -> None:
+        """Read the lists again if the nodes report other jobs than the list has."""
+        listing = self.found.get(SubjectKind.REPLICATION)
+        if listing is None or not isinstance(listing.found, Known) or not isinstance(jobs, Known):
+            return
+        listed = {
+            (one.subject.name, one.options["schedule"], one.options["disable"] == "0")
+            for one in listing.found.value.values()
+        }
+        reported = {
+            (job.id, job.schedule, job.is_enabled)
+            for own in jobs.value.values()
+            for job in own
+            if not job.is_being_removed
+        }
+        if listed != reported:
+            self.forget()
+
+    async def _read_qdevice(self, now: datetime, period: timedelta, *, wanted: bool) -> None:
+        period = period if isinstance(self.has_qdevice, Known) else RETRY
+        if not wanted:
+            self.has_qdevice = self._qdevice_at = None
+        elif self._qdevice_at is None or abs(now - self._qdevice_at) >= period:
+            self._qdevice_at, call = now, read_calls.qdevice()
+            self.has_qdevice = await api_reads.ask(self._api, call, parse_survive.parse_qdevice)
+
+    async def _read(self, now: datetime) -> Mapping[SubjectKind, ObservedObjects]:
+        api = self._api
+        given = await api_reads.ask(api, read_calls.permissions(), parse.parse_permissions)
+        version = await api_reads.ask(api, read_calls.version(), parse.parse_version)
+        if isinstance(given, Unknown) or isinstance(version, Unknown):
+            failed = next(one for one in (given, version) if isinstance(one, Unknown))
+            return dict.fromkeys(SURVIVE_KINDS, ObservedObjects(read_at=now, found=failed))
+        is_old, found = version.value < (9,), {}
+        for kind in sorted(SURVIVE_KINDS, key=lambda kind: kind.value):
+            lacking = parse_objects.missing_to_change(kind, given.value)
+            if is_old and kind is SubjectKind.REPLICATION:
+                has = "Datastore.Allocate" in privileges_at("/storage", given.value)
+                lacking = "" if has else "Datastore.Allocate on /storage"
+            is_absent = kind is (SubjectKind.HA_RULE if is_old else SubjectKind.HA_GROUP)
+            listed = Absent() if is_absent else await self._list(kind, given.value)
+            found[kind] = ObservedObjects(read_at=now, found=listed, lacking=lacking)
+        return found
+
+    async def _list(
+        self, kind: SubjectKind, rights: Mapping[str, frozenset[str]]
+    ) -> Reading[Mapping[ObjectId, ObservedObject]]:
+        if lacking := parse_objects.missing_privilege(kind, rights):
+            return Unknown(f"the token lacks {lacking}")
+        call, parse_answer = object_calls.listing(kind), partial(parse_objects.parse_objects, kind)
+        return await api_reads.ask(self._api, call, parse_answer, TIMEOUT_S)

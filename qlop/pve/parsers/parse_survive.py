@@ -1,0 +1,56 @@
+"""Read replication jobs, HA resources, HA rules and HA groups as objects, with PVE's defaults."""
+
+from qlop.model.observed.cluster_object import COMMENT, ObservedObject
+from qlop.model.subject import Subject, SubjectKind
+from qlop.ports import Json
+from qlop.pve.parsers.payload import Row, flag, name_in, reading_of, row_of, text
+
+
+def parse_job(row: Row) -> ObservedObject | None:
+    """Return a replication job. None if it was deleted, and PVE still removes its copy."""
+    if row.get("remove_job"):
+        return None
+    found = _object(SubjectKind.REPLICATION, row, "id", "target rate", "disable")
+    options = {**found.options, "schedule": text(row, "schedule", "*/15")}
+    return ObservedObject(subject=found.subject, options=options)
+
+
+def parse_resource(row: Row) -> ObservedObject:
+    """Return an HA resource."""
+    found = _object(
+        SubjectKind.HA_RESOURCE, row, "sid", "state group max_restart max_relocate", ""
+    )
+    defaults = {"state": "started", "max_restart": "1", "max_relocate": "1"}
+    return ObservedObject(subject=found.subject, options={**defaults, **found.options})
+
+
+def parse_rule(row: Row) -> ObservedObject:
+    """Return an HA rule. PVE does not apply a rule with ``errors``."""
+    found = _object(
+        SubjectKind.HA_RULE, row, "rule", "type affinity nodes resources", "strict disable"
+    )
+    errors = row.get("errors")
+    if not errors or not isinstance(errors, dict):
+        return found
+    parts = (part if isinstance(part, list) else [part] for part in errors.values())
+    said = "; ".join(sorted(str(one) for part in parts for one in part))
+    return ObservedObject(subject=found.subject, options={**found.options, "errors": said})
+
+
+def parse_group(row: Row) -> ObservedObject:
+    """Return an HA group of PVE 8."""
+    return _object(SubjectKind.HA_GROUP, row, "group", "nodes", "restricted")
+
+
+@reading_of("status of the QDevice")
+def parse_qdevice(payload: Json) -> bool:
+    """Return whether there is a QDevice. Without one, the status is empty."""
+    return bool(row_of(payload))
+
+
+def _object(kind: SubjectKind, row: Row, key: str, names: str, flags: str) -> ObservedObject:
+    options = {name: str(row[name]) for name in (*names.split(), COMMENT) if name in row}
+    for name in options.keys() & {"nodes", "resources"}:
+        options[name] = ",".join(sorted(options[name].split(",")))
+    options |= {name: str(int(flag(row, name))) for name in flags.split()}
+    return ObservedObject(subject=Subject(kind, name_in(row, key)), options=options)
