@@ -21,15 +21,23 @@ from typing import Any
 
 from qlop.features.firewall.plan.security_group import PASSING_OPTIONS
 from qlop.features.firewall.run import firewall_calls
-from qlop.model.action.action import BackUpGuest, StartGuest, StopCopy
+from qlop.model.action.action import (
+    AddObject,
+    BackUpGuest,
+    EditObject,
+    RemoveObject,
+    StartGuest,
+    StopCopy,
+)
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.option_table import RULES
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.backups import PruneRequest
 from qlop.model.observed.firewall import GuestPlace
 from qlop.model.observed.migration import MigrationQuestion
+from qlop.model.observed.survive import RUN_ON
 from qlop.model.plan.firewall import group_rule
-from qlop.model.subject import SubjectKind
+from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import PveCall, Scalar, Upload
 from qlop.pve import migration
 from qlop.pve.calls import action_calls, image_calls, lease_calls, object_calls, read_calls
@@ -105,6 +113,7 @@ def every_call() -> Iterator[PveCall]:
     yield read_calls.replication_jobs()
     yield read_calls.replication_states(NODE)
     yield object_calls.listing(SubjectKind.POOL)
+    yield from _survive_calls()
     for _, action, *_ in ACTIONS:
         yield action_calls.call_for(action)
         if isinstance(action, StartGuest | StopCopy):
@@ -117,6 +126,10 @@ def optional_calls() -> Iterator[PveCall]:
     """Yield the calls that a supported version may lack. qlop then works without them."""
     yield from (read_calls.mappings(kind) for kind in ("pci", "usb", "dir"))
     yield image_calls.pull(NODE, "local:vztmpl/a.tar", "a.example/app:1")
+    rule = {"type": "node-affinity", "resources": "vm:100", "nodes": "pve1", "strict": "1"}
+    yield from _object_calls(SubjectKind.HA_RULE, "qlop-100", rule, {**rule, "disable": "0"})
+    group = {"nodes": "pve1", "restricted": "1"}
+    yield from _object_calls(SubjectKind.HA_GROUP, "qlop-100", group, group)
     yield lease_calls.read("qlop-lease")
     yield lease_calls.write("qlop-lease", "free", "0a")
     for kind in GuestKind:
@@ -128,6 +141,27 @@ def optional_calls() -> Iterator[PveCall]:
         signature = inspect.signature(function)
         if signature.return_annotation is PveCall and not signature.parameters:
             yield function()
+
+
+def _survive_calls() -> Iterator[PveCall]:
+    yield read_calls.qdevice()
+    job = {"target": "pve2", "schedule": "*/1", "rate": "10"}
+    yield from _object_calls(SubjectKind.REPLICATION, "100-0", job, {"rate": "", "disable": "0"})
+    for kind, options in ((EditObject, {RUN_ON: NODE}), (RemoveObject, {"force": "1"})):
+        about = Subject(SubjectKind.REPLICATION, "100-0")
+        yield object_calls.call_for(kind(about=about, options=options))
+    limits = {"state": "started", "max_restart": "1", "max_relocate": "1", "group": "qlop-100"}
+    yield from _object_calls(SubjectKind.HA_RESOURCE, "vm:100", {"state": "ignored"}, limits)
+
+
+def _object_calls(
+    kind: SubjectKind, name: str, added: dict[str, str], edited: dict[str, str]
+) -> Iterator[PveCall]:
+    about = Subject(kind, name)
+    yield object_calls.listing(kind)
+    yield object_calls.call_for(AddObject(about=about, options={**added, "comment": "mark"}))
+    yield object_calls.call_for(EditObject(about=about, options={**edited, "comment": "mark"}))
+    yield object_calls.call_for(RemoveObject(about=about))
 
 
 @functools.cache
