@@ -218,3 +218,19 @@ def test_restricted_group_of_pve_8_decides_and_is_removed_only_without_resources
     assert where(lab) == ("pve3", True, "started")
     assert used.reason.endswith("ha group is used by service 'vm:101'")
     assert lab.get("/cluster/ha/groups") == []
+
+
+@pytest.mark.parametrize(("full_s", "error"), [(0, ""), (700, "No common base snapshot")])
+def test_third_node_keeps_a_common_snapshot_only_for_one_run_after_a_failover(full_s, error):
+    lab = protected("pve2", "pve3")
+    lab.by_hand("node pve1 down")
+    lab.later(100)
+    lab.by_hand("node pve1 up")
+    lab.cluster.world.storages["tank"].fill_bytes["pve3"] = 2**60 * bool(full_s)
+    lab.later(full_s)
+    lab.cluster.world.storages["tank"].fill_bytes.clear()
+    lab.later(1900)
+
+    to_pve1, to_pve3 = lab.get("/nodes/pve2/replication")
+
+    assert (to_pve1["fail_count"], to_pve3.get("error", "")[: len(error) or None]) == (0, error)

@@ -72,8 +72,8 @@ class Volume:
     """For a backup on a Proxmox Backup Server: ``ok`` or ``failed``. Empty: not verified."""
     snapshots: dict[str, Software] = field(default_factory=dict)
     """The software in each snapshot."""
-    syncs: dict[str, float] = field(default_factory=dict)
-    """The time of the snapshot of each replication job."""
+    syncs: frozenset[tuple[str, int]] = frozenset()
+    """The snapshots of replication: the job and the time of each."""
     written_until: float = 0.0
     """It has the guest's writes until then. Not current while the guest runs on it."""
 

@@ -234,7 +234,7 @@ def _copy_volumes(
             format_=volume.format,
             content="rootdir",
         )
-        copy.snapshots, copy.syncs = dict(volume.snapshots), dict(volume.syncs)
+        copy.snapshots, copy.syncs = dict(volume.snapshots), volume.syncs
         copy.ctime, copy.written_until = volume.ctime, volume.written_until
         moves.append((key, volume, copy))
         yield world.spec.timing.migrate_s_per_gib_disk * volume.used_bytes / 1024**3

@@ -370,7 +370,7 @@ def _copy_disks(
         )
         copy.snapshots = dict(volume.snapshots)
         if not guest.is_running:  # A live migration mirrors the data without ZFS.
-            copy.syncs, copy.ctime = dict(volume.syncs), volume.ctime
+            copy.syncs, copy.ctime = volume.syncs, volume.ctime
             copy.written_until = volume.written_until
         moves.append((key, volume, copy))
         task.say(volumes.format_line(storage, copy))

@@ -111,13 +111,21 @@ def _on(world: World, vmid: int, node: str) -> list[Volume]:
 
 def copies(world: World, job: Replication) -> Iterator[Volume]:
     """Yield the volumes on the target of a job that have one of its snapshots."""
-    return (volume for volume in _on(world, job.vmid, job.target) if job.id in volume.syncs)
+    return (volume for volume in _on(world, job.vmid, job.target) if _is_synced(volume, job))
 
 
-def drop_snapshots(world: World, job: Replication, node: str) -> None:
-    """Remove the snapshots of a job from the volumes on a node."""
+def _is_synced(volume: Volume, job: Replication) -> bool:
+    return any(name == job.id for name, _ in volume.syncs)
+
+
+def drop_snapshots(world: World, job: Replication, node: str, *, keep: int = 0) -> None:
+    """Remove the snapshots of a job from the volumes on a node (``prepare``).
+
+    ``keep`` is the time of one that stays. A volume without it keeps all.
+    """
     for volume in _on(world, job.vmid, node):
-        volume.syncs.pop(job.id, None)
+        if not keep or (job.id, keep) in volume.syncs:
+            volume.syncs -= {one for one in volume.syncs if one[0] == job.id and one[1] != keep}
 
 
 def is_replicated(world: World, guest: Guest, key: str, volume: Volume, target: str) -> bool:
@@ -182,7 +190,7 @@ def follow_guests(world: World, node: str) -> None:
 def has_copy(world: World, volume: Volume, target: str) -> bool:
     """Return whether a job keeps a copy of a volume on ``target``."""
     jobs = of_guest(world, volume.vmid or 0)
-    is_sent = any(job.target == target and job.id in volume.syncs for job in jobs)
+    is_sent = any(job.target == target and _is_synced(volume, job) for job in jobs)
     return is_sent and (volume.volid, target) in world.volumes
 
 
@@ -207,7 +215,7 @@ def check_snapshot_unneeded(world: World, guest: Guest, name: str) -> None:
                 for key, value in guest.config.items()
                 if drives.is_drive(key) or drives.is_mount(key)
             )
-            if is_wanted and name in volume.snapshots and job.id not in volume.syncs:
+            if is_wanted and name in volume.snapshots and not _is_synced(volume, job):
                 raise TaskError(
                     f"snapshot '{name}' needed by replication job '{job.id}' - run replication first"
                 )
@@ -218,7 +226,7 @@ def check_base(world: World, job: Replication, volume: Volume) -> None:
     copy = world.volumes.get((volume.volid, job.target))
     if copy is None:
         return
-    common = copy.syncs.items() & volume.syncs.items() or {*copy.snapshots} & {*volume.snapshots}
+    common = copy.syncs & volume.syncs or {*copy.snapshots} & {*volume.snapshots}
     if not common or not _is_same_disk(volume, copy):
         raise ApiError(
             f"No common base snapshot on volume(s) {volume.volid}\nPlease remove the problematic "
@@ -234,7 +242,6 @@ def snapshot(world: World, volume: Volume, target: str) -> Volume:
         volume,
         node=target,
         snapshots=dict(volume.snapshots),
-        syncs=dict(volume.syncs),
         written_until=world.now if is_written else volume.written_until,
     )
 

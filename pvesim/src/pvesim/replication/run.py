@@ -142,6 +142,8 @@ def _copy(world: World, job: Replication, guest: Guest) -> Worker:
         yield _VOLUME_S
         _remove(world, job, guest)
         return
+    if job.last_sync:  # Without it the guest may be stolen, and needs all snapshots.
+        copies.drop_snapshots(world, job, guest.node, keep=job.last_sync)
     _check_target(world, job, guest)
     began = world.stamp()
     new, old = (f"__replicate_{job.id}_{at}__" for at in (began, job.last_sync))
@@ -151,9 +153,8 @@ def _copy(world: World, job: Replication, guest: Guest) -> Worker:
     rate = job.options.get("rate", "")
     limit = f"{rate} MByte/s" if rate else "none"
     _say(world, job, f"using secure transmission, rate limit: {limit}")
-    taken_at = world.now
     for volume, sent in [(one, copies.snapshot(world, one, job.target)) for one in wanted]:
-        sent.syncs[job.id] = taken_at
+        sent.syncs |= {(job.id, began)}
         copy = world.volumes.get((volume.volid, job.target))
         what = f"full sync '{volume.volid}' ({new})"
         if copy is not None:
@@ -163,7 +164,9 @@ def _copy(world: World, job: Replication, guest: Guest) -> Worker:
         _check_target(world, job, guest)
         _check_room(world, sent, copy)
         copies.receive(world, sent)
-        volume.syncs[job.id] = taken_at
+    for volume in wanted:
+        volume.syncs = volume.syncs - {(job.id, job.last_sync)} | {(job.id, began)}
+    copies.drop_snapshots(world, job, job.target, keep=began)
     if job.last_sync:
         for volume in wanted:
             _say(world, job, f"delete previous replication snapshot '{old}' on {volume.volid}")
