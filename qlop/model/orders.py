@@ -131,6 +131,8 @@ class Suspend(_Order):
     scope: Scope
     is_for_server_copy: bool = field(default=False, repr=False)
     """``qlop copy-server`` has given the order, and revokes it when the copy is done."""
+    is_for_restore: bool = field(default=False, repr=False)
+    """``qlop restore --all`` has given the order, so that the guest is not created empty."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -223,6 +225,9 @@ class Restore(ReplicaOrder):
     generation: int = 0
     """The generation of the replaced guest. It changes if the restore is undone, so an order is
     never carried out twice."""
+    dump: str = field(default="", repr=False)
+    dump_at: datetime | None = field(default=None, repr=False)
+    """The dump that replaces the databases of the restored guest. The order is revoked then."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -91,7 +91,8 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
         case kind.Recreate():
             return f"recreate {_guest(order)}, empty"
         case kind.Restore(volume=volume):
-            return f"restore {_guest(order)} from {volume}"
+            dump = f", then its dump {order.dump}" if order.dump else ""
+            return f"restore {_guest(order)} from {volume}{dump}"
         case kind.MakeCopy(purpose=purpose, volume=volume):
             commit = f", with commit {order.commit.id}" if order.commit is not None else ""
             return f"{purpose.value} of {_guest(order)} from {volume}{commit}"

@@ -8,7 +8,16 @@ from qlop.model.orders import Order
 from qlop.model.renames import with_new_names
 from qlop.model.view import View
 from qlop.ports import PortError
-from qlop.render import commit_report, event, explain, history, order_progress, plan, status
+from qlop.render import (
+    commit_report,
+    event,
+    explain,
+    history,
+    order_progress,
+    plan,
+    site_progress,
+    status,
+)
 from qlop.render.page import fleet
 from qlop.text import line, subject_names
 from qlop.text.json_value import json_value
@@ -88,6 +97,14 @@ def _order(view: View, wanted: str) -> Answer:
     return json_value(found), [line.line(found.message)]
 
 
+def _progress(view: View) -> Answer:
+    if view.source is None or view.status is None:
+        raise NoAnswerError(503, "no plan yet")
+    found = site_progress.progress(view.source, view.status, view.dumps)
+    lines = [line.line(f"{name}: {guest.message}") for name, guest in found.guests.items()]
+    return json_value(found), lines
+
+
 def _history(view: View, typed: str | None = None) -> Answer:
     named = view.named(typed) if typed is not None else None
     name = named.name if named is not None else None
@@ -124,6 +141,7 @@ ROUTES: Routes = {
     "GET /events": _events,
     "GET /orders": _orders,
     "GET /orders/{wanted}": _order,
+    "GET /progress": _progress,
     "GET /history": _history,
     "GET /history/{typed}": _history,
     "GET /commits/{wanted}": _commit,

@@ -91,6 +91,7 @@ def _dumps(parts: Components) -> Iterator[Task]:
         ids=parts.ids,
         on_event=parts.cycle_runner.on_event,
         on_request=parts.recorded.trail.write_dump_request,
+        give=parts.book.append,
         request_cycle=parts.triggers.request_cycle,
     )
     parts.cycle_runner.guest_tasks, parts.cycle_runner.dumps = runner.guest_tasks, runner.stored

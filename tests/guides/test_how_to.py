@@ -107,6 +107,9 @@ def test_guests_of_a_dead_node_run_again(guide: Guide, hospital: Hospital) -> No
     hospital.site.do("node pve3 down")
     hospital.wait_for("node-offline")
     assert "offline" in guide.run(shell, "qlop status")
+    refused = hospital.site.qlop("restore", "--node", "pve3", "--yes", "--old-servers-off")
+    assert refused.returncode == 1
+    assert "would start them if it returned: 10000 (app), 10001 (web)" in refused.stderr
 
     # The simulated cluster has no /etc/pve. Its guests become files, and then follow these files.
     nodes = shell.path("/etc/pve/nodes")
@@ -126,7 +129,7 @@ def test_guests_of_a_dead_node_run_again(guide: Guide, hospital: Hospital) -> No
     hospital.edit(", pve3", "")
     hospital.wait_for("qlop restore app")
 
-    guide.run(shell, "qlop restore")
+    assert "1 of 1 services are back" in guide.run(shell, "qlop restore", typed="off\n")
     hospital.wait(lambda: {10000, 10001} <= hospital.running().keys())
     hospital.wait(hospital.daemon.is_converged)
 

@@ -131,6 +131,8 @@ def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901 - a case fo
             names = (order.service, *former_names(source.orders.renames, order.service))
             copied = (service_of_copy(Purpose.TEST_COPY, name) for name in names)
             return not any(_marks(name, order.index, source.observed) for name in copied)
+        case kind.Restore(dump=dump) if dump:
+            return False
         case kind.Recreate() | kind.Restore():
             missing = history.vanished.get(order.replica)
             return missing is None or missing.since != order.missing_since

@@ -29,6 +29,17 @@ REMEMBERED = timedelta(days=90)
 """Older tasks are ignored. The journal keeps actions for 180 days, but its clock may have been
 wrong."""
 
+_NOT_CREATED = frozenset(
+    {
+        Hold.NO_FREE_VMID,
+        Hold.NO_TEMPLATE,
+        Hold.NO_STORAGE,
+        Hold.NO_NODE,
+        Hold.NO_CAPACITY,
+        Hold.NO_BRIDGE,
+    }
+)
+
 _SHOWN = 5
 """How much evidence a message contains."""
 
@@ -46,12 +57,12 @@ def hold(builder: PlanBuilder) -> None:
             and purpose_of(planned.service) is not Purpose.TEMPLATE
         )
     )
-    # The backups under a fixed VMID may be those of the very guest that seems to be new.
+    # A guest that can't be created may have a backup, for instance under its fixed VMID.
     holds = (held_in(found.verdict) for found in builder.verdicts.values())
-    lacks_vmid = any(held is not None and held.reason is Hold.NO_FREE_VMID for held in holds)
+    is_stuck = any(held is not None and held.reason in _NOT_CREATED for held in holds)
     # A guest that waits for its source is created next, and the prediction of that needs the data.
     is_next = bool(builder.needed_images or builder.awaited_templates)
-    evidence = _evidence(builder, is_needed=bool(waiting) or is_next or lacks_vmid)
+    evidence = _evidence(builder, is_needed=bool(waiting) or is_next or is_stuck)
     if not evidence or _is_confirmed(builder, waiting):
         return
     held = _held(evidence)

@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from qlop.cli.commands.recovery.restore_site import SiteOptions, restore_site
 from qlop.cli.support import options, order_options, read_cluster, terminal, typed_name
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.recovery import chosen_backup, follow_order
@@ -26,7 +27,10 @@ ORDERED_FOR = timedelta(days=1)
 
 FLAG = "--yes-replace"
 
-Name = Annotated[str, typer.Argument(help="The guest, as `qlop status` shows it.")]
+Name = Annotated[
+    str | None,
+    typer.Argument(help="The guest, as `qlop status` shows it.", show_default=False),
+]
 Storage = Annotated[
     str,
     typer.Option(
@@ -54,7 +58,7 @@ Confirmed = Annotated[bool, typer.Option(FLAG, help="Do not ask for the name aga
 
 
 def restore(
-    name: Name,
+    name: Name = None,
     *,
     at: chosen_backup.At = None,
     storage: Storage = "",
@@ -62,6 +66,7 @@ def restore(
     undo: Undo = False,
     confirmed: Confirmed = False,
     wait: follow_order.Wait = None,
+    site: SiteOptions,
     given: OrderOptions,
     as_json: options.Json = False,
 ) -> int:
@@ -70,7 +75,21 @@ def restore(
     A missing guest gets its old VMID. qlop then starts it and manages it again.
     For an existing guest, the backup becomes a copy on the test network, for a day.
     With `--swap` it replaces the guest.
+
+    `--all` and `--node` show one plan for many missing guests, ask once, and wait for the result.
+    After an interruption, run the same command again.
     """
+    if [name is not None, site.everything, site.node is not None].count(True) != 1:
+        raise typer.BadParameter("name a guest, or use either --all or --node")
+    if name is None:
+        if swap or undo or confirmed:
+            raise typer.BadParameter(f"--swap, --undo and {FLAG} need the name of a guest")
+        waits = wait is not False
+        return restore_site(site, given, at=at, storage=storage, wait=waits, as_json=as_json)
+    if site.empty or site.skip or site.dumps or site.dry_run or site.yes or site.is_off:
+        raise typer.BadParameter(
+            "--empty, --skip, --dumps, --dry-run, --yes and --old-servers-off need --all or --node"
+        )
     if swap and undo:
         raise typer.BadParameter("use --swap or --undo, not both")
     settings = options.settings_of(given.config, given.overrides)

@@ -15,7 +15,7 @@ from typing import Any, Final, NoReturn, assert_never
 
 import structlog
 
-from qlop.features.dumps.plan import due
+from qlop.features.dumps.plan import due, ordered_dump
 from qlop.features.dumps.plan.due import Due
 from qlop.features.dumps.plan.former_folders import former_folders
 from qlop.features.dumps.run import process, reachable_guest
@@ -44,9 +44,11 @@ from qlop.model.dump_status import (
 )
 from qlop.model.event import Event, EventKind
 from qlop.model.history.backup_retention import Kept, approved_policy
-from qlop.model.ids import CycleId, GuestName, Upid
+from qlop.model.ids import CycleId, GuestName, OrderId, Upid
 from qlop.model.local_time import local_text
 from qlop.model.observed.state import ObservedGuest, ObservedTask
+from qlop.model.orders import Order, Revoke
+from qlop.model.orders import Restore as RestoreOrder
 from qlop.model.plan.plan import PlanInput
 from qlop.model.units import rounded_size
 from qlop.ports import Clock, ErrorKind, Ids, PortError, PveApi
@@ -107,6 +109,8 @@ class DumpRunner:
     on_event: Callable[[Event], None]
     request_cycle: Callable[[], None]
     on_request: Callable[[DumpRequest, str], None] = lambda _request, _by: None
+    give: Callable[[Order], None] = lambda _: None
+    """Saves an order."""
     do: Callable[[Job, Report], Awaitable[JobResult]] = process.run
     _states: dict[str, DumpState] = field(default_factory=dict)
     _busy: dict[GuestName, ObservedTask] = field(default_factory=dict)
@@ -115,6 +119,8 @@ class DumpRunner:
     _seen: dict[GuestName, ObservedGuest] = field(default_factory=dict)
     """The last known state of guests. Dumps continue while PVE's API does not answer."""
     _tasks: dict[str, DumpTask] = field(default_factory=dict)
+    _restored: set[OrderId] = field(default_factory=set)
+    """Orders whose dumps are restored. The last plan may not know yet that they are revoked."""
     _news: asyncio.Event = field(default_factory=asyncio.Event)
 
     async def run(self) -> NoReturn:
@@ -223,6 +229,13 @@ class DumpRunner:
         if state.archive is None or state.unread or state.read_at is None:
             is_recent = state.read_at is not None and now - state.read_at < SHORT_PAUSE
             return None if is_recent else partial(self._job, state, ())
+        source = self.source()
+        if source is not None and (order := ordered_dump.pending(source, state.dump)):
+            # No dump is taken meanwhile: it would have the older data, and be the newest one.
+            state.wanted = Due.NOTHING
+            waits = state.failed is Due.NOTHING and now < (state.retry_at or now)
+            is_due = not waits and ordered_dump.is_ready(source, order)
+            return partial(self._ordered, state, order, source) if is_due else None
         wanted = due.due(self._approved(state.dump), state.archive.dumps, now)
         waits = state.retry_at is not None and now < state.retry_at and wanted is state.failed
         if wanted is not Due.NOTHING and not waits:
@@ -261,6 +274,36 @@ class DumpRunner:
                     assert_never(never)
         finally:
             self._tasks[number] = DumpTask(doing="", has_ended=True, problem=problem)
+
+    async def _ordered(self, state: DumpState, order: RestoreOrder, source: PlanInput) -> None:
+        """Restore the dump that a person has ordered with a backup, and revoke that order."""
+        dumps = state.archive.dumps if state.archive is not None else ()
+        dump = next((one for one in dumps if one.began_at == order.dump_at), None)
+        if order.id in self._restored:
+            problem = ""
+        elif dump is None:
+            problem = (
+                f"The ordered dump is missing. To go on without it: `qlop revoke {order.id}`."
+            )
+        elif not (problem := ordered_dump.too_late(source, order)):
+            request = RestoreRequest(
+                dump=order.dump,
+                began_at=dump.began_at,
+                into=state.dump.guest,
+                databases=tuple((one.name, one.name) for one in dump.databases),
+                replace=True,
+            )
+            self.on_request(request, order.by)
+            problem = await self._restore(state, request, _ignore)
+        if problem:
+            self._failed(state, Due.NOTHING, problem, SHORT_PAUSE)
+            return
+        self._restored.add(order.id)
+        now, number = self.clock.now(), OrderId(self.ids.cycle_id())
+        reason = "the dump is restored"
+        self.give(Revoke(id=number, at=now, by="qlop", reason=reason, until=now, order=order.id))
+        self._succeeded(state)
+        state.failed, state.retry_at = Due.NOTHING, now + SHORT_PAUSE
 
     async def _take(self, state: DumpState, report: Report = _ignore) -> str:
         """Take a dump. Return the reason if this failed, otherwise an empty text."""

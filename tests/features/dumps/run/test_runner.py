@@ -23,6 +23,7 @@ from qlop.model.history.backup_retention import Kept
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import Observed
+from qlop.model.orders import NO_END, Restore, Revoke
 from qlop.model.plan.plan import PlanInput
 from qlop.model.stored_dump import RestoreTest, StoredDump
 from qlop.ports import PortError
@@ -89,6 +90,7 @@ class Site:
     observed: Observed = field(default_factory=lambda: b.observed(b.guest()))
     events: list[Event] = field(default_factory=list)
     history: History | None = None
+    orders: list = field(default_factory=list)
 
     def __post_init__(self) -> None:
         self.runner = DumpRunner(
@@ -100,6 +102,7 @@ class Site:
             on_event=self.events.append,
             request_cycle=lambda: None,
             do=self.processes.do,
+            give=self.orders.append,
         )
 
     def source(self) -> PlanInput:
@@ -107,7 +110,7 @@ class Site:
         want = b.desired(b.desired_guest())
         dumps = (self.desired,) if self.desired is not None else ()
         seen = replace(self.observed, tasks=self.runner.guest_tasks())
-        return b.plan_input(replace(want, dumps=dumps), seen, self.history)
+        return b.plan_input(replace(want, dumps=dumps), seen, self.history, orders=self.orders)
 
     async def after(self, minutes: float) -> list[tuple[str, int]]:
         """Let time pass, and return what was done until then, with its minute."""
@@ -276,3 +279,43 @@ async def test_dumps_follow_the_approved_retention(
     assert len(await here.after(61)) == 2 * taken
     assert here.processes.keeps == {keep}
     assert [len(times) for times in here.runner.stored().values()] == [taken]
+
+
+def ordered_site(at=b.NOW, **given):
+    dump = replace(stored(0), began_at=b.NOW - timedelta(hours=5), test=GOOD)
+    order = Restore(
+        id="o1",
+        at=at,
+        by="ani",
+        reason="",
+        until=NO_END,
+        service="web",
+        index=1,
+        volume="nas:x",
+        missing_since=b.NOW,
+        dump=DUMP.name,
+        dump_at=dump.began_at,
+    )
+    return site(dump, orders=[order], **given)
+
+
+async def test_ordered_dump_is_restored_once_and_before_the_next_dump_is_taken() -> None:
+    here = ordered_site(problems=["access denied"])
+
+    done = await here.after(30)
+
+    assert [name for name, _ in done] == ["Restore", "Restore", "TakeDump", "VerifyDump"]
+    assert [(type(one), one.order) for one in here.orders[1:]] == [(Revoke, "o1")]
+
+
+async def test_ordered_dump_waits_for_its_guest() -> None:
+    here = ordered_site(observed=b.observed())
+
+    assert await here.after(30) == []
+
+
+async def test_ordered_dump_is_not_restored_after_a_day() -> None:
+    here = ordered_site(at=b.NOW - timedelta(days=1))
+
+    assert await here.after(30) == []
+    assert "qlop revoke o1" in here.runner.statuses()[0].problem

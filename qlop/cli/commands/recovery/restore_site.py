@@ -1,0 +1,192 @@
+"""``qlop restore --all`` and ``--node``: restore the guests of a lost site, or of a dead node."""
+
+import asyncio
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from typing import Annotated, Final
+
+import typer
+
+from qlop.cli.support import options, read_cluster, terminal, typed_time
+from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.support.recovery import chosen_backup, follow_site, verified_dumps
+from qlop.cli.support.recovery.follow_order import INTERRUPTED
+from qlop.cli.support.terminal import CommandError
+from qlop.controller.cycle import CycleResult
+from qlop.controller.prediction.preview import problem_of
+from qlop.controller.site_restore import duration, refusals, site_orders
+from qlop.controller.site_restore.site_plan import SitePlan, Wishes
+from qlop.model.ids import GuestName, NodeName
+from qlop.model.plan.site_restore import Way
+from qlop.observer.health.network import NetworkProber
+from qlop.render import site_restore
+from qlop.render.order_progress import Stage
+from qlop.settings.settings import Settings
+from qlop.text.json_value import Plain, json_value
+from qlop.text.line import Span, Tone, line
+
+WORD: Final = "off"
+FLAGS: Final = "--yes --old-servers-off"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SiteOptions:
+    """The options for the restore of many guests."""
+
+    everything: Annotated[
+        bool,
+        typer.Option("--all", help="Restore all missing guests, for instance on a new cluster."),
+    ] = False
+    node: Annotated[
+        str | None,
+        typer.Option("--node", metavar="NODE", help="Restore the guests of this dead node."),
+    ] = None
+    empty: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--empty",
+            metavar="NAME",
+            help="With --all or --node: create this guest or service without its data. Repeatable.",
+        ),
+    ] = None
+    skip: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--skip",
+            metavar="NAME",
+            help="With --all or --node: leave this guest or service missing. Repeatable.",
+        ),
+    ] = None
+    dumps: Annotated[
+        bool,
+        typer.Option(
+            "--dumps", help="With --all or --node: also restore verified dumps that are newer."
+        ),
+    ] = False
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="With --all or --node: only show the plan.")
+    ] = False
+    yes: Annotated[
+        bool, typer.Option("--yes", help="With --all or --node: agree to the plan. For scripts.")
+    ] = False
+    is_off: Annotated[
+        bool,
+        typer.Option(
+            "--old-servers-off", help="With --yes: the old servers are off, and never return."
+        ),
+    ] = False
+
+
+def restore_site(
+    site: SiteOptions,
+    given: OrderOptions,
+    *,
+    at: str | None,
+    storage: str,
+    wait: bool,
+    as_json: bool,
+) -> int:
+    """Show the plan, ask, give the orders, and report. Return the exit code."""
+    settings = options.settings_of(given.config, given.overrides)
+    wishes = Wishes(
+        node=NodeName(site.node) if site.node else None,
+        at=None if at is None else typed_time.parse("--at", at),
+        storage=storage,
+        with_dumps=site.dumps,
+    )
+    plan = _read_plan(settings, site, given, wishes)
+    total = duration.predicted(plan.guests)
+    document: dict[str, Plain] = {
+        "plan": json_value(plan.guests),
+        "predicted_seconds": round(total.total_seconds()),
+    }
+    lines = site_restore.plan_lines(plan.guests, plan.source.cluster_now)
+    lines += (
+        [site_restore.time_line(total, duration.ASSUMED_RATE, is_measured=False)] if total else []
+    )
+    (terminal.show if site.dry_run and not as_json else terminal.show_on_stderr)(lines)
+    has_orders = bool(site_orders.orders(plan, follow_site.signer(given)))
+    if has_orders:
+        _check_silence(plan, settings)
+    if site.dry_run:
+        if as_json:
+            terminal.show_json(document)
+        if any(row.hold or row.way is Way.LOST for row in plan.guests):
+            return options.HELD
+        return options.CHANGES if total else options.CONVERGED
+    if has_orders:
+        _confirm(site)
+    try:
+        found = follow_site.follow(plan, given, wait=wait)
+    except KeyboardInterrupt:
+        terminal.show_note("Stopped waiting. To continue, run the same command again.")
+        return INTERRUPTED
+    ends = site_restore.results(plan.guests, found) if wait else {}
+    if as_json:
+        document["results"] = [
+            {"name": name, "result": end.stage.value, "message": end.message}
+            for name, end in ends.items()
+        ]
+        terminal.show_json(document)
+    elif wait:
+        terminal.show(site_restore.result_lines(ends, plan.source.desired))
+    else:
+        terminal.say("The orders are given. To wait for the result, run this without --no-wait.")
+    stages = {end.stage for end in ends.values()}
+    if Stage.FAILED in stages:
+        return options.ERROR
+    return options.HELD if Stage.HELD in stages else options.CONVERGED
+
+
+def _read_plan(
+    settings: Settings, site: SiteOptions, given: OrderOptions, wishes: Wishes
+) -> SitePlan:
+    def check(seen: CycleResult) -> None:
+        if problem := problem_of(seen):
+            raise CommandError(f"Nothing can be restored now: {problem}", "see `qlop plan`")
+
+    def named(seen: CycleResult) -> Wishes:
+        return replace(wishes, empty=_guests(seen, site.empty), skip=_guests(seen, site.skip))
+
+    seen = read_cluster.read_more(
+        settings, check, lambda seen: SitePlan(seen, named(seen)).questions
+    )
+    plan = SitePlan(seen, named(seen))
+    refusals.check(plan)
+    if not plan.guests and wishes.node is not None:
+        raise CommandError(
+            f"The journal knows no missing guest of node {wishes.node}.",
+            "check the name. To restore all missing guests: `qlop restore --all`",
+        )
+    if all(row.way is not Way.RESTORE for row in plan.guests):
+        return plan
+    socket = options.socket_of(given.config, given.overrides)
+    dumps = verified_dumps.read(settings, socket, plan.source, are_needed=site.dumps)
+    return SitePlan(seen, replace(plan.wishes, dumps=dumps))
+
+
+def _guests(seen: CycleResult, typed: Iterable[str] | None) -> frozenset[GuestName]:
+    return frozenset(
+        want.name for one in typed or () for want in chosen_backup.guests_in(seen, one)
+    )
+
+
+def _check_silence(plan: SitePlan, settings: Settings) -> None:
+    prober = NetworkProber(settings.simulated_network)
+    if signs := asyncio.run(refusals.signs_of_life(plan, prober)):
+        remedy = "Turn the old servers off. To leave out one guest: `--skip NAME`."
+        raise CommandError(
+            "The old guests may still be running. Nothing was changed.",
+            "\n".join([*signs, remedy]),
+        )
+
+
+def _confirm(site: SiteOptions) -> None:
+    warning = (
+        "qlop can't see the old servers. If a guest still runs there, or starts there later, both"
+        " have the same addresses, and their data differs."
+    )
+    terminal.show_on_stderr([line(Span(warning, Tone.WARN))])
+    question = f"If the old servers are off for good, and the plan is correct, type {WORD}"
+    if not (site.yes and site.is_off) and not terminal.is_confirmed(WORD, question, flag=FLAGS):
+        raise CommandError("Nothing was changed.")

@@ -1,0 +1,157 @@
+"""Refuse to restore a site whose guests may still run, or whose backups are unknown."""
+
+import asyncio
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import timedelta
+from typing import Final
+
+from qlop.controller.site_restore.site_plan import SitePlan
+from qlop.guests.existence import deleted_guests
+from qlop.model.command_error import CommandError
+from qlop.model.desired.contact_address import static_address
+from qlop.model.guest.health import HttpCheck, NetworkCheck, Reply, TcpCheck, check_text
+from qlop.model.ids import NodeName
+from qlop.model.local_time import utc_text
+from qlop.model.observed.reading import Known
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.site_restore import Way
+from qlop.ports import Prober
+
+SILENCE: Final = timedelta(minutes=15)
+"""A guest whose backup has begun in this time may still be running."""
+PROBES_MAX: Final = 64
+
+
+def check(plan: SitePlan) -> None:
+    """Check that the cluster, the manifests and the journal allow a restore.
+
+    Raises:
+        CommandError: if they don't.
+    """
+    source, node = plan.source, plan.wishes.node
+    if node is not None:
+        _check_removed(source, node)
+    else:
+        _check_nodes(source)
+    uses = source.observed.vmid_uses
+    if uses is None or uses.unread or uses.unlisted:
+        why = "; ".join((*uses.unread, *uses.unlisted)) if uses else "no storage has answered"
+        raise CommandError(f"Not all backups could be listed: {why}.", "try again in a minute")
+    if node is not None:
+        return
+    if not plan.vanished and all(row.way is not Way.EXISTS for row in plan.guests):
+        _check_journal(plan)
+        raise CommandError(
+            f"No storage has a backup of a guest of cluster {source.desired.cluster.name}.",
+            "add the backup storage in PVE, and keep the old name in the Cluster document",
+        )
+    _check_journal(plan)
+
+
+def _check_nodes(source: PlanInput) -> None:
+    nodes, cluster = source.observed.nodes, source.desired.cluster
+    if offline := sorted(name for name, node in nodes.items() if not node.online):
+        raise CommandError(
+            f"Node {offline[0]} is offline, and may still run guests.",
+            f"bring it back. If it is dead: `qlop restore --node {offline[0]}`",
+        )
+    if gone := set(cluster.nodes) - nodes.keys():
+        placed = {
+            f"{want.origin}: change `placement` of {want.service}, or of its profile"
+            for want in source.desired.guests.values()
+            if gone & {*want.placement.preferred, *(want.placement.allowed or ())}
+        }
+        first = f"{cluster.origin}: write `nodes: [{', '.join(sorted(nodes))}]`"
+        raise CommandError(
+            f"The manifests name nodes that this cluster does not have: {', '.join(sorted(gone))}.",
+            "\n".join([first, *sorted(placed)]),
+        )
+
+
+def _check_removed(source: PlanInput, node: NodeName) -> None:
+    """Refuse while PVE has guests on the node. If it returned, it would start them."""
+    observed = source.observed
+    if observed.is_online(node):
+        raise CommandError(f"Node {node} is online.", "to move its guests away: `qlop drain`")
+    guests = [guest for _, guest in sorted(observed.guests.items()) if guest.node == node]
+    if not guests:
+        return
+    known = source.history.last_known
+    names = (
+        f"{guest.vmid} ({known[guest.vmid].name if guest.vmid in known else guest.name or 'unknown'})"
+        for guest in guests
+    )
+    in_ha = [str(guest.vmid) for guest in guests if guest.ha_state]
+    steps = [
+        *([f"PVE HA recovers {', '.join(in_ha)} by itself. Wait for that."] if in_ha else []),
+        f"If {node} does not come back, pull its power and network cables.",
+        "Then, as root on a working node (docs/dead-node.md):",
+        f"  cp -r /etc/pve/nodes/{node} /root/{node}-saved",
+        "  move the configurations of guests on shared storage, or with replication, to another node",
+        f"  pvecm delnode {node}",
+        f"  rm -r /etc/pve/nodes/{node}",
+        "Then run this command again.",
+    ]
+    raise CommandError(
+        f"Node {node} still has guests, and would start them if it returned: {', '.join(names)}.",
+        "\n".join(steps),
+    )
+
+
+def _check_journal(plan: SitePlan) -> None:
+    """Refuse if the journal takes a guest with a backup for a new one."""
+    builder = plan.builder
+    known = plan.vanished.keys() | builder.ownership.owned.keys() | builder.in_flight.keys()
+    for guest in deleted_guests.archived(plan.source):
+        if guest.replica in builder.wanted and guest.replica not in known:
+            raise CommandError(
+                f"There is a backup of {guest.name}, but the journal does not know this guest.",
+                "qlop ran before the backup storage was added. Stop the daemon, move the journal"
+                " away, and try again",
+            )
+
+
+async def signs_of_life(plan: SitePlan, prober: Prober) -> list[str]:
+    """Return the evidence that missing guests still run elsewhere."""
+    desired, limit = plan.source.desired, asyncio.Semaphore(PROBES_MAX)
+
+    async def ask(name: str, address: str, check: NetworkCheck) -> str:
+        # The machine that answers is unknown, so it gets no secret.
+        harmless = replace(check, headers=()) if isinstance(check, HttpCheck) else check
+        try:
+            async with limit, asyncio.timeout(check.timeout.total_seconds()):
+                answer = await prober.probe(address, harmless)
+        except TimeoutError:
+            return ""
+        is_alive = answer.reply in {Reply.GOOD, Reply.WRONG}
+        return (
+            f"{address}, the address of {name}, answers {check_text(check)}." if is_alive else ""
+        )
+
+    coming = {Way.RESTORE, Way.BUILD, Way.EMPTY}
+    wanted = [desired.guests[row.name] for row in plan.guests if row.way in coming]
+    answers = await asyncio.gather(
+        *(
+            ask(want.name, static_address(want), check)
+            for want in wanted
+            for check in desired.services[want.service].checks
+            if static_address(want) and isinstance(check, TcpCheck | HttpCheck)
+        )
+    )
+    return [*filter(None, answers), *_new_backups(plan)]
+
+
+def _new_backups(plan: SitePlan) -> Iterator[str]:
+    """Yield the backups that may still be arriving. A removed node can write none."""
+    for row in plan.guests if plan.wishes.node is None else ():
+        gone = plan.vanished.get(plan.source.desired.guests[row.name].replica)
+        listed = plan.source.observed.backups.get(gone.guest.vmid) if gone else None
+        if row.way is not Way.RESTORE or not isinstance(listed, Known) or not listed.value:
+            continue
+        newest = max(backup.taken_at for backup in listed.value)
+        if plan.source.cluster_now - newest < SILENCE:
+            yield (
+                f"A backup of {row.name} began at {utc_text(newest)}. qlop waits for more until"
+                f" {utc_text(newest + SILENCE)}."
+            )

@@ -1,0 +1,104 @@
+"""Turn the plan for a site into orders, which are given in one step."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+
+from qlop.controller.site_restore.site_plan import SitePlan
+from qlop.model.desired.state import DesiredGuest, WhenMissing
+from qlop.model.history.records import History
+from qlop.model.order_head import Head
+from qlop.model.orders import (
+    NO_END,
+    ConfirmMissing,
+    Order,
+    Recreate,
+    Restore,
+    Revoke,
+    Scope,
+    ScopeKind,
+    Suspend,
+)
+from qlop.model.plan.site_restore import Comeback, Way
+
+Sign = Callable[[], Head]
+"""Returns the fields of an order: a new id, and always the same time."""
+
+_NEW = frozenset({Way.BUILD, Way.EMPTY})
+_MISSING = frozenset({Way.LOST, Way.LEFT})
+
+
+def is_recorded(plan: SitePlan, history: History) -> bool:
+    """Return whether the journal knows the missing guests. Orders refer to its records."""
+    is_gap_known = not plan.has_gap or bool(history.gap) or history.is_gap_confirmed
+    return is_gap_known and all(
+        replica in history.vanished and history.vanished[replica].guest.vmid == gone.guest.vmid
+        for replica, gone in plan.vanished.items()
+    )
+
+
+def orders(plan: SitePlan, sign: Sign, history: History | None = None) -> list[Order]:
+    """Return the orders that an earlier run has not given. They are valid only with ``history``."""
+    wanted = plan.source.desired.guests
+    found = [one for row in plan.guests for one in _of(plan, wanted[row.name], row, sign, history)]
+    unborn = [wanted[row.name] for row in plan.guests if row.way in _NEW | _MISSING]
+    confirmed = plan.builder.orders.confirmed
+    replicas = frozenset(want.replica for want in unborn)
+    is_confirmed = (
+        confirmed is not None
+        and confirmed.id != plan.source.history.former_confirmation
+        and replicas <= confirmed.replicas
+    )
+    if plan.has_gap and plan.wishes.node is None and not is_confirmed:
+        found.append(ConfirmMissing(**sign(), replicas=replicas))
+    return found
+
+
+def _of(
+    plan: SitePlan, want: DesiredGuest, row: Comeback, sign: Sign, history: History | None
+) -> Iterator[Order]:
+    gone = (plan.vanished if history is None else history.vanished).get(want.replica)
+    suspension, given = plan.suspensions.get(want.name), plan.ordered(want)
+    if suspension is not None and row.way not in _MISSING:
+        yield Revoke(**sign(), order=suspension.id)
+    if row.way is Way.RESTORE and gone is not None:
+        dump = row.dump if row.restores_dump else ""
+        if not given or (given.volume, given.storage, given.dump) != (
+            row.backup,
+            row.storage,
+            dump,
+        ):
+            order = Restore(
+                **sign(),
+                service=want.service,
+                index=want.index,
+                name=want.name,
+                volume=row.backup,
+                storage=row.storage,
+                missing_since=gone.since,
+            )
+            yield replace(order, dump=dump, dump_at=row.dump_at, until=NO_END) if dump else order
+    elif row.way in _NEW and gone is not None and not plan.is_confirmed(want):
+        yield Recreate(
+            **sign(),
+            service=want.service,
+            index=want.index,
+            name=want.name,
+            missing_since=gone.since,
+        )
+    elif row.way in _MISSING:
+        yield from _keep_missing(plan, want, row, sign)
+
+
+def _keep_missing(
+    plan: SitePlan, want: DesiredGuest, row: Comeback, sign: Sign
+) -> Iterator[Order]:
+    """Yield the orders that keep a guest from being restored or created."""
+    if want.name in plan.wishes.skip and (given := plan.ordered(want)):
+        yield Revoke(**sign(), order=given.id)
+    is_held = want.replica in plan.vanished and want.when_missing is WhenMissing.HOLD
+    if want.name not in plan.suspensions and (not is_held or plan.is_confirmed(want)):
+        why = "has no backup" if row.way is Way.LOST else "was left out of the restore"
+        order = Suspend(
+            **sign(), scope=Scope(kind=ScopeKind.GUEST, name=want.name), is_for_restore=True
+        )
+        yield replace(order, until=NO_END, reason=f"the guest {why}, and would be created empty")

@@ -1,0 +1,258 @@
+"""Decide how each missing guest comes back. This only depends on its input."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from typing import Final
+
+from qlop.controller.cycle import CycleResult
+from qlop.guests.builder.capacity import storage_on
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.creation import creation_actions, restored_disks
+from qlop.guests.existence import last_seen, missing_guest, own_backups
+from qlop.guests.gates.restore_order import by_priority
+from qlop.guests.placement import choose_node
+from qlop.guests.restore import missing
+from qlop.model.action.action import RestoreGuest
+from qlop.model.desired.contact_address import static_address
+from qlop.model.desired.state import DesiredGuest, ExistingSource, WhenMissing
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import GuestName, NodeName, OrderId, ReplicaId, StorageId
+from qlop.model.observed.last_known import KnownGuest, VanishedGuest
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.state import BackupContent
+from qlop.model.orders import NO_END, Restore, Suspend
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.site_restore import Comeback, Way
+from qlop.model.plan.verdict import Held, held_in
+
+OWN_NAME: Final = "qlop"
+"""A service or a network with this name is that of qlop's own machine."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Wishes:
+    """What a person has asked for. Without ``node``, all guests are restored."""
+
+    node: NodeName | None = None
+    at: datetime | None = None
+    storage: str = ""
+    empty: frozenset[GuestName] = frozenset()
+    skip: frozenset[GuestName] = frozenset()
+    with_dumps: bool = False
+    dumps: Mapping[GuestName, tuple[str, Sequence[datetime]]] = field(default_factory=dict)
+    """The name of the DatabaseDump of each server, and the times of its verified dumps."""
+
+
+class SitePlan:
+    """How each guest comes back, in the order of the work."""
+
+    def __init__(self, seen: CycleResult, wishes: Wishes) -> None:
+        assert seen.source is not None, "the cluster was read"
+        assert seen.plan is not None, "the cluster was read"
+        self.source, self.wishes = seen.source, wishes
+        self.builder = builder = PlanBuilder(seen.source)
+        unrecorded = seen.plan.seen
+        self.vanished: dict[ReplicaId, VanishedGuest] = {
+            guest.replica: VanishedGuest(guest=guest, since=self.source.now)
+            for guest in (unrecorded.vanished if unrecorded is not None else ())
+            if guest.replica is not None
+        } | dict(last_seen.vanished(builder))
+        """The missing guests, also those that a new journal gets with its first cycle."""
+        builder.vanished = self.vanished
+        self.has_gap = bool(self.source.history.gap or (unrecorded and unrecorded.gap))
+        self.suspensions: Mapping[str, Suspend] = {
+            order.scope.name: order for order in builder.orders.suspensions if order.is_for_restore
+        }
+        """The guests that an earlier run keeps from being created."""
+        self._given = builder.orders.restores
+        builder.ask(Questions(vmid_uses=True, archived=True))
+        wanted = [want for want in by_priority(self.source.desired) if self._is_meant(want)]
+        rows = {want.name: self._comeback(want) for want in wanted}
+        for want in wanted:  # As in a cycle, restores get their room first.
+            if rows[want.name].way in {Way.BUILD, Way.EMPTY}:
+                rows[want.name] = self._placed(want, rows[want.name])
+        self.guests = tuple(rows.values())
+        self.questions = builder.questions.joined(builder.capacity.questions())
+
+    def ordered(self, want: DesiredGuest) -> Restore | None:
+        """Return the order of an earlier run that still waits to restore a guest."""
+        order, gone = self._given.get(want.replica), self.vanished.get(want.replica)
+        is_open = isinstance(order, Restore) and gone and order.missing_since == gone.since
+        return order if is_open and isinstance(order, Restore) else None
+
+    def is_confirmed(self, want: DesiredGuest) -> bool:
+        """Return whether qlop may already create a guest, empty."""
+        if want.name in self.suspensions:
+            return False
+        if want.replica in self.vanished:
+            is_free = want.when_missing is WhenMissing.RECREATE and not self.has_gap
+            return is_free or missing_guest.recreation(self.builder, want) is not None
+        confirmed = self.builder.orders.confirmed
+        if confirmed is None or confirmed.id == self.source.history.former_confirmation:
+            return not self.has_gap
+        return not self.has_gap or want.replica in confirmed.replicas
+
+    def _is_meant(self, want: DesiredGuest) -> bool:
+        if self.wishes.node is None:
+            return True
+        gone, order = self.vanished.get(want.replica), self._given.get(want.replica)
+        if gone is not None:
+            return gone.guest.node == self.wishes.node
+        is_restored = isinstance(order, Restore) and order.missing_since is not None
+        return is_restored or want.replica in self.builder.orders.recreations
+
+    def _comeback(self, want: DesiredGuest) -> Comeback:
+        builder, row = self.builder, Comeback(name=want.name, way=Way.EXISTS)
+        gone, guest = self.vanished.get(want.replica), builder.ownership.owned.get(want.replica)
+        if guest is not None or want.replica in builder.in_flight:
+            return replace(row, node=guest.node if guest is not None else None)
+        if note := self._why_left(want, gone):
+            return replace(row, way=Way.LEFT, note=note)
+        service = self.source.desired.services[want.service]
+        if want.when_missing is WhenMissing.RECREATE or service.balancer or service.vpn:
+            return replace(row, way=Way.BUILD)
+        can_be_built = not isinstance(want.source, ExistingSource)
+        is_agreed = want.name in self.wishes.empty or self.is_confirmed(want)
+        if can_be_built and is_agreed and not self.ordered(want):
+            return replace(row, way=Way.EMPTY)
+        found = self._restore(want, gone) if gone is not None else "No backup was found."
+        if isinstance(found, Comeback):
+            return found
+        remedy = f" To create it without data, add `--empty {want.name}`." if can_be_built else ""
+        return replace(row, way=Way.LOST, note=f"{found}{remedy}")
+
+    def _why_left(self, want: DesiredGuest, gone: VanishedGuest | None) -> str:
+        if want.name in self.wishes.skip:
+            return "It was left out with --skip."
+        machine, network = self.source.machine, self.source.desired.cluster.networks.get(OWN_NAME)
+        own = {one.removesuffix("/32") for one in network.addresses} if network else set()
+        is_own = want.service == OWN_NAME or static_address(want) in own
+        if gone is not None:
+            is_own |= gone.guest.vmid == machine.vmid
+            is_own |= any(claim[0] in machine.macs for claim in gone.guest.claims)
+        if not is_own or self.ordered(want) or want.name in self.wishes.empty:
+            return ""
+        return (
+            "It seems to be the old machine of qlop, which must not run beside this one."
+            f" If that is wrong: `qlop restore {want.name}`."
+        )
+
+    def _restore(self, want: DesiredGuest, gone: VanishedGuest) -> Comeback | str:
+        """Return the restore of a guest, or why it has no backup."""
+        wishes, given = self.wishes, self.ordered(want)
+        listed = own_backups.OwnBackups(self.builder, want).restorable(wishes.at)
+        if isinstance(listed, Unknown):
+            return f"Its backups could not be listed: {listed.reason}."
+        same = [
+            one for one in listed if given and not wishes.at and one.backup.volume == given.volume
+        ]
+        found = same[0] if same else own_backups.best(listed)
+        if found is None:
+            refusal = f" The newest one does not count: {listed[0].refusal}." if listed else ""
+            return (
+                f"No backup was found{' from this time or before' if wishes.at else ''}.{refusal}"
+            )
+        if found.doubt and not same:
+            return f"Its newest backup may be of another guest, because {found.doubt}."
+        backup = found.backup
+        name, times = wishes.dumps.get(want.name, ("", ()))
+        newer = [at for at in times if backup.taken_at < at <= (wishes.at or at)]
+        row = Comeback(
+            name=want.name,
+            way=Way.RESTORE,
+            backup=backup.volume,
+            taken_at=backup.taken_at,
+            storage=wishes.storage or (given.storage if given else ""),
+            dump=name if newer else "",
+            dump_at=max(newer, default=None),
+            restores_dump=bool(newer) and wishes.with_dumps,
+        )
+        if same and given is not None and given.dump:
+            row = replace(row, dump=given.dump, dump_at=given.dump_at, restores_dump=True)
+        content = self.source.observed.backup_contents.get(backup.volume)
+        if isinstance(content, Known):
+            row = self._with_content(want, row, content.value, gone.guest)
+        return self._with_place(want, row, gone) if row.way is Way.RESTORE else row
+
+    def _with_content(
+        self, want: DesiredGuest, row: Comeback, content: BackupContent, known: KnownGuest
+    ) -> Comeback:
+        disks = [one for one in content.config.disks.values() if one.storage and not one.is_cdrom]
+        shared = [one.slot for one in disks if one.storage and self._is_shared(one.storage)]
+        if self.wishes.node and disks and len(shared) == len(disks) and not self.ordered(want):
+            folder = "qemu-server" if known.kind is GuestKind.VM else "lxc"
+            return Comeback(
+                name=want.name,
+                way=Way.LEFT,
+                note="All its disks are on shared storage, so it has lost nothing. Copy its saved"
+                f" {known.vmid}.conf to /etc/pve/nodes/NODE/{folder}/ of a working node.",
+            )
+        storage = StorageId(row.storage) if row.storage else None
+        targets = restored_disks.layout(content, storage, want.disks).targets
+        notes = {
+            f"The data of {', '.join(content.left_out)} is not in the backup.": content.left_out,
+            f"If the shared storage still has its {', '.join(shared)}, that has newer data."
+            " qlop does not delete it.": shared,
+        }
+        return replace(
+            row,
+            size_bytes=content.data_bytes or sum(one.size_bytes or 0 for one in disks),
+            storages=tuple(sorted(set(targets.values()))),
+            note=" ".join(text for text, applies in notes.items() if applies),
+        )
+
+    def _is_shared(self, storage: StorageId) -> bool:
+        observed = self.source.observed
+        found = (storage_on(observed, storage, node) for node in observed.nodes)
+        return any(one is not None and one.shared for one in found)
+
+    def _with_place(self, want: DesiredGuest, row: Comeback, gone: VanishedGuest) -> Comeback:
+        """Return a restore with its node, as the planner would choose it after the order."""
+        builder = self.builder
+        order = Restore(
+            id=OrderId(""),
+            at=self.source.now,
+            by="",
+            reason="",
+            until=NO_END,
+            service=want.service,
+            index=want.index,
+            volume=row.backup,
+            storage=row.storage,
+            missing_since=gone.since,
+        )
+        builder.orders = replace(builder.orders, restores={**self._given, want.replica: order})
+        missing.plan_guests(builder, [want])
+        for planned in builder.actions.get(want.name, ()):
+            if isinstance(planned.action, RestoreGuest):
+                queues = tuple(one for one in planned.queues if one.startswith("storage:"))
+                row = replace(row, node=planned.action.node, queues=queues)
+        return _with_hold(row, held_in(builder.verdicts[want.name].verdict))
+
+    def _placed(self, want: DesiredGuest, row: Comeback) -> Comeback:
+        """Return a new guest with a node that has room. Its template may not exist yet."""
+        memory, capacity = creation_actions.memory_needed(want), self.builder.capacity
+        node = choose_node.choose(
+            want,
+            self.source.desired.cluster,
+            self.source.observed,
+            capacity,
+            refuses=lambda _: None,
+            memory_bytes=memory,
+        )
+        if isinstance(node, Held):
+            return _with_hold(row, node)
+        capacity.add_guest(node, want.service, memory)
+        named = (getattr(want.source, "storage", None), *(disk.storage for disk in want.disks))
+        return replace(row, node=node, storages=_sorted(named))
+
+
+def _sorted(storages: Iterable[StorageId | None]) -> tuple[StorageId, ...]:
+    return tuple(sorted({name for name in storages if name}))
+
+
+def _with_hold(row: Comeback, held: Held | None) -> Comeback:
+    if held is None:
+        return row
+    return replace(row, hold=held.reason, note=f"{held.message} {held.remedy} {row.note}".strip())

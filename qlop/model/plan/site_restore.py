@@ -1,0 +1,44 @@
+"""Describe how the guests of a lost site or node come back."""
+
+from dataclasses import dataclass
+from datetime import datetime
+from enum import Enum
+
+from qlop.model.ids import GuestName, NodeName, StorageId
+from qlop.model.plan.verdict import Hold
+
+
+class Way(Enum):
+    """How a guest comes back."""
+
+    EXISTS = "exists"
+    """It exists, or is being restored or created."""
+    RESTORE = "restore"
+    BUILD = "build"
+    """It has no data, and is built from its manifest."""
+    EMPTY = "empty"
+    """A person has agreed to a new guest without the old data."""
+    LOST = "no-backup"
+    LEFT = "left-out"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Comeback:
+    """The plan for one guest. ``hold`` is why it can't come back now, ``note`` explains."""
+
+    name: GuestName
+    way: Way
+    backup: str = ""
+    taken_at: datetime | None = None
+    size_bytes: int = 0
+    node: NodeName | None = None
+    storages: tuple[StorageId, ...] = ()
+    storage: str = ""
+    """The storage for all disks, if a person has chosen one."""
+    queues: tuple[str, ...] = ()
+    dump: str = ""
+    dump_at: datetime | None = None
+    """The newest verified dump, if it is newer than the backup."""
+    restores_dump: bool = False
+    hold: Hold | None = None
+    note: str = ""

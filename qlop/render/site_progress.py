@@ -1,0 +1,163 @@
+"""Say for each guest of the manifests whether it works, or why not."""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Final
+
+from qlop.model.action.action import Verb
+from qlop.model.action.action_id import subject_and_verb
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.dump_status import DumpStatus
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
+from qlop.model.ids import GuestName
+from qlop.model.orders import Restore
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.verdict import TEMPORARY_HOLDS, Act, Hold, held_in
+from qlop.model.status import ObjectStatus, Status, SubjectStatus
+from qlop.model.subject import IN_GUEST_KINDS, parse_subject
+from qlop.render.order_progress import ROUTINE, Stage
+
+PATIENCE: Final = timedelta(minutes=3)
+"""How long a guest may wait for something that often ends by itself, while nothing happens."""
+SETTLED: Final = timedelta(seconds=5)
+FAILURES_MAX: Final = 3
+_RUNNING: Final = frozenset({Hold.AMBIGUOUS, Hold.IN_FLIGHT, Hold.TASK_RUNNING, Hold.VERIFYING})
+_WAITING: Final = TEMPORARY_HOLDS | {Hold.JOURNAL_INCOMPLETE, Hold.MISSING, Hold.NO_TEMPLATE}
+
+
+@dataclass(frozen=True, slots=True)
+class GuestProgress:
+    """How far a guest is."""
+
+    stage: Stage
+    message: str
+    exists: bool = False
+    restoring_since: datetime | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SiteProgress:
+    """How far all guests are. ``is_busy``: qlop works on something that guests may wait for."""
+
+    at: datetime
+    guests: Mapping[GuestName, GuestProgress]
+    is_busy: bool = False
+
+
+def progress(source: PlanInput, status: Status, dumps: Sequence[DumpStatus]) -> SiteProgress:
+    """Return how far the guests of the manifests are."""
+    subjects, guests = {one.name: one for one in status.subjects}, {}
+    for name, want in source.desired.guests.items():
+        guest = subjects.get(name)
+        if guest is None or status.stalled:
+            guests[name] = GuestProgress(Stage.UNSURE, status.stalled)
+            continue
+        running = guest.inflight.intended if guest.inflight is not None else None
+        guests[name] = GuestProgress(
+            *(_dump(want, guest, status, dumps) or _guest(want, guest, source, status)),
+            exists=guest.power is not None,
+            restoring_since=running.at if running and running.verb is Verb.RESTORE else None,
+        )
+    others = [one for one in status.everything if one.name not in guests]
+    return SiteProgress(at=status.at, guests=guests, is_busy=any(map(_work, others)))
+
+
+def _work(subject: SubjectStatus | ObjectStatus) -> str:
+    """Return what qlop does with a subject now, empty if nothing."""
+    if subject.inflight is not None and subject.inflight.intended.verb not in ROUTINE:
+        return subject.inflight.intended.summary
+    planned = subject.verdict.actions if isinstance(subject.verdict, Act) else ()
+    if any(Verb(subject_and_verb(one)[1]) not in ROUTINE for one in planned):
+        return "The next step is planned."
+    held = held_in(subject.verdict)
+    is_backup = isinstance(subject, SubjectStatus) and subject.has_backup_task
+    return held.message if held is not None and held.reason in _RUNNING and not is_backup else ""
+
+
+def _dump(
+    want: DesiredGuest, guest: SubjectStatus, status: Status, dumps: Sequence[DumpStatus]
+) -> tuple[Stage, str] | None:
+    """Return how far the dump of a restored guest is, None if it waits for none."""
+    for order in status.orders if guest.power is Power.RUNNING else ():
+        if isinstance(order, Restore) and order.dump and order.replica == want.replica:
+            dump = next((one for one in dumps if one.name == order.dump), None)
+            if dump is not None and dump.doing:
+                return Stage.WORKING, dump.doing
+            if dump is not None and dump.problem:
+                return Stage.UNSURE, f"Its dump is not restored yet: {dump.problem}"
+            return Stage.UNSURE, "Its dump is restored when its health checks pass."
+    return None
+
+
+def _guest(
+    want: DesiredGuest, guest: SubjectStatus, source: PlanInput, status: Status
+) -> tuple[Stage, str]:
+    if work := _work(guest):
+        return Stage.WORKING, work
+    held = held_in(guest.verdict)
+    why = f"{held.message} {held.remedy}".strip() if held is not None else ""
+    if held is not None and guest.power is not want.power:
+        for action, failure in source.history.failures.items():
+            if subject_and_verb(action)[0] == want.name and failure.count >= FAILURES_MAX:
+                return Stage.FAILED, why
+        return Stage.UNSURE if held.reason in _WAITING else Stage.HELD, why
+    if guest.power is not want.power:
+        return Stage.UNSURE, f"The guest is not {want.power.value} yet."
+    return _software(want, status) or _health(want, guest, source, status)
+
+
+def _software(want: DesiredGuest, status: Status) -> tuple[Stage, str] | None:
+    """Return why the files or the software of a guest are not ready, None if they are."""
+    for one in status.objects:
+        subject = parse_subject(one.name)
+        if one.is_ready or subject is None or subject.kind not in IN_GUEST_KINDS:
+            continue
+        if one.name.split("/")[1] != want.name:
+            continue
+        if work := _work(one):
+            return Stage.WORKING, work
+        held = held_in(one.verdict)
+        if held is not None and held.reason is not Hold.WINDOW:
+            stage = Stage.UNSURE if held.reason in _WAITING else Stage.HELD
+            return stage, f"{one.name}: {held.message} {held.remedy}".strip()
+    return None
+
+
+def _health(
+    want: DesiredGuest, guest: SubjectStatus, source: PlanInput, status: Status
+) -> tuple[Stage, str]:
+    where, health = f"Guest {guest.vmid} on {guest.node}", guest.health
+    if want.power is not Power.RUNNING:
+        return Stage.DONE, f"{where} is {want.power.value}, as its manifest says."
+    checks = source.desired.services[want.service].checks
+    if not checks:
+        return Stage.DONE, f"{where} is running. It has no health check."
+    if health is not None and health.condition is Condition.HEALTHY:
+        return Stage.DONE, f"{where} is healthy."
+    if health is not None and guest.is_unhealthy and guest.name in status.unhealthy:
+        return Stage.FAILED, f"{where} is not healthy: {health.message}"
+    is_starting = health and source.now <= health.since + max(one.start_period for one in checks)
+    return (
+        Stage.WORKING if is_starting else Stage.UNSURE,
+        f"{where}: its health checks have not passed yet. {health.message if health else ''}".strip(),
+    )
+
+
+@dataclass(slots=True)
+class EndWatch:
+    """Decides when waiting for the guests ``names`` is of no more use."""
+
+    names: Collection[GuestName]
+    _active_at: datetime | None = None
+
+    def is_over(self, found: SiteProgress) -> bool:
+        """Return whether all guests work, or nothing has happened for long enough."""
+        guests = (found.guests.get(name) for name in self.names)
+        stages = {guest.stage if guest is not None else Stage.UNSURE for guest in guests}
+        if stages <= {Stage.DONE}:
+            return True
+        if self._active_at is None or found.is_busy or Stage.WORKING in stages:
+            self._active_at = found.at
+        return found.at - self._active_at > (PATIENCE if Stage.UNSURE in stages else SETTLED)

@@ -1,0 +1,106 @@
+"""Show the plan for the restore of a site, and its result."""
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import Final
+
+from qlop.model.desired.state import Desired
+from qlop.model.ids import GuestName
+from qlop.model.local_time import utc_text
+from qlop.model.plan.site_restore import Comeback, Way
+from qlop.model.plan.verdict import Hold
+from qlop.model.units import rounded_size
+from qlop.render.order_progress import Stage
+from qlop.render.site_progress import GuestProgress, SiteProgress
+from qlop.text.duration import age_text
+from qlop.text.line import Line, Span, Tone, line, table
+
+_WAYS: Final = {
+    Way.EXISTS: Span("exists", Tone.DIM),
+    Way.RESTORE: Span("restore", Tone.ADD),
+    Way.BUILD: Span("build", Tone.ADD),
+    Way.EMPTY: Span("build EMPTY", Tone.WARN),
+    Way.LOST: Span("no backup", Tone.BAD),
+    Way.LEFT: Span("left out", Tone.WARN),
+}
+_TONES: Final = {Stage.DONE: Tone.GOOD, Stage.HELD: Tone.WARN, Stage.FAILED: Tone.BAD}
+
+
+def plan_lines(guests: Sequence[Comeback], now: datetime) -> list[Line]:
+    """Return a row for each guest in the order of the work, then what a person has to know."""
+    head = ("GUEST", "PLAN", "BACKUP", "AGE", "SIZE", "NODE", "STORAGE")
+    rows = [tuple(Span(text, Tone.DIM) for text in head)]
+    for row in guests:
+        held = "needs root" if row.hold is Hold.DENIED else "held"
+        rows.append(
+            (
+                Span(row.name, Tone.STRONG),
+                Span(f"{_WAYS[row.way].text}, {held}", Tone.BAD) if row.hold else _WAYS[row.way],
+                Span(utc_text(row.taken_at) if row.taken_at else "-"),
+                Span(age_text(_minutes(now - row.taken_at)) if row.taken_at else "-"),
+                Span(rounded_size(row.size_bytes) if row.size_bytes else "-"),
+                Span(row.node or "-"),
+                Span(", ".join(row.storages) or "-"),
+            )
+        )
+    notes = [(row.name, text) for row in guests for text in (row.note, _dump_text(row)) if text]
+    return [
+        *table(rows),
+        line(),
+        *(line(Span(name, Tone.WARN), f": {text}") for name, text in notes),
+    ]
+
+
+def _dump_text(row: Comeback) -> str:
+    if row.dump_at is None:
+        return ""
+    if row.restores_dump:
+        return f"The dump from {utc_text(row.dump_at)} replaces the databases of the backup."
+    return (
+        f"The dump from {utc_text(row.dump_at)} is newer than the backup. To use it, add --dumps."
+    )
+
+
+def time_line(total: timedelta, rate: float, *, is_measured: bool) -> Line:
+    """Return the predicted time, with the rate from which it follows."""
+    basis = "measured" if is_measured else "assumed until the first restore has ended"
+    return line(
+        "Predicted time in all: ",
+        Span(age_text(_minutes(total + timedelta(seconds=59))), Tone.STRONG),
+        f", at {rounded_size(int(rate))} of backup a second ({basis}).",
+    )
+
+
+def _minutes(span: timedelta) -> timedelta:
+    return span - span % timedelta(minutes=1)
+
+
+def results(guests: Sequence[Comeback], found: SiteProgress) -> dict[GuestName, GuestProgress]:
+    """Return how each guest has ended: done, held or failed."""
+    ends = {}
+    for row in guests:
+        end = found.guests.get(row.name) or GuestProgress(Stage.HELD, "Its state is unknown.")
+        if row.way is Way.LOST and not end.exists:
+            end = GuestProgress(Stage.HELD, row.note)
+        if row.way is not Way.LEFT:
+            ends[row.name] = GuestProgress(
+                end.stage if end.stage in _TONES else Stage.HELD, end.message
+            )
+    return ends
+
+
+def result_lines(ends: Mapping[GuestName, GuestProgress], desired: Desired) -> list[Line]:
+    """Return a row for each guest, and how many services work."""
+    rows = [
+        (Span(name, Tone.STRONG), Span(end.stage.value, _TONES[end.stage]), Span(end.message))
+        for name, end in ends.items()
+    ]
+    services = {desired.guests[name].service for name in ends}
+    bad = {
+        desired.guests[name].service for name, end in ends.items() if end.stage is not Stage.DONE
+    }
+    rest = f" Not back: {', '.join(sorted(bad))}. The orders stay in force." if bad else ""
+    return [
+        *table(rows),
+        line(f"{len(services - bad)} of {len(services)} services are back.{rest}"),
+    ]
