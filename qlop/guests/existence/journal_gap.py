@@ -86,7 +86,7 @@ def noted(builder: PlanBuilder, seen: GuestsSeen | None) -> GuestsSeen | None:
     newest: dict[ReplicaId | None, KnownGuest] = {}
     if builder.gap:
         archived = deleted_guests.archived(builder.source)
-        for guest in sorted(archived, key=lambda guest: (guest.generation, guest.vmid)):
+        for guest in sorted(archived, key=_recency):
             if guest.replica not in known:
                 newest[guest.replica] = guest
     return replace(
@@ -96,6 +96,12 @@ def noted(builder: PlanBuilder, seen: GuestsSeen | None) -> GuestsSeen | None:
         gap_confirmed_by=builder.gap_confirmed_by,
         vanished=(*seen.vanished, *newest.values()),
     )
+
+
+def _recency(guest: KnownGuest) -> tuple[bool, int, int]:
+    """Return what sorts the last guest in use last. A successor may never have had its turn."""
+    was_in_use = not guest.line or any(turn.vmid == guest.vmid for turn in guest.line)
+    return was_in_use, guest.generation, guest.vmid
 
 
 def _evidence(builder: PlanBuilder, *, is_needed: bool) -> tuple[str, ...]:

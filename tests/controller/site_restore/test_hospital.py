@@ -99,12 +99,6 @@ def test_all_services_return_once_and_in_time_although_qlop_is_killed():
     assert next(iter(ways)) == "simrs-db"
     assert (ways["lb-1"], ways["vpn"], ways[NO_BACKUP]) == (Way.BUILD, Way.BUILD, Way.EMPTY)
     assert site.deaths >= 3
-    print(
-        "RESULT",
-        site.deaths,
-        took_s,
-        predictions[:1],
-        [(r.name, r.node, site.last.status.guest_named(r.name).node) for r in plan.guests],
-    )
+    assert site.last.status.guest_named("simrs-db").node == plan.guests[0].node
     if not ALL_KILLS:  # After most kills, qlop has to look for a lost answer.
         assert took_s == pytest.approx(predictions[0], rel=0.2)
