@@ -20,6 +20,7 @@ spec:
   storages:
     - local # a disk in each node: ISOs, container templates, snippets
     - local-lvm # a thin pool in each node: fast, but a migration has to copy the disks
+    - local-zfs # a ZFS pool in each node: PVE can copy its disks to the other nodes every minute
     - nas # NFS, shared by all nodes: a migration copies no disks
   vmidRange: 10000-10999
   interval: 30s

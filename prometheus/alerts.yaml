@@ -476,6 +476,42 @@ groups:
 
   - name: qlop-backups
     rules:
+      # Without `for`: qlop sets this state shortly before the age of the copy passes maxDataLoss.
+      - alert: QlopCopyLate
+        expr: qlop_guest_survive_state{state="late"}
+        labels: {severity: critical}
+        annotations:
+          summary: The copy of guest {{ $labels.guest }} on another node is getting too old.
+          description: >-
+            If its node dies, it may lose more data than maxDataLoss allows. Run `qlop explain
+            {{ $labels.guest }}`, and `pvesr status` on its node.
+
+      - alert: QlopSurviveBroken
+        expr: qlop_guest_survive_state{state="broken"}
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: Guest {{ $labels.guest }} would not survive the death of its node.
+          description: Run `qlop explain {{ $labels.guest }}` for the reason and the remedy.
+
+      - alert: QlopSurviveUnknown
+        expr: qlop_guest_survive_state{state="unknown"}
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: qlop can't check whether guest {{ $labels.guest }} would survive the death of its node.
+          description: Run `qlop explain {{ $labels.guest }}` for the reason.
+
+      - alert: QlopSurvivePreparing
+        expr: last_over_time(qlop_guest_survive_state{state="preparing"}[10m])
+        for: 12h
+        labels: {severity: warning}
+        annotations:
+          summary: Guest {{ $labels.guest }} is still not ready for the death of its node.
+          description: >-
+            Its first copy is not complete, or PVE HA does not have it. Run `qlop explain
+            {{ $labels.guest }}`.
+
       - alert: QlopBackupLate
         expr: qlop_guest_backup_state{state="late"}
         for: 10m

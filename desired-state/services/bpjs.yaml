@@ -7,9 +7,11 @@ metadata:
 spec:
   profiles: [debian-vm]
   description: BPJS claims and guarantee
+  source: {clone: {storage: local-zfs}}
+  survive: {maxDataLoss: 5m}
   memory: 4GiB
   networks:
     - {bridge: vmbr0, vlan: 50, firewall: true, address: 10.10.50.11/24, gateway: 10.10.50.1}
   tags: [patient-data]
   startup: {order: 20}
-  placement: {preferred: [pve3]}
+  placement: {preferred: [pve2]}

@@ -18,6 +18,8 @@ from qlop.features.drain.run.failure_check import FailureCheck
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.images.run.progress import with_progress
 from qlop.features.load_tests.run.runner import LoadTestRunner, failed_tests
+from qlop.features.survive.run.failover_watch import FailoverWatch
+from qlop.features.survive.run.outlook_check import OutlookCheck
 from qlop.guests.lost_answers import FollowTask, Settled, settle, settle_object
 from qlop.guests.removal import backup_check
 from qlop.model.backup_status import BackupStatus
@@ -27,7 +29,7 @@ from qlop.model.event import Event
 from qlop.model.finding import Finding, titled_warning
 from qlop.model.guest.health import Condition
 from qlop.model.history.observation_lag import as_of_observation
-from qlop.model.history.records import History, Outcome
+from qlop.model.history.records import GuestsSeen, History, Outcome
 from qlop.model.history.restore_tests import RESTORE_TEST_FAILED, TestResult
 from qlop.model.history.uptime import HEARTBEAT_INTERVAL, first_beat, next_beat
 from qlop.model.ids import ActionId, CycleId, GuestName, NodeName, VmId
@@ -134,6 +136,8 @@ class CycleRunner:
     """The wanted reads of the last manifests."""
     _backups_judged_at: datetime | None = None
     failure_check: FailureCheck = field(default_factory=FailureCheck)
+    outlook: OutlookCheck = field(default_factory=OutlookCheck)
+    failovers: FailoverWatch = field(default_factory=FailoverWatch)
     _has_heartbeat: bool = False
     """Whether this process has recorded its start."""
 
@@ -153,6 +157,7 @@ class CycleRunner:
                 findings=(*active.findings, *self.source_findings()),
                 before=self.last.status if self.last is not None else None,
             )
+            blind = replace(blind, survive=self.outlook.unread())
             return self._publish(CycleResult(status=blind, plan=None, source=None))
         executor = self.executor if act else None
         if executor is not None:
@@ -173,6 +178,7 @@ class CycleRunner:
         )
         if executor is not None:
             self._record_commits(executor, active, active.desired, result.status)
+            self._record_failovers(executor, source, plan, result.status)
             if self._may_act(plan):
                 allowed = self.allow(plan)
                 noted = self._record_notes(executor, allowed)
@@ -205,6 +211,14 @@ class CycleRunner:
             )
         )
 
+    def _record_failovers(
+        self, executor: Executor, source: PlanInput, plan: Plan, found: Status
+    ) -> None:
+        """Record the failovers that have ended. A standby only follows them."""
+        ended = self.failovers.ended(source, plan, found.survive)
+        if ended and self.is_leading():
+            executor.note(GuestsSeen(at=one.at, failover=one) for one in ended)
+
     def end(self) -> None:
         """Record how long qlop has run, when it stops."""
         if self._has_heartbeat:
@@ -233,6 +247,7 @@ class CycleRunner:
         for vmid in self.order_watch.newly_named():
             self.observer.touch(vmid)
         asked = questions.joined(self.also_read).joined(self.for_previews)
+        asked = asked.joined(self.outlook.questions(desired))
         wanted = replace(self._wanted_reads(desired, now), questions=asked)
         observed = await self.observer.observe(wanted)
         if own := self.guest_tasks():
@@ -274,7 +289,7 @@ class CycleRunner:
             backups_of=backup_check.wanted(history.tombstones, desired.cluster.policy.prune, now),
             snapshots_of=wanted.snapshots_of | {service for service, _ in history.leftovers},
             reread=last.reread if last is not None else frozenset(),
-            rereads_objects=bool(history.objects_in_flight),
+            rereads_objects=bool(history.objects_in_flight) or self.outlook.needs_new_jobs(now),
             silence_of=_unhealthy(self.last.source if self.last is not None else None),
         )
 
@@ -326,6 +341,7 @@ class CycleRunner:
             nodes = self._nodes(source)
         leading = self.is_leading()
         progress = self.executor.progress if self.executor is not None else {}
+        failures = self.failure_check.current(source)
         return Status(
             at=source.now,
             cycle=cycle,
@@ -365,7 +381,8 @@ class CycleRunner:
             fuses=plan.fuses,
             access=plan.access,
             drains=plan.drains,
-            node_failures=self.failure_check.current(source),
+            node_failures=failures,
+            survive=self.outlook.current(source, plan, failures),
             balance=plan.balance,
             rebalanced=plan.rebalanced,
             windows=status.windows(source.desired, source.now),

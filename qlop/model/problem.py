@@ -39,6 +39,8 @@ class Proof(Enum):
     """A newer dump was verified."""
     GATEWAY = "gateway"
     """The VPN or WAF has reported that it works."""
+    SURVIVE = "survive"
+    """The guest is ready for the death of its node."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -23,6 +23,7 @@ from qlop.model.plan.drain_node_failure import NodeFailure
 from qlop.model.plan.firewall import AccessStatus
 from qlop.model.plan.plan import Planned, TrippedFuse
 from qlop.model.plan.verdict import Converged, Verdict
+from qlop.model.survive_status import SurviveStatus
 
 STANDBY_NOT_READY = "standby-not-ready"
 NOTIFICATION_FAILED = "notification-failed"
@@ -154,6 +155,8 @@ class Status:
     drains: tuple[NodeDrain, ...] = ()
     node_failures: tuple[NodeFailure, ...] = ()
     """What would happen if each node failed. Empty if this is unknown."""
+    survive: tuple[SurviveStatus, ...] = ()
+    """The guests with ``survive``, ``ha`` or ``replication``."""
     balance: str = ""
     rebalanced: GuestName | None = None
     """The guest that moves to balance the nodes."""

@@ -19,6 +19,7 @@ from qlop.model.plan.drain import DrainState
 from qlop.model.plan.verdict import Act, Hold, held_in
 from qlop.model.problem import SLOW, FindProblems, Problem, Problems, Proof, Topic
 from qlop.model.status import STANDBY_NOT_READY, Status, SubjectStatus
+from qlop.model.survive_status import SurviveState
 from qlop.model.text import sentence
 from qlop.render.action import action_text
 from qlop.render.order import order_text
@@ -68,8 +69,11 @@ class Evidence:
         self._bad_backups = {str(one.guest) for one in status.backups if one.state not in HARMLESS}
         self._verified_at = {one.name: one.verified_at for one in status.dumps}
         self._silent_gateways = {str(one.guest) for one in status.gateways if not one.is_working}
+        self._unready = {
+            str(one.guest) for one in status.survive if one.state is not SurviveState.READY
+        }
 
-    def has_ended(self, problem: Problem, since: datetime) -> bool:
+    def has_ended(self, problem: Problem, since: datetime) -> bool:  # noqa: C901 - a case for each proof
         """Return whether a problem that began at ``since`` has certainly ended."""
         if not self._is_read:
             return problem.proof is Proof.NONE
@@ -91,6 +95,8 @@ class Evidence:
                 return problem.subject not in self._bad_backups
             case Proof.GATEWAY:
                 return problem.subject not in self._silent_gateways
+            case Proof.SURVIVE:
+                return problem.subject not in self._unready
             case Proof.DUMP:
                 verified_at = self._verified_at.get(problem.subject, since)
                 return verified_at is not None and verified_at >= since

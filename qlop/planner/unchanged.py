@@ -10,8 +10,10 @@ from operator import attrgetter
 
 from qlop.model.observed.cluster_object import ObservedObjects
 from qlop.model.observed.node import ObservedNode, ObservedStorage
+from qlop.model.observed.replication_times import without_times
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.verdict import Converged
 
 
 def _all_but(kind: type, *left_out: str) -> Callable[[object], tuple[object, ...]]:
@@ -41,6 +43,7 @@ _observed = _all_but(
     "tasks",  # The running ones count. An ended one only delays actions.
     "taken_at",  # As `now`.
     "silent_s",  # A plan that depends on it is made again after 10 s.
+    "replication",  # See `_has_same_jobs`.
     "usage",  # The planner does not use it.
 )
 # Free memory and space matter for new guests and moves, and such a plan has `needs_room`. So the
@@ -62,6 +65,20 @@ def is_unchanged(before: PlanInput, plan: Plan, now: PlanInput) -> bool:
         and now.reads.busy == before.reads.busy
         and _input(now) == _input(before)
         and _parts(now.observed) == _parts(before.observed)
+        and _has_same_jobs(before, plan, now)
+    )
+
+
+def _has_same_jobs(before: PlanInput, plan: Plan, now: PlanInput) -> bool:
+    """Compare the replication jobs. Only a hold or the snapshot of a trial waits for a newer copy."""
+    old, new = before.observed.replication, now.observed.replication
+    if old is new or old == new:
+        return True
+    verdicts = (*plan.verdicts.values(), *plan.object_verdicts.values())
+    return (
+        not now.history.leftovers
+        and all(isinstance(one.verdict, Converged) for one in verdicts)
+        and without_times(old) == without_times(new)
     )
 
 

@@ -91,11 +91,14 @@ def parse_preconditions(payload: Json) -> MigrationCheck:
 def parse_limits(payload: Json) -> NodeLimits:
     """Return the rules that PVE HA never breaks. The preconditions ignore strict node rules."""
     strict: dict[VmId, StrictRule] = {}
+    priorities: dict[VmId, Mapping[NodeName, int]] = {}
     groups: dict[str, dict[str, frozenset[VmId]]] = {"negative": {}, "positive": {}}
     for row in rows_of(payload):
         if flag(row, "disable") or row.get("errors"):
             continue
         vmids = _vmids(text(row, "resources"))
+        if row.get("nodes"):
+            priorities |= dict.fromkeys(vmids, _priorities(row))
         if flag(row, "strict"):
             is_negative = text(row, "affinity") == "negative"
             rule = StrictRule(name=text(row, "rule"), nodes=_nodes(row), is_negative=is_negative)
@@ -111,7 +114,11 @@ def parse_limits(payload: Json) -> NodeLimits:
         for row in rows_of(payload)
     )
     return NodeLimits(
-        strict=strict, apart=groups["negative"], together=groups["positive"], rules=rules
+        strict=strict,
+        priorities=priorities,
+        apart=groups["negative"],
+        together=groups["positive"],
+        rules=rules,
     )
 
 
@@ -127,14 +134,18 @@ def parse_group_members(payload: Json) -> dict[VmId, str]:
 
 
 @reading_of("groups of PVE HA")
-def parse_groups(payload: Json, members: Mapping[VmId, str]) -> dict[VmId, StrictRule]:
-    """Return the restricted group of each guest that has one."""
+def parse_groups(payload: Json, members: Mapping[VmId, str]) -> NodeLimits:
+    """Return the groups of the guests in ``members``."""
+    nodes = {text(row, "group"): _priorities(row) for row in rows_of(payload)}
     restricted = {
         text(row, "group"): StrictRule(name=text(row, "group"), nodes=_nodes(row), kind="group")
         for row in rows_of(payload)
         if flag(row, "restricted")
     }
-    return {vmid: restricted[name] for vmid, name in members.items() if name in restricted}
+    return NodeLimits(
+        strict={vmid: restricted[name] for vmid, name in members.items() if name in restricted},
+        priorities={vmid: nodes[name] for vmid, name in members.items() if name in nodes},
+    )
 
 
 @reading_of("manager of PVE HA")
@@ -151,6 +162,14 @@ def _vmids(resources: str) -> frozenset[VmId]:
 
 def _nodes(row: Row) -> frozenset[NodeName]:
     return frozenset(NodeName(node.partition(":")[0]) for node in text(row, "nodes").split(","))
+
+
+def _priorities(row: Row) -> dict[NodeName, int]:
+    """Return the priority of each named node. Other nodes have -1, so a negative rule gives -2."""
+    if text(row, "affinity") == "negative":
+        return dict.fromkeys(_nodes(row), -2)
+    parts = (node.partition(":") for node in text(row, "nodes").split(","))
+    return {NodeName(name): int(rank) if rank.isdecimal() else 0 for name, _, rank in parts}
 
 
 def _refusal(row: Row) -> str:

@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import assert_never
 
 from qlop.features.load_tests.show.report import record_text
+from qlop.features.survive.show.outlook import failover_text
 from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.drain import Home
@@ -28,6 +29,7 @@ from qlop.model.history.records import (
     TombstoneCleared,
 )
 from qlop.model.history.restore_tests import CopyChecked, RestoreTested
+from qlop.model.history.survive import Failover
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, ServiceName, Upid
@@ -74,7 +76,7 @@ class Attempt:
     finished: Finished | None
 
 
-Entry = Attempt | Notice | CommitRecord | Order | LostGuest
+Entry = Attempt | Notice | CommitRecord | Order | LostGuest | Failover
 
 
 def with_orders(
@@ -125,7 +127,13 @@ def entries(records: Iterable[JournalRecord], name: str | None = None) -> tuple[
                 wider = () if isinstance(record, AccessProbed) else (None, record.service)
                 if name in {_subject_of(record), *wider}:
                     found[ActionId(""), position] = record
-    return tuple(heapq.merge(found.values(), lost_guests(records, name), key=time_of))
+    seen = (lost_guests(records, name), _failovers(records, name))
+    return tuple(heapq.merge(found.values(), *seen, key=time_of))
+
+
+def _failovers(records: Iterable[JournalRecord], name: str | None) -> list[Failover]:
+    found = (record.failover for record in records if isinstance(record, GuestsSeen))
+    return [one for one in found if one and name in {None, one.name, one.service}]
 
 
 def history_lines(entries: Sequence[Entry], *, now: datetime) -> list[Line]:
@@ -144,6 +152,8 @@ def entry_lines(entry: Entry, *, now: datetime) -> list[Line]:
         return [line(when, Span("manifests: ", Tone.STRONG), commit_record_text(entry))]
     if isinstance(entry, LostGuest):
         return [line(when, Span(entry.summary, Tone.BAD))]
+    if isinstance(entry, Failover):
+        return [line(when, Span(failover_text(entry), Tone.WARN))]
     if not isinstance(entry, Attempt):
         return [line(when, notice_text(entry))]
     intended, finished = entry.intended, entry.finished
@@ -236,6 +246,16 @@ def _entry_document(entry: Entry) -> Document:
             "subject": entry.subject,
             "service": entry.service,
             "summary": entry.summary,
+        }
+    if isinstance(entry, Failover):
+        return {
+            "at": json_value(entry.at),
+            "notice": "failover",
+            "subject": entry.name,
+            "service": entry.service,
+            "summary": failover_text(entry),
+            "away_s": entry.away_s,
+            "lost_s": entry.lost_s,
         }
     if isinstance(entry, CommitRecord):
         return {

@@ -9,6 +9,7 @@ from qlop.features.drain.show.drain import drain_lines
 from qlop.features.drain.show.node_failure import failure_lines
 from qlop.features.dumps.show.dumps import summary_document, summary_rows
 from qlop.features.gateways.show import gateways
+from qlop.features.survive.show.outlook import outlook_document, outlook_lines
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Condition
 from qlop.model.ids import NodeName, VmId
@@ -68,7 +69,8 @@ def status_lines(status: Status, *, now: datetime, stale_after: timedelta) -> li
         "Nodes": nodes_lines(status),
         "Maintenance": drain_lines(status.drains),
         "Guests": subjects_lines(status.subjects),
-        "If a node fails": failure_lines(status.node_failures),
+        "If a node fails": outlook_lines(status.survive, now)
+        + failure_lines(status.node_failures),
         "Rebalancing": [line("  ", status.balance)] if status.balance else [],
         "Cluster": table(objects, indent="  "),
         "Database dumps": table(summary_rows(status.dumps, now), indent="  "),
@@ -341,6 +343,7 @@ def status_document(status: Status) -> Document:
         "orders": [order_document(order) for order in status.orders],
         "asks": [approval_document(planned) for planned in status.awaiting_approval],
         "node_failures": json_value(status.node_failures),
+        "survive": [outlook_document(one, status.at) for one in status.survive],
         "balance": status.balance,
         "drains": json_value(status.drains),
         "fuses": json_value(status.fuses),

@@ -25,6 +25,7 @@ from qlop.features.firewall.run.path_prober import SiteProber
 from qlop.features.images.run.http_mirrors import HttpMirrors
 from qlop.features.images.run.transfers import Transfers
 from qlop.features.images.run.unpack import Unpacker
+from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.journal import run_output, sqlite
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
@@ -127,6 +128,7 @@ def _assemble(
         use_secrets=secrets.use,
         also_read=Questions(node_limits=True),
         maintenance=MaintenanceFile(settings.maintenance_file),
+        failovers=FailoverWatch(settings.journal.with_name("copies.json")),
         has_node_ssh=settings.node_ssh is not None,
         machine=own_machine(settings.own_guest),
         health_monitor=health_monitor,

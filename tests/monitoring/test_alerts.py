@@ -2,6 +2,7 @@
 
 import re
 from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,7 @@ from qlop.model.ids import NodeName, ObjectId, StorageId
 from qlop.model.plan.drain import DrainState, NodeDrain
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.status import ObjectStatus, Status
+from qlop.model.survive_status import SurviveState, SurviveStatus
 from qlop.ports import Method, PveCall
 from qlop.telemetry.metrics import Metrics
 from qlop.wiring import features
@@ -25,6 +27,7 @@ from tests.virtual_time import BEGAN
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(180)]  # promtool is a large program
 
+MINUTES_5 = timedelta(minutes=5)
 OF_DB = '{guest="db",service="db"}'
 IN_BACKUP = 'qlop_guest_maintenance{guest="db",reason="backup",service="db"}'
 
@@ -200,6 +203,28 @@ async def test_long_build_of_a_template_causes_no_alert(tmp_path: Path) -> None:
     )
 
 
+def surviving(good, state):
+    one = SurviveStatus(
+        guest="db",
+        service="db",
+        node="pve1",
+        state=state,
+        copied_at=BEGAN,
+        data_loss_max=MINUTES_5,
+    )
+    return replace(good, survive=(one,))
+
+
+async def test_late_copy_alerts_at_once_and_first_copy_does_not(tmp_path: Path) -> None:
+    good = await healthy_status()
+    states = [SurviveState.PREPARING] * 4 + [SurviveState.READY, SurviveState.LATE]
+    scrapes = [exported(surviving(good, state)) for state in states]
+    which = 'ALERTS{alertstate="firing",alertname=~"Qlop(Copy|Survive).*"}'
+
+    checks = (expect(3, [], which), expect(4, [], which), expect(5, ["CopyLate guest=db"], which))
+    check(tmp_path, case(scrapes, *checks))
+
+
 def bad_statuses(good: Status) -> dict[str, Status]:
     """Return a status for each of the other alerts. A comma separates alerts with one cause."""
     db, usage = good.subjects[0], good.usage
@@ -227,7 +252,14 @@ def bad_statuses(good: Status) -> dict[str, Status]:
     backups = {
         alert: replace(good.backups[0], state=BackupState(alert[6:].lower())) for alert in states
     }
+    survive = {
+        "CopyLate guest=db": SurviveState.LATE,
+        "SurviveBroken guest=db": SurviveState.BROKEN,
+        "SurviveUnknown guest=db": SurviveState.UNKNOWN,
+        "SurvivePreparing guest=db": SurviveState.PREPARING,
+    }
     return {
+        **{alert: surviving(good, state) for alert, state in survive.items()},
         **{alert: replace(good, subjects=(guest,)) for alert, guest in guests.items()},
         **{alert: replace(good, usage=found) for alert, found in usages.items()},
         **{f"{alert} guest=db": replace(good, backups=(one,)) for alert, one in backups.items()},

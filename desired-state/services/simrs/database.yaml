@@ -15,6 +15,9 @@ metadata:
 spec:
   profiles: [debian-vm, nightly-backup]
   description: SIMRS database. Never reboot it without asking the head of IT.
+  source: {clone: {storage: local-zfs}}
+  # If its node dies, the database starts on another node from a recent copy: docs/survive.md.
+  survive: {maxDataLoss: 5m}
   cpu: {cores: 4}
   memory: 12GiB
   # No ballooning: the database always keeps its memory.
@@ -23,7 +26,7 @@ spec:
     - {slot: scsi0, size: 16GiB, discard: true, ssd: true, iothread: true}
     # A second disk for the data. It is created empty.
     - slot: scsi1
-      storage: local-lvm
+      storage: local-zfs
       size: 80GiB
       cache: none
       discard: true

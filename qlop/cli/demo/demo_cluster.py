@@ -8,7 +8,17 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from pvesim.cluster_spec import ClusterSpec
 
+_POOL = "local-zfs"
 _TEMPLATE = re.compile(r"""(?m)^kind: *["']?Template\b""")
+
+
+def hospital() -> "ClusterSpec":
+    """Return the hospital of pvesim with a ZFS pool on each node, which the example needs."""
+    from pvesim import cluster_spec
+
+    spec = cluster_spec.hospital()
+    pool = replace(cluster_spec.LOCAL_LVM, name=_POOL, type="zfspool", options={"pool": "tank"})
+    return replace(spec, storages=(*spec.storages, pool))
 
 
 def spec_for(manifests: Path) -> "ClusterSpec":
@@ -27,14 +37,15 @@ def spec_for(manifests: Path) -> "ClusterSpec":
         unpack_s=2,
         install_s=0.5,
         copy_s_per_gib=1,
+        migrate_s_per_gib_disk=1,
     )
-    hospital = replace(cluster_spec.hospital(), timing=quick)
+    spec = replace(hospital(), timing=quick)
     files = (path for path in manifests.rglob("*.y*ml") if path.is_file())
     text = "\n".join(path.read_text(encoding="utf-8", errors="replace") for path in files)
     names = (
-        *(volume.volid for volume in hospital.volumes),
-        *(name for one in hospital.guests for name in (str(one.vmid), one.config["name"])),
+        *(volume.volid for volume in spec.volumes),
+        *(name for one in spec.guests for name in (str(one.vmid), one.config["name"])),
     )
     if not _TEMPLATE.search(text) or any(name in text for name in names):
-        return hospital
-    return replace(hospital, guests=(), volumes=())
+        return spec
+    return replace(spec, guests=(), volumes=())

@@ -42,6 +42,7 @@ def read(settings: Settings) -> Facts:
             if want.replica in owned
         },
         backups={status.guest: status for status in result.status.backups},
+        survive={status.guest: status for status in result.status.survive},
         dumps_verified_at={
             dump.name: verified_at(daemon_client.ask(settings.socket_file, "dumps", dump.name))
             for dump in source.desired.dumps

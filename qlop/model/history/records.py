@@ -24,6 +24,7 @@ from qlop.model.history.interrupted_creation import InterruptedCreation
 from qlop.model.history.lifetime import Lifetime
 from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.restore_tests import CopyChecked, CopyRun, RestoreTested
+from qlop.model.history.survive import Failover
 from qlop.model.history.trial import Changed, Trial, TrialJudged, TrialRole
 from qlop.model.history.uptime import Heartbeat, Run
 from qlop.model.ids import (
@@ -259,6 +260,7 @@ class GuestsSeen:
     """The user who confirmed the list of missing guests, which closes the gap."""
     former_confirmation: str = ""
     """An order that confirmed an earlier list. It does not close this gap."""
+    failover: Failover | None = None
 
 
 CommitRecord = CommitActive | CommitDone

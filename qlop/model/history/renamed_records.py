@@ -27,6 +27,7 @@ from qlop.model.history.records import (
     TombstoneCleared,
 )
 from qlop.model.history.restore_tests import EXPECTS_RUN, CopyChecked, RestoreTested
+from qlop.model.history.survive import Failover
 from qlop.model.history.trial import TrialJudged
 from qlop.model.ids import ObjectId
 from qlop.model.observed.last_known import KnownGuest
@@ -63,6 +64,9 @@ def _renamed(record: JournalRecord, rename: Rename) -> JournalRecord:
         case CommitActive(services=services):
             names = dict.fromkeys(new_service(rename, one) for one in services)
             return replace(record, services=tuple(names))
+        case GuestsSeen(failover=Failover(service=rename.old) as failover):
+            name = new_guest(rename, failover.name)
+            return replace(record, failover=replace(failover, service=rename.new, name=name))
         case GuestsSeen():
             return replace(
                 record,

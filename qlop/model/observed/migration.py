@@ -55,6 +55,8 @@ class NodeLimits:
 
     bridges: Mapping[NodeName, Mapping[str, Bridge]] = field(default_factory=dict)
     strict: Mapping[VmId, StrictRule] = field(default_factory=dict)
+    priorities: Mapping[VmId, Mapping[NodeName, int]] = field(default_factory=dict)
+    """The nodes in the rule or group of a guest, strict or not. The highest number wins."""
     apart: Mapping[str, frozenset[VmId]] = field(default_factory=dict)
     """The guests of each negative affinity rule, by its name."""
     together: Mapping[str, frozenset[VmId]] = field(default_factory=dict)

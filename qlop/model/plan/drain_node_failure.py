@@ -1,6 +1,7 @@
 """Describe what would happen to the guests of a node if it failed."""
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 
 from qlop.model.ids import NodeName, VmId
 
@@ -16,6 +17,17 @@ class UnplacedGuest:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class HaRecovery:
+    """The nodes among which PVE HA would choose for a guest, and why it might not run there."""
+
+    nodes: tuple[NodeName, ...]
+    needs_copy: bool
+    """The guest has local disks. Whether ``nodes`` have their copies is not checked."""
+    reason: str = ""
+    remedy: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class NodeFailure:
     """The running guests of a node that would have no place, or no disks, on the other nodes."""
 
@@ -27,3 +39,5 @@ class NodeFailure:
     """Replicated guests that PVE HA may send to a node without their disks."""
     is_proven: bool = True
     """False if the search has reached its limit, so fewer guests may be without a place."""
+    recoveries: Mapping[VmId, HaRecovery] = field(default_factory=dict, repr=False)
+    """For each guest that PVE HA manages, also if it is stopped."""

@@ -26,7 +26,9 @@ async def read(api: PveApi, timeout_s: float) -> Known[NodeLimits] | Unknown:
     groups = await api_reads.ask(api, migration.ha_groups(), parse, timeout_s)
     if isinstance(groups, Unknown):
         return groups
-    return Known(replace(rules.value, strict={**rules.value.strict, **groups.value}))
+    strict = {**rules.value.strict, **groups.value.strict}
+    priorities = {**rules.value.priorities, **groups.value.priorities}
+    return Known(replace(rules.value, strict=strict, priorities=priorities))
 
 
 async def _rules(api: PveApi, timeout_s: float) -> Known[NodeLimits] | Unknown:

@@ -1,7 +1,7 @@
 """Describe the facts that a handbook is written from."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
 
@@ -13,6 +13,7 @@ from qlop.model.local_time import local_day_text, with_local_times
 from qlop.model.observed.account import Account
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.survive_status import SurviveStatus
 
 PATIENT_DATA = "patient-data"
 """The tag of guests with patient data."""
@@ -36,6 +37,7 @@ class Facts:
     """The privileges in PVE on the guests with patient data."""
     operators: Known[Mapping[str, str]] | Unknown
     """The users and tokens that can use qlop, and their rights."""
+    survive: Mapping[GuestName, SurviveStatus] = field(default_factory=dict)
 
     @cached_property
     def wanted(self) -> Mapping[VmId, DesiredGuest]:

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict
 from datetime import timedelta
 
+from qlop.features.survive.show.outlook import outlook_text
 from qlop.model.backup_status import BackupState
 from qlop.model.desired.backup_retention import Retention
 from qlop.model.desired.features.dumps import DesiredDump, LocalFolder
@@ -11,6 +12,7 @@ from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.history.restore_tests import RestoreTested, TestResult
 from qlop.model.ids import ServiceName
 from qlop.model.observed.reading import Known
+from qlop.model.survive_status import SurviveState, SurviveStatus
 from qlop.model.units import format_span
 from qlop.render.handbook import cells
 from qlop.render.handbook.facts import Facts
@@ -26,6 +28,7 @@ def page(facts: Facts) -> Iterator[str]:
     yield "## Proofs"
     yield "A restore test restores a backup on a closed network, starts it and checks it."
     yield proofs(facts, names)
+    yield from failovers(facts, names)
     yield "## Database dumps"
     yield dumps(facts, names) or "The manifests declare no dumps."
 
@@ -56,6 +59,28 @@ def proofs(facts: Facts, names: Iterable[ServiceName]) -> str:
             for want in guests
         ),
     )
+
+
+def failovers(facts: Facts, names: Sequence[ServiceName]) -> Iterator[str]:
+    """Yield a section about the guests with ``survive``, ``ha`` or ``replication``, if any."""
+    found = [one for one in facts.survive.values() if one.service in names]
+    if found:
+        yield "## A node dies"
+        yield "`qlop status` shows the present state. `qlop history` lists each failover."
+        yield cells.table(
+            ("Guest", "Data loss at most", "State when this was written"),
+            ([one.guest, _strictest([one.data_loss_max]), _outlook(facts, one)] for one in found),
+        )
+
+
+def _outlook(facts: Facts, one: SurviveStatus) -> str:
+    """Return the result of a guest. Its limit replaces the age, which changes every minute."""
+    now = facts.observed.taken_at
+    if one.state is SurviveState.READY and one.copied_at:
+        if one.data_loss_max is None:
+            return cells.text(f"Its disks have copies on {', '.join(one.targets)}.")
+        now = one.copied_at + one.data_loss_max
+    return cells.text(outlook_text(one, now))
 
 
 def dumps(facts: Facts, names: Sequence[ServiceName]) -> str:

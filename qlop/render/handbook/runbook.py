@@ -34,6 +34,7 @@ def page(facts: Facts, service: DesiredService) -> Iterator[str]:
         yield "## Instructions of the site"
         yield "\n".join(f"> {line}".rstrip() for line in own.splitlines())
     yield from _repair(service)
+    yield from recovery.failovers(facts, [service.name])
     yield from _restore(facts, service)
 
 

@@ -6,8 +6,10 @@ from dataclasses import dataclass
 from qlop.features.backups.show.backups import problem_rows
 from qlop.features.drain.show.node_failure import failure_text
 from qlop.features.dumps.show.dumps import summary_rows
+from qlop.features.survive.show.outlook import outlook_text, worst_first
 from qlop.model.finding import Finding, Severity
 from qlop.model.plan.verdict import Hold
+from qlop.model.survive_status import SurviveState
 from qlop.model.text import names_text
 from qlop.render.page.situation import FULL_SHARE, Situation, lasting_hold
 from qlop.render.plan import held_by, short
@@ -50,7 +52,7 @@ def items(situation: Situation) -> list[Item]:
         Item(topic="unreadable", names=storage, message=f"Node {node} can't use this storage.")
         for storage, node in status.usage.inactive_storages
     ]
-    urgent = [*fuses, *errors, *_full_disks(situation), *_backups(situation)]
+    urgent = [*fuses, *errors, *_full_disks(situation), *_backups(situation), *_survive(situation)]
     return [*urgent, *_holds(situation), *warnings, *_node_failures(situation), *unreadable]
 
 
@@ -83,6 +85,13 @@ def _node_failures(situation: Situation) -> Iterator[Item]:
             yield Item(
                 topic="spare", names=failure.node, message=guest.message, remedy=guest.remedy
             )
+
+
+def _survive(situation: Situation) -> Iterator[Item]:
+    for one in worst_first(situation.status.survive):
+        if one.state is not SurviveState.READY and one.guest not in situation.outages:
+            message = outlook_text(one, situation.now)
+            yield Item(topic="survive", names=one.guest, message=message, remedy=one.remedy)
 
 
 def _backups(situation: Situation) -> Iterator[Item]:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from qlop.features.backups.show.backups import HARMLESS
+from qlop.features.survive.show.outlook import outlook_document
 from qlop.model.guest.guest import Power
 from qlop.model.orders import BreakGlass, Freeze, Order, Suspend
 from qlop.model.plan.verdict import Converged, Held, held_in
@@ -71,6 +72,7 @@ def guest_view(situation: Situation, guest: SubjectStatus) -> Fields:
     waiting = [one for one in status.awaiting_approval if one.action.subject == guest.name]
     remedy = held.remedy if held is not None and not held.repeats_request else ""
     disks = load.file_systems if load is not None else ()
+    survive = (one for one in status.survive if one.guest == guest.name)
     return {
         "guest": {
             **_row(situation, guest),
@@ -81,6 +83,7 @@ def guest_view(situation: Situation, guest: SubjectStatus) -> Fields:
         "verdict": {"messages": _messages(guest), "remedy": remedy},
         "health": guest.health,
         "backup": situation.backups.get(guest.name),
+        "survive": next((outlook_document(one, situation.now) for one in survive), None),
         "disks": [(disk.mountpoint, disk.used_bytes, disk.total_bytes) for disk in disks],
         "approvals": approval_rows(waiting),
         "orders": order_rows([order for order in status.orders if applies_to(order, guest)]),

@@ -9,7 +9,7 @@ import { ask, isCurrent } from "./state.js";
 import { outageTitle } from "./summary.js";
 import { Component } from "./vendor/preact.js";
 
-export function Guest({ guest, outage, verdict, health, backup, disks, approvals, orders, last_event: lastEvent }) {
+export function Guest({ guest, outage, verdict, health, backup, survive, disks, approvals, orders, last_event: lastEvent }) {
   if (!guest) return html`<h1>${t("Guest not found")}</h1><p><a href="#/">${t("Show all guests")}</a></p>`;
   const { name, vmid, node, service } = guest;
   const facts = [vmid && `VMID ${vmid}`, node && `${t("Node")} ${node}`, `${t("Service")} ${service}`];
@@ -25,7 +25,7 @@ export function Guest({ guest, outage, verdict, health, backup, disks, approvals
         <${OrderButton} kind="suspend" target=${name} />
       </div>
     </div>
-    <div class="grid">${verdictCard(guest, verdict)}${healthCard(health)}${backupCard(guest, backup)}</div>
+    <div class="grid">${verdictCard(guest, verdict)}${healthCard(health)}${backupCard(guest, backup)}${survive && surviveCard(survive)}</div>
     <${Approvals} list=${approvals} />
     <${Orders} list=${orders} />
     ${node && html`<${Plots} key=${vmid} name=${name} />`}
@@ -71,6 +71,17 @@ function backupCard(guest, backup) {
     ${backup.needs_qlop && html`<p>${t("No backup is made while qlop is off.")}</p>`}
     ${backup.left_out.length > 0 && html`<p>${t("Disks in no backup:")} ${backup.left_out.join(", ")}</p>`}
   `);
+}
+
+function surviveCard({ state, message, remedy }) {
+  const words = {
+    ready: ["good", t("Ready")],
+    preparing: ["warn", t("Not ready yet")],
+    unknown: ["warn", t("Unknown")],
+    late: ["bad", t("The copy is old")],
+    broken: ["bad", t("Not ready")],
+  };
+  return card(t("If its node dies"), ...words[state], html`<p><${Message} text=${message} /></p><${Remedy} text=${remedy} />`);
 }
 
 // The daemon reads its whole journal for this list. So it is asked again only after a change.

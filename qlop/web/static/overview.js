@@ -42,6 +42,7 @@ function total(label, [part, whole], toneIfLess) {
 function warningRow({ topic, names, hold, message, remedy }) {
   const topics = {
     fuse: t("Fuse"),
+    survive: t("If its node dies"),
     spare: t("No room for a failure"),
     unreadable: t("Could not be read"),
     error: t("Error"),

@@ -25,6 +25,11 @@ BACKUP_AT_S = 2.5 * 3600
 
 DATA_LOSS_MAX_H = 26
 
+SURVIVORS = ("bpjs", "simrs-db")
+"""These services have their disks on ZFS, and can have ``survive``."""
+
+_POOL = replace(cluster_spec.LOCAL_LVM, name="local-zfs", type="zfspool", options={"pool": "tank"})
+
 _NO_REBOOT = "simrs-db"
 """Its manifest says: never reboot it without asking."""
 
@@ -68,15 +73,15 @@ def cluster() -> ClusterSpec:
     return replace(
         spec,
         nodes=tuple(nodes),
-        storages=(*spec.storages, _STORAGE),
+        storages=(*spec.storages, _STORAGE, _POOL),
         guests=(*spec.guests, _RUNNER),
     )
 
 
-def manifests(*, restore_tests: str) -> Mapping[str, str]:
+def manifests(*, restore_tests: str, survive: bool = False) -> Mapping[str, str]:
     """Return the manifests. ``restore_tests`` is the schedule of the restore tests."""
     texts = {
-        str(path.relative_to(HOSPITAL)): _text(_documents(path, restore_tests))
+        str(path.relative_to(HOSPITAL)): _text(_documents(path, restore_tests, survive=survive))
         for path in sorted(HOSPITAL.rglob("*.yaml"))
     }
     return {path: text for path, text in texts.items() if text}
@@ -87,17 +92,19 @@ def _text(documents: Iterator[dict[str, Any]]) -> str:
     return "\n---\n".join(json.dumps(document, indent=1) for document in documents)
 
 
-def _documents(path: Path, restore_tests: str) -> Iterator[dict[str, Any]]:
+def _documents(path: Path, restore_tests: str, *, survive: bool) -> Iterator[dict[str, Any]]:
     for document in yaml.safe_load_all(path.read_text()):
         spec = document["spec"]
         match document["kind"]:
             case "Service":
                 name, is_vm = document["metadata"]["name"], "debian-vm" in spec["profiles"]
+                if name in SURVIVORS:
+                    spec = _on_zfs(spec) | ({"survive": {"maxDataLoss": "5m"}} if survive else {})
                 yield {**document, "spec": {**spec, **_protection(name, is_vm=is_vm)}}
             case "Cluster":
                 # The nodes use UTC.
                 policy = {**spec["policy"], "timezone": "UTC"}
-                storages = [*spec["storages"], BACKUP_STORAGE]
+                storages = [*spec["storages"], BACKUP_STORAGE, _POOL.name]
                 changed = {"interval": "2m", "policy": policy, "storages": storages}
                 yield {**document, "spec": {**spec, **changed}}
             case "RestoreTest":
@@ -106,6 +113,11 @@ def _documents(path: Path, restore_tests: str) -> Iterator[dict[str, Any]]:
                 yield document
             case _:
                 pass  # Dumps of databases need a real server.
+
+
+def _on_zfs(spec: dict[str, Any]) -> dict[str, Any]:
+    moved = json.loads(json.dumps(spec).replace("local-lvm", _POOL.name))
+    return {**moved, "source": {"clone": {"storage": _POOL.name}}}
 
 
 def _protection(service: str, *, is_vm: bool) -> dict[str, Any]:

@@ -35,6 +35,8 @@ MONTH_DAYS = 30
 _QLOP_ENDS_AT = 600.0
 """Without qlop: when it stops. It has created the backup jobs in PVE by then."""
 
+_FAILOVER_MAX_S = 300
+
 _HA_SERVICE = "apm-registration"
 """Its disks are on the NAS, so PVE HA can start it on another node."""
 
@@ -137,6 +139,7 @@ class Month:
     """
 
     availability: Mapping[str, float]
+    node_outage_s: Mapping[str, float]
     down_h: float
     repairs: int
     late: tuple[LateBackup, ...]
@@ -149,7 +152,7 @@ class Month:
 
 def simulate(*, days: float, seed: int, with_qlop: bool) -> Month:
     """Simulate the hospital. The faults depend only on ``days`` and ``seed``."""
-    scenario, services = _story(days=days, seed=seed)
+    scenario, services = _story(days=days, seed=seed, survive=with_qlop)
     if not with_qlop:
         others = [step for step in scenario.script if step.verb != "qlop"]
         stop = Step(at=_QLOP_ENDS_AT, verb="qlop", what="stop")
@@ -167,6 +170,7 @@ def simulate(*, days: float, seed: int, with_qlop: bool) -> Month:
         availability={
             service: 100 - 100 * record.down[service] / record.minutes for service in services
         },
+        node_outage_s=record.node_outage_s,
         down_h=sum(record.down.values()) / 60,
         repairs=record.repairs,
         late=tuple(record.late),
@@ -229,9 +233,9 @@ def is_right(test: RestoreTested, *, is_good: bool) -> bool:
     return test.result in {expected, TestResult.NOT_VERIFIED}
 
 
-def _story(*, days: float, seed: int) -> tuple[Story, Mapping[str, Sequence[int]]]:
+def _story(*, days: float, seed: int, survive: bool) -> tuple[Story, Mapping[str, Sequence[int]]]:
     tests = "sun 04:00" if days >= 7 else "04:00"
-    manifests = hospital.manifests(restore_tests=tests)
+    manifests = hospital.manifests(restore_tests=tests, survive=survive)
     guests = converged_cluster(hospital.cluster(), manifests).spec.guests
     services = _services(guests)
     script = _faults(days, random.Random(seed), guests)
@@ -243,9 +247,7 @@ def _story(*, days: float, seed: int) -> tuple[Story, Mapping[str, Sequence[int]
     ]
     # The simulated time must reach the end, also if nobody asks the cluster any more.
     end = Step(at=days * DAY - 1, verb="sim", what="wait 0")
-    ha = Step(
-        at=60, verb="hand", what=f"POST /cluster/ha/resources sid=vm:{ha_vmid} state=started"
-    )
+    ha = Step(at=0, verb="hand", what=f"POST /cluster/ha/resources sid=vm:{ha_vmid} state=started")
     return (
         replace(
             story.read("node-down-and-back"),
@@ -325,6 +327,10 @@ def _rows(ours: Month, without: Month) -> Iterator[str]:
         note = " (PVE HA)" if service == _HA_SERVICE else ""
         shares = (f"{one.availability[service]:.2f} %" for one in (ours, without))
         yield _row(f"availability of {service}{note}", *shares)
+    for service in hospital.SURVIVORS:
+        longest = (one.node_outage_s.get(service) for one in (ours, without))
+        texts = (_NONE if one is None else f"{one / 60:.1f} minutes" for one in longest)
+        yield _row(f"longest outage of {service} after the death of its node", *texts)
     yield _row("hours without a service", f"{ours.down_h:.1f}", f"{without.down_h:.1f}")
     yield _row("guests that the colleague had to restart", ours.repairs, without.repairs)
     yield _row("steps of healing", sum(ours.heals.values()), _NONE)
@@ -335,6 +341,15 @@ def _rows(ours: Month, without: Month) -> Iterator[str]:
     for result in TestResult:
         yield _row(f"restore tests: {result.value}", ours.tests[result], _NONE)
     yield _row("restore tests with a wrong result", len(ours.wrong), _NONE)
+
+
+def too_long(ours: Month) -> list[str]:
+    """Return the services with ``survive`` that the death of a node has cost too much time."""
+    return [
+        f"{service} was down for {lasted_s:.0f} s after the death of its node"
+        for service in hospital.SURVIVORS
+        if (lasted_s := ours.node_outage_s.get(service, 0)) > _FAILOVER_MAX_S
+    ]
 
 
 _NONE = "none"
@@ -354,9 +369,10 @@ def main() -> int:
     months = both(days=options.days, seed=options.seed)
     text = f"{faults(options.days)}\n\n{report(*months)}"
     print(f"{months[0].transcript if options.transcript else ''}{text}")  # noqa: T201
-    for mistake in (*months[0].harm, *months[0].wrong):
+    mistakes = (*months[0].harm, *months[0].wrong, *too_long(months[0]))
+    for mistake in mistakes:
         print(mistake)  # noqa: T201
-    return 1 if months[0].harm or months[0].wrong else 0
+    return 1 if mistakes else 0
 
 
 if __name__ == "__main__":

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from typing import Any
 
 from pvesim.core.engine import World
 from pvesim.core.state import Guest
@@ -13,6 +14,7 @@ from tests.faults.accidents.harm import answers
 from tests.faults.accidents.hospital import DATA_LOSS_MAX_H
 
 STEP_S = 60.0
+_FINE_STEP_S = 5.0
 OFFICE_DAYS, OFFICE_HOURS = range(5), range(8, 16)
 TIMEOUT_S = 1800.0
 """How long users try again before they call the colleague."""
@@ -44,11 +46,14 @@ class MonthRecord:
     minutes: int = 0
     down: Counter[str] = field(default_factory=Counter)
     """Minutes in which no guest of a service answered."""
+    node_outage_s: dict[str, float] = field(default_factory=dict)
+    """The longest time in which a service did not answer after the death of its node."""
     repairs: int = 0
     """Guests that the colleague had to restart."""
     late: list[LateBackup] = field(default_factory=list)
     alerted: frozenset[int] = frozenset()
     _silent_since: dict[int, float] = field(default_factory=dict)
+    _answered: set[str] = field(default_factory=set)
     _begun_at: float = field(init=False)
 
     def __post_init__(self) -> None:
@@ -63,12 +68,30 @@ class MonthRecord:
         for service, vmids in self.services.items():
             working = [vmid for vmid in vmids if self._works(vmid)]
             self.down[service] += not working
+            dead = [node.down_at for node in self._nodes_of(vmids) if not node.up]
+            if working:
+                self._answered.add(service)
+            elif service in self._answered:
+                self._answered.remove(service)
+                if dead:
+                    self._follow(service, max(dead))
         for vmid, since in self._silent_since.items():
             guest = world.guests.get(vmid)
             if guest is not None and world.now - since >= TIMEOUT_S and _is_office_hour(world):
                 self._repair(guest)
         if self.minutes % 10 == 0:
             self._look_at_backups()
+
+    def _nodes_of(self, vmids: Sequence[int]) -> list[Any]:
+        guests = self.world.guests
+        return [self.world.nodes[guests[vmid].node] for vmid in vmids if vmid in guests]
+
+    def _follow(self, service: str, died_at: float) -> None:
+        """Measure an outage in small steps, until the service answers."""
+        longest_s = self.node_outage_s.get(service, 0)
+        self.node_outage_s[service] = max(longest_s, self.world.now - died_at)
+        if not any(map(self._works, self.services[service])):
+            self.world.schedule(_FINE_STEP_S, lambda: self._follow(service, died_at))
 
     def _works(self, vmid: int) -> bool:
         guest = self.world.guests.get(vmid)

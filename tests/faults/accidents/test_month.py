@@ -18,6 +18,7 @@ def test_two_days_with_all_faults_are_better_with_qlop() -> None:
 
     assert with_qlop.harm == (), text
     assert with_qlop.wrong == (), text
+    assert month.too_long(with_qlop) == [], text
     assert with_qlop.heals, text
     assert with_qlop.tests, text
     assert all(late.alerted for late in with_qlop.late), text

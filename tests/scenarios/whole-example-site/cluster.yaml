@@ -6,4 +6,5 @@ nodes:
 storages:
   - {name: local, type: dir, content: [iso, vztmpl, import, backup], total_gib: 94}
   - {name: local-lvm, type: lvmthin, content: [images, rootdir], total_gib: 830}
+  - {name: local-zfs, type: zfspool, content: [images, rootdir], total_gib: 830, options: {pool: tank}}
   - {name: nas, type: nfs, content: [backup, iso, vztmpl, images], total_gib: 4000, shared: true}

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from qlop.cli.demo import demo_cluster
 from qlop.cli.support import options, simulator, terminal
 from qlop.text.line import Line, Span, Tone, line
 
@@ -72,7 +73,8 @@ def serve(
     from pvesim.serve import background, foreground, running
 
     home = directory or running.default_directory()
-    server = background.server_for(cli.load(cluster), home, port=port, speed=speed)
+    spec = cli.load(cluster) if cluster else demo_cluster.hospital()
+    server = background.server_for(spec, home, port=port, speed=speed)
 
     def ready(connection: "Connection") -> None:
         if as_json:

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from qlop.features.drain.plan import ha_replicas, runner, targets
+from qlop.features.drain.plan import ha_recovery, ha_replicas, runner, targets
 from qlop.features.drain.plan.move import Move, moves_of
 from qlop.guests.builder.capacity import promised_bytes
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -15,7 +15,6 @@ from qlop.guests.changes import migration, power
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import search
 from qlop.guests.placement.search import Demand, Placed, Room
-from qlop.model.guest.device import is_local_path
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.migration import MigrationCheck
 from qlop.model.observed.node_offers import Site
@@ -50,7 +49,9 @@ def node_failures(source: PlanInput) -> tuple[NodeFailure, ...]:
     builder = PlanBuilder(replace(source, observed=observed))
     copies = {guest.vmid for guest in builder.ownership.copies.values()}
     running: dict[NodeName, list[Move]] = {name: [] for name in online}
+    present: dict[NodeName, list[Move]] = {name: [] for name in online}
     for move in moves_of(builder, (one for one in guests if not runner.is_runner(builder, one))):
+        present[move.guest.node].append(move)
         if promised_bytes(move.guest, move.want) and move.guest.vmid not in copies:
             move.is_recovery = True
             if power.is_ha_managed(move.guest):
@@ -60,7 +61,14 @@ def node_failures(source: PlanInput) -> tuple[NodeFailure, ...]:
         targets.room_of(builder),
         FULL_EFFORT_NODES / max(FULL_EFFORT_NODES, len(online)),
     )
-    return tuple(_failure(builder, node, moves, room, effort) for node, moves in running.items())
+    free = ha_recovery.free_memory(builder)
+    return tuple(
+        replace(
+            _failure(builder, node, moves, room, effort),
+            recoveries=ha_recovery.recoveries(builder, present[node], free),
+        )
+        for node, moves in running.items()
+    )
 
 
 def after_moves(source: PlanInput, nodes: Mapping[VmId, NodeName]) -> PlanInput:
@@ -80,7 +88,7 @@ def _failure(
     builder: PlanBuilder, node: NodeName, moves: Sequence[Move], room: Room, effort: float
 ) -> NodeFailure:
     room = replace(room, memory={name: free for name, free in room.memory.items() if name != node})
-    tied = {move: device for move in moves if (device := _device_of_node(move))}
+    tied = {move: device for move in moves if (device := ha_recovery.device_of_node(move.guest))}
     free = [move for move in moves if move not in tied]
     nodes, groups = _emptiest(room, free), builder.source.observed.node_limits.together
     demands = {move: targets.demand_of(builder, move, nodes) for move in free}
@@ -166,19 +174,3 @@ def _emptiest(room: Room, moves: Sequence[Move]) -> list[NodeName]:
             nodes.append(node)
             needed -= room.memory[node]
     return nodes if needed <= 0 else []
-
-
-def _device_of_node(move: Move) -> str:
-    """Return a directory, disk or PCI device of its node that a guest needs, empty if none."""
-    have = config_of(move.guest)
-    paths = (
-        disk.slot
-        for disk in have.disks.values()
-        if is_local_path(disk) and disk.properties.get("shared") != "1"
-    )
-    cards = (
-        key
-        for key, value in have.options.items()
-        if key.startswith("hostpci") and "mapping" not in value
-    )
-    return min((*paths, *cards), default="")

@@ -3,6 +3,7 @@
 from datetime import datetime, timedelta
 
 from qlop.features.drain.plan.node_failures import node_failures
+from qlop.model.observed.replication_times import without_times
 from qlop.model.plan.drain_node_failure import NodeFailure
 from qlop.model.plan.plan import PlanInput
 
@@ -51,7 +52,7 @@ def _state_of(source: PlanInput) -> tuple[object, ...]:
         source.orders.suspensions,
         observed.guests,
         observed.node_limits,
-        observed.replication,
+        without_times(observed.replication),
         {
             name: (one.online, one.maintenance, one.memory_bytes)
             for name, one in observed.nodes.items()

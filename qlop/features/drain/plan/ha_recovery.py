@@ -1,0 +1,179 @@
+"""Find the nodes on which PVE HA would start the guests of a dead node.
+
+PVE HA looks only at its rules (``select_service_node``, PVE/HA/Manager.pm). It chooses among the
+remaining nodes by their load at that time, so a guest must be able to run on each of them.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+
+from qlop.features.drain.plan import targets
+from qlop.features.drain.plan.move import Move
+from qlop.guests.builder.capacity import promised_bytes
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.changes import power, replication_targets
+from qlop.guests.ownership.marks import config_of
+from qlop.model.guest.device import is_local_path
+from qlop.model.guest.guest import Disk, Power
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.plan.drain_node_failure import HaRecovery
+from qlop.model.units import rounded_size
+
+_NOT_RECOVERED = frozenset({"error", "disabled"})
+
+
+def recoveries(
+    builder: PlanBuilder, moves: Sequence[Move], free: Mapping[NodeName, int]
+) -> dict[VmId, HaRecovery]:
+    """Return the result for the HA guests among the ``moves`` of one node."""
+    observed = builder.source.observed
+    chosen = {one: _nodes(one.guest, observed) for one in moves if power.is_ha_managed(one.guest)}
+    needed = Counter[tuple[NodeName, ...]]()
+    for move, nodes in chosen.items():
+        needed[nodes] += promised_bytes(move.guest, move.want)
+    found = {}
+    for move, nodes in chosen.items():
+        problems = (
+            *_of_cluster(move.guest, nodes, observed),
+            *_of_guest(move.guest, observed),
+            *_of_nodes(builder, move.guest, nodes),
+            *_of_memory(promised_bytes(move.guest, move.want), nodes, needed, free),
+        )
+        reason, remedy = problems[0] if problems else ("", "")
+        needs_copy = bool(local_disks(move.guest, observed))
+        found[move.guest.vmid] = HaRecovery(
+            nodes=nodes, needs_copy=needs_copy, reason=reason, remedy=remedy
+        )
+    return found
+
+
+def free_memory(builder: PlanBuilder) -> dict[NodeName, int]:
+    """Return the free memory of each node. After a failure, its reserve may be used."""
+    observed, policy = builder.source.observed, builder.source.desired.cluster.policy
+    share = max(1, policy.memory_overcommit)
+    free = {name: int(node.memory_bytes * share) for name, node in observed.nodes.items()}
+    for guest in observed.guests.values():
+        if guest.power is not Power.STOPPED and guest.node in free:
+            free[guest.node] -= guest.memory_bytes
+    return free
+
+
+def device_of_node(guest: ObservedGuest) -> str:
+    """Return a directory, disk or PCI device of its node that a guest needs, empty if none."""
+    have = config_of(guest)
+    paths = (
+        disk.slot
+        for disk in have.disks.values()
+        if is_local_path(disk) and disk.properties.get("shared") != "1"
+    )
+    cards = (
+        key
+        for key, value in have.options.items()
+        if key.startswith("hostpci") and "mapping" not in value
+    )
+    return min((*paths, *cards), default="")
+
+
+def local_disks(guest: ObservedGuest, observed: Observed) -> list[Disk]:
+    """Return the disks and CDs on local storages. PVE writes a cloud-init drive at each start."""
+    return [
+        disk
+        for _, disk in sorted(config_of(guest).disks.items())
+        if disk.storage is not None
+        and "cloudinit" not in disk.volume
+        and disk.properties.get("shared") != "1"
+        and not ((found := observed.storages.get((disk.storage, guest.node))) and found.shared)
+    ]
+
+
+def _nodes(guest: ObservedGuest, observed: Observed) -> tuple[NodeName, ...]:
+    """Return the allowed nodes with the highest priority, without those of guests kept apart."""
+    limits = observed.node_limits
+    rule, priorities = limits.strict.get(guest.vmid), limits.priorities.get(guest.vmid, {})
+    ranks = {
+        name: priorities.get(name, -1)
+        for name, node in observed.nodes.items()
+        if name != guest.node and node.online and not node.maintenance
+        if rule is None or rule.allows(name)
+    }
+    taken = {
+        observed.guests[other].node
+        for group in limits.apart.values()
+        if guest.vmid in group
+        for other in group & observed.guests.keys()
+    }
+    best = max(ranks.values(), default=0)
+    return tuple(sorted({name for name, rank in ranks.items() if rank == best} - taken))
+
+
+def _of_cluster(
+    guest: ObservedGuest, nodes: Sequence[NodeName], observed: Observed
+) -> Iterator[tuple[str, str]]:
+    offline = sorted(name for name, node in observed.nodes.items() if not node.online)
+    if offline and 2 * (len(offline) + 1) >= len(observed.nodes):
+        yield (
+            f"Without {', '.join(offline)}, the remaining nodes would have no quorum.",
+            f"Bring {', '.join(offline)} back.",
+        )
+    if not nodes:
+        yield (
+            "The rules of PVE HA allow no other node that is online and not in maintenance.",
+            "Check the nodes, and the rules under Datacenter > HA.",
+        )
+    if guest.ha_state in _NOT_RECOVERED:
+        yield (
+            f"Its state in PVE HA is {guest.ha_state}.",
+            "Run `ha-manager status` on a node, and read the last tasks of the guest.",
+        )
+
+
+def _of_guest(guest: ObservedGuest, observed: Observed) -> Iterator[tuple[str, str]]:
+    if device := device_of_node(guest):
+        yield (
+            f"{device} exists only on {guest.node}.",
+            "Use a shared storage or a resource mapping.",
+        )
+    for disk in local_disks(guest, observed):
+        if disk.is_cdrom:
+            yield (
+                f"The CD in {disk.slot} is on the local storage {disk.storage}.",
+                "Remove the CD, or put its file on a shared storage.",
+            )
+        elif not replication_targets.is_in_jobs(disk, guest, observed):
+            yield (
+                f"Disk {disk.slot} on the local storage {disk.storage} can't be replicated.",
+                "Move it to a shared storage, or to a ZFS pool without replicate=0.",
+            )
+
+
+def _of_nodes(
+    builder: PlanBuilder, guest: ObservedGuest, nodes: Sequence[NodeName]
+) -> Iterator[tuple[str, str]]:
+    needs = targets.needs_of(guest)
+    for node in nodes:
+        if why := targets.node_refusal(builder, needs, node):
+            yield (
+                f"PVE HA may choose {node}, which {why}.",
+                f"Correct this, or exclude {node} with spec.placement.nodes.",
+            )
+
+
+def _of_memory(
+    size: int,
+    nodes: tuple[NodeName, ...],
+    needed: Mapping[tuple[NodeName, ...], int],
+    free: Mapping[NodeName, int],
+) -> Iterator[tuple[str, str]]:
+    """Yield the nodes that are too small for a guest and those that have no other choice."""
+    lacking = {
+        node: needed.get((node,), 0) + size * (len(nodes) > 1) - free[node] for node in nodes
+    }
+    together = sum(total for others, total in needed.items() if {*others} <= {*nodes})
+    lacking[NodeName(" or ".join(nodes))] = together - sum(free[node] for node in nodes)
+    for where, lack in lacking.items():
+        if size and lack > 0:
+            yield (
+                f"PVE HA may choose {where}, where {rounded_size(lack)} of memory would be missing.",
+                f"Free {rounded_size(lack)} of memory on {where}.",
+            )

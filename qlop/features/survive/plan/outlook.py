@@ -1,0 +1,139 @@
+"""Judge whether a guest would survive the death of its node now.
+
+``node_failures`` has found where PVE HA would start it. This adds the copies on those nodes.
+"""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from qlop.guests.changes import power, replication_targets
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.reading import Known
+from qlop.model.observed.replication import ReplicationJob
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.plan.drain_node_failure import HaRecovery
+from qlop.model.plan.plan import PlanInput
+from qlop.model.survive_status import SurviveState, SurviveStatus
+from qlop.model.units import format_span
+
+NOT_READ = "The cluster could not be read completely."
+
+DELIVERY = timedelta(minutes=1)
+"""The time that an alert needs to reach a person."""
+
+AGE_MIN = timedelta(seconds=90)
+"""PVE copies at most once a minute, so a younger copy is never late."""
+
+
+def unknown(one: SurviveStatus, reason: str) -> SurviveStatus:
+    """Return a status that promises nothing."""
+    bare = replace(one, targets=(), copied_at=None, alert_at=None, remedy="")
+    return replace(bare, state=SurviveState.UNKNOWN, reason=reason)
+
+
+def judged(
+    one: SurviveStatus,
+    guest: ObservedGuest,
+    source: PlanInput,
+    recoveries: Mapping[VmId, HaRecovery],
+) -> SurviveStatus:
+    """Return ``one``, which has only the facts of the manifest, with its result."""
+    observed = source.observed
+    if not observed.is_online(guest.node):
+        return unknown(one, f"Node {guest.node} is offline already.")
+    if not power.is_ha_managed(guest):
+        return _without_ha(one, guest, source)
+    recovery = recoveries.get(guest.vmid)
+    if len(observed.nodes) < 2:
+        return _broken(one, "The cluster has no other node.", "Add nodes to the cluster.")
+    if recovery is None or guest.node in recovery.nodes:
+        return unknown(one, "The configurations of some guests have not been read yet.")
+    one = replace(one, targets=recovery.nodes, has_ha=True)
+    if recovery.reason:
+        return _broken(one, recovery.reason, recovery.remedy)
+    return _with_copies(one, guest, source) if recovery.needs_copy else one
+
+
+def at_time(one: SurviveStatus, now: datetime) -> SurviveStatus:
+    """Return the status with the result of its copy's age."""
+    if one.alert_at is None or one.data_loss_max is None or now < one.alert_at:
+        return one
+    return replace(
+        one,
+        state=SurviveState.LATE,
+        reason=f"Replication is late, and maxDataLoss is {format_span(one.data_loss_max)}.",
+        remedy=_check_jobs(one.node),
+    )
+
+
+def alert_age(data_loss_max: timedelta, interval: timedelta) -> timedelta:
+    """Return the age from which a copy is late. The next cycle and the alert still come in time."""
+    lead = min(max(data_loss_max / 5, interval + DELIVERY), data_loss_max / 2)
+    return max(data_loss_max - lead, min(AGE_MIN, data_loss_max))
+
+
+def _without_ha(one: SurviveStatus, guest: ObservedGuest, source: PlanInput) -> SurviveStatus:
+    jobs = _jobs(guest, source.observed)
+    if failed := next((job for job in jobs.values() if job.error or not job.is_enabled), None):
+        return _broken(one, _job_text(failed), _check_jobs(guest.node))
+    if not one.has_ha and jobs and all(job.synced_at for job in jobs.values()):
+        return _with_copies(replace(one, targets=tuple(sorted(jobs))), guest, source)
+    if not one.has_ha and not isinstance(source.observed.replication, Known):
+        return unknown(one, "The replication jobs could not be read.")
+    is_copied = one.has_ha and all(job.synced_at for job in jobs.values())
+    reason = "PVE HA does not manage it yet." if is_copied else "Its first copy is not complete."
+    return replace(one, state=SurviveState.PREPARING, reason=reason)
+
+
+def _with_copies(one: SurviveStatus, guest: ObservedGuest, source: PlanInput) -> SurviveStatus:
+    """Return the status with the oldest copy on its targets."""
+    if not isinstance(source.observed.replication, Known):
+        return unknown(one, "The replication jobs could not be read.")
+    jobs, times = _jobs(guest, source.observed), []
+    for node in one.targets:
+        job = jobs.get(node)
+        if job is None or job.synced_at is None:
+            return _without_copy(one, node, job)
+        times.append(job.synced_at - source.cluster_ahead)
+    limit, one = one.data_loss_max, replace(one, copied_at=min(times))
+    if limit is not None:
+        return replace(
+            one, alert_at=min(times) + alert_age(limit, source.desired.cluster.interval)
+        )
+    failed = (jobs[node] for node in one.targets if jobs[node].error or not jobs[node].is_enabled)
+    if job := next(failed, None):
+        remedy = _check_jobs(guest.node)
+        return replace(one, state=SurviveState.LATE, reason=_job_text(job), remedy=remedy)
+    return one
+
+
+def _without_copy(one: SurviveStatus, node: NodeName, job: ReplicationJob | None) -> SurviveStatus:
+    if job is None:
+        return _broken(
+            one,
+            f"PVE HA may choose {node}, which has no copy of its disks.",
+            "Use `survive` in its manifest, and see `qlop plan`.",
+        )
+    if job.error or not job.is_enabled:
+        return _broken(one, _job_text(job), _check_jobs(one.node))
+    reason = f"PVE HA may choose {node}, and {one.node} reports no complete copy there."
+    return replace(unknown(one, reason), remedy=_check_jobs(one.node))
+
+
+def _jobs(guest: ObservedGuest, observed: Observed) -> dict[NodeName, ReplicationJob]:
+    jobs = replication_targets.jobs_of(guest, observed)
+    return {node: job for node, job in jobs.items() if not job.is_being_removed}
+
+
+def _job_text(job: ReplicationJob) -> str:
+    state = f"has failed: {job.error.strip().rstrip('.')}" if job.is_enabled else "is disabled"
+    return f"Replication job {job.id} {state}."
+
+
+def _check_jobs(node: NodeName) -> str:
+    return f"Run `pvesr status` on {node}."
+
+
+def _broken(one: SurviveStatus, reason: str, remedy: str) -> SurviveStatus:
+    return replace(one, state=SurviveState.BROKEN, reason=reason, remedy=remedy)

@@ -1,0 +1,80 @@
+"""Keep the results of the guests that should survive, and compare them with the clock."""
+
+from datetime import datetime
+
+from qlop.features.survive.plan import outlook
+from qlop.model.desired.state import Desired
+from qlop.model.ids import GuestName
+from qlop.model.plan.drain_node_failure import NodeFailure
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.questions import NONE, Questions
+from qlop.model.survive_status import SurviveState, SurviveStatus
+
+_QUESTIONS = Questions(node_limits=True, replication=True)
+
+
+class OutlookCheck:
+    """The last results, and the data for which they are valid."""
+
+    def __init__(self) -> None:
+        self._desired: Desired | None = None
+        self._names: list[GuestName] = []
+        self._made_from: tuple[object, ...] = ()
+        self._judged: tuple[SurviveStatus, ...] = ()
+        self._found: tuple[SurviveStatus, ...] = ()
+
+    def questions(self, desired: Desired) -> Questions:
+        """Return the data that the check needs."""
+        if desired is not self._desired:
+            self._desired = desired
+            self._names = sorted(
+                name
+                for service in desired.services.values()
+                if service.survive or service.ha or service.replication
+                for name in service.guests
+            )
+        return _QUESTIONS if self._names else NONE
+
+    def needs_new_jobs(self, now: datetime) -> bool:
+        """Return whether a copy is about to become late. The jobs may be a minute old."""
+        return any(
+            one.state is SurviveState.READY and one.alert_at and one.alert_at <= now
+            for one in self._found
+        )
+
+    def unread(self) -> tuple[SurviveStatus, ...]:
+        """Return the results of a cycle that could not read the cluster."""
+        return tuple(outlook.unknown(one, outlook.NOT_READ) for one in self._judged)
+
+    def current(
+        self, source: PlanInput, plan: Plan, failures: tuple[NodeFailure, ...]
+    ) -> tuple[SurviveStatus, ...]:
+        """Return the result of each guest that exists and has one of the keys."""
+        if not source.observed.complete:
+            return self.unread()
+        made_from = (plan, failures, source.observed.replication)
+        if [*map(id, made_from)] != [*map(id, self._made_from)]:
+            self._made_from, self._judged = made_from, self._judge(source, plan, failures)
+        self._found = tuple(outlook.at_time(one, source.now) for one in self._judged)
+        return self._found
+
+    def _judge(
+        self, source: PlanInput, plan: Plan, failures: tuple[NodeFailure, ...]
+    ) -> tuple[SurviveStatus, ...]:
+        recoveries = {vmid: one for node in failures for vmid, one in node.recoveries.items()}
+        self.questions(source.desired)
+        found = []
+        for name in self._names:
+            vmid = plan.verdicts[name].vmid if name in plan.verdicts else None
+            if vmid is not None and (guest := source.observed.guests.get(vmid)):
+                service = source.desired.services[source.desired.guests[name].service]
+                declared = SurviveStatus(
+                    guest=name,
+                    service=service.name,
+                    node=guest.node,
+                    state=SurviveState.READY,
+                    has_ha=bool(service.survive or service.ha),
+                    data_loss_max=service.survive.data_loss_max if service.survive else None,
+                )
+                found.append(outlook.judged(declared, guest, source, recoveries))
+        return tuple(found)

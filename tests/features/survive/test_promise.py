@@ -1,0 +1,154 @@
+"""The status says what the death of a node would cost, and alerts come in time."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from qlop.features.survive.plan.outlook import alert_age
+from qlop.features.survive.run.failover_watch import FailoverWatch
+from qlop.features.survive.show import in_daemon, outlook
+from qlop.model.history.survive import Failover
+from qlop.model.survive_status import SurviveState
+from qlop.render import history
+from tests.scenarios import stage, story
+from tests.scenarios.converged_start import BEGIN
+from tests.scenarios.invariants import Invariants
+from tests.scenarios.story import Expectation, Step
+
+pytestmark = pytest.mark.slow  # replication runs every minute
+
+STORY = story.read("guest-survives-its-node")
+READY_AT = 900
+MINUTE = timedelta(minutes=1)
+
+
+class Run:
+    """The story until the guest is ready, and then other steps."""
+
+    def __init__(self, *steps, until):
+        self.cycles, run = [], self
+
+        class Watch(Invariants):
+            def record_cycle(self, result):
+                run.cycles.append(result)
+                run.records = self._records
+
+        script = [step for step in STORY.script if step.at < READY_AT]
+        script += [Step(at=at, verb=verb, what=what) for at, verb, what in steps]
+        told = replace(STORY, script=tuple(script), until=until, expect=Expectation())
+        self.played = stage.play(told, Watch)
+        assert self.played.broken == (), self.played.transcript
+        self.last = self.cycles[-1].status
+
+    def after(self, at):
+        return [one for one in self.cycles if one.status.at > BEGIN + timedelta(seconds=at)]
+
+    def alerts(self):
+        """Return the status and the problem of each cycle in which a problem is due."""
+        since, due = {}, []
+        for status in (one.status for one in self.cycles):
+            found = list(in_daemon.problems(status, MINUTE))
+            since = {one.key: since.get(one.key, status.at) for one, _ in found}
+            due += [(status, one) for one, delay in found if status.at - since[one.key] >= delay]
+        return due
+
+    def failovers(self):
+        return [one for one in history.entries(self.records, "web") if isinstance(one, Failover)]
+
+    def text(self):
+        return outlook.outlook_text(self.last.survive[0], self.last.at)
+
+
+def test_healthy_guest_has_no_alert_and_needs_no_new_plans():
+    run = Run(until=1700)
+
+    states = [one.status.survive[0].state for one in run.cycles if one.status.survive]
+    assert (states[0], states[-1]) == (SurviveState.PREPARING, SurviveState.READY)
+    assert run.alerts() == []
+    assert run.text().startswith("If pve1 dies now, web starts on pve2 or pve3 and loses up to ")
+    assert len({one.status.survive[0].copied_at for one in run.after(READY_AT)}) > 5
+    assert (
+        len({id(one.plan) for one in run.after(READY_AT)}) <= 3
+    )  # A heartbeat changes the history.
+
+
+def test_planned_move_is_no_failover_and_has_no_alert():
+    run = Run((900, "order", "drain pve1 1m"), (1200, "order", "undrain pve1 1m"), until=1700)
+
+    assert len({one.status.survive[0].node for one in run.after(READY_AT)}) == 2
+    assert (run.alerts(), run.failovers()) == ([], [])
+    assert run.last.survive[0].state is SurviveState.READY
+
+
+@pytest.mark.parametrize("at", [900, 920, 945])
+def test_alert_comes_a_minute_before_the_oldest_copy_is_too_old(at):
+    run = Run((at, "hand", "PUT /cluster/replication/10000-1 rate=0.0001"), until=1400)
+
+    status, problem = run.alerts()[0]
+    assert problem.title == "The copy of web is getting too old."
+    assert 3 * MINUTE < status.at - status.survive[0].copied_at <= 4 * MINUTE
+
+
+def test_guest_is_not_ready_while_another_node_is_down():
+    run = Run((900, "sim", "node pve3 down"), until=1600)
+
+    assert run.text().endswith("Without pve3, the remaining nodes would have no quorum.")
+    assert {problem.key for _, problem in run.alerts()} == {"survive/web/broken"}
+
+
+def test_cluster_without_quorum_promises_nothing():
+    run = Run((900, "sim", "quorum lose"), until=945)
+
+    assert run.last.survive[0].state is SurviveState.UNKNOWN
+
+
+def test_history_has_bounds_for_the_outage_and_the_loss():
+    run = Run((900, "sim", "node pve1 down"), (1300, "sim", "node pve1 up"), until=1900)
+
+    (failover,) = run.failovers()
+    assert failover.node == "pve1" != failover.target
+    assert 120 < failover.away_s < 300
+    assert 0 < failover.lost_s < 300
+    assert run.last.survive[0].state is SurviveState.READY
+    assert history.history_document([failover])[0]["notice"] == "failover"
+
+
+@pytest.mark.parametrize("returns", [True, False])
+def test_failover_is_found_after_qlop_was_off(tmp_path, returns):
+    up = [(1200, "sim", "node pve1 up")] * returns
+    steps = [(890, "qlop", "kill"), (900, "sim", "node pve1 down"), *up, (1500, "qlop", "start")]
+    run = Run(*steps, until=1600)
+    before, after = FailoverWatch(tmp_path / "file"), FailoverWatch(tmp_path / "file")
+
+    found = [
+        failover
+        for one in run.cycles
+        for failover in (after if one.status.at > BEGIN + 20 * MINUTE else before).ended(
+            one.source, one.plan, one.status.survive
+        )
+    ]
+
+    (failover,) = found
+    assert 120 < failover.away_s < 360
+    assert 0 < failover.lost_s < 480
+
+
+def test_damaged_file_is_ignored(tmp_path):
+    last = Run(until=READY_AT).cycles[-1]
+    (tmp_path / "file").write_text("{")
+
+    assert (
+        FailoverWatch(tmp_path / "file").ended(last.source, last.plan, last.status.survive) == []
+    )
+    assert "pve2" in (tmp_path / "file").read_text()
+
+
+@pytest.mark.parametrize(
+    ("limit_s", "interval_s", "age_s"),
+    [(300, 30, 210), (300, 120, 150), (120, 30, 90), (3600, 30, 2880)],
+)
+def test_alert_leaves_time_for_a_cycle_and_its_delivery(limit_s, interval_s, age_s):
+    found = alert_age(timedelta(seconds=limit_s), timedelta(seconds=interval_s))
+
+    assert found.total_seconds() == age_s
