@@ -43,7 +43,7 @@ def adapt_manifests(manifests: Path, secrets: Path) -> None:
 
 def approve(ids: Sequence[str], settings: Path, environment: Mapping[str, str]) -> bool:
     """Run ``qlop approve``, and return whether it has succeeded."""
-    options = ("--config", str(settings), "--reason", "first firewall rules of the demo")
+    options = ("--config", str(settings), "--reason", "the start of the demo")
     command = [sys.executable, "-m", "qlop", "approve", *ids, *options]
     done = subprocess.run(command, env=environment, capture_output=True, check=False)  # noqa: S603  # our own program
     return done.returncode == 0

@@ -36,7 +36,7 @@ class DemoStatus:
     is_acting: bool
     running_vmid: int | None
     waiting_rules: tuple[str, ...] = ()
-    """The ids of the firewall changes that wait for an approval."""
+    """The ids of the firewall changes and HA resources that wait for an approval."""
 
 
 def parse_status(reply: DaemonReply) -> DemoStatus | None:
@@ -63,7 +63,7 @@ def parse_status(reply: DaemonReply) -> DemoStatus | None:
         waiting_rules=tuple(
             str(ask["id"])
             for ask in documents_in(document.get("asks"))
-            if str(ask["subject"]).startswith("access/")
+            if str(ask["subject"]).startswith(("access/", "ha/"))
         ),
     )
 
@@ -174,7 +174,7 @@ def hints(setup: DemoSetup, vmid: int | None) -> list[Line]:
         line("edit a manifest        ", Span(f"in {setup.manifests}", Tone.STRONG)),
         line(
             "take a node down       ",
-            Span(f'{qlop} sim do "node pve3 down"', Tone.STRONG),
+            Span(f'{qlop} sim do "node pve2 down"', Tone.STRONG),
             "  and up again",
         ),
         line("use any other command  ", Span(f"export QLOP_CONFIG={setup.settings}", Tone.STRONG)),

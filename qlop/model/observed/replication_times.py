@@ -11,7 +11,10 @@ def without_times(found: Known[ReplicationJobs] | Unknown | None) -> object:
     if not isinstance(found, Known):
         return found
     return [
-        (replace(job, synced_at=None), job.synced_at is None)
+        (
+            replace(job, synced_at=None, tried_at=job.tried_at if job.failures else None),
+            job.synced_at is None,
+        )
         for jobs in found.value.values()
         for job in jobs
     ]

@@ -146,7 +146,7 @@ def test_damaged_file_is_ignored(tmp_path):
 
 @pytest.mark.parametrize(
     ("limit_s", "interval_s", "age_s"),
-    [(300, 30, 210), (300, 120, 150), (120, 30, 90), (3600, 30, 2880)],
+    [(300, 30, 210), (300, 120, 150), (240, 30, 150), (3600, 30, 2880)],
 )
 def test_alert_leaves_time_for_a_cycle_and_its_delivery(limit_s, interval_s, age_s):
     found = alert_age(timedelta(seconds=limit_s), timedelta(seconds=interval_s))

@@ -146,14 +146,16 @@ def _update(setup: DemoSetup, view: View, progress: _Progress) -> None:
 
 
 def _approve_first_rules(setup: DemoSetup, view: View, progress: _Progress) -> None:
-    """Approve firewall rules until the site is complete. Later approvals are left to the user."""
+    """Approve firewall rules and PVE HA until the site is complete. The user approves the rest."""
     if progress.status is None or progress.was_converged:
         return
     progress.was_converged = progress.status.is_converged
     ids = sorted({*progress.status.waiting_rules} - progress.approved)
     if ids and demo_administrator.approve(ids, setup.settings, workers.environment()):
         progress.approved.update(ids)
-        view.event(line(f"The demo approves the firewall rules: qlop approve {' '.join(ids)}"))
+        view.event(
+            line(f"The demo approves firewall rules or PVE HA: qlop approve {' '.join(ids)}")
+        )
 
 
 def _result(progress: _Progress) -> tuple[int, str] | None:

@@ -36,14 +36,15 @@ class NodeLimitReader:
         self._read_at, self._nodes = now, frozenset(overview.online)
         site = await SiteReader(self._api).read(frozenset(), overview)
         self.found = replace(self.found, bridges={**self.found.bridges, **site.bridges})
-        await self._read_rules(now)
+        await self.read_rules(now)
 
     async def read_rules_due(self, now: datetime) -> None:
         """Read the rules if they are older than a minute, also in a cluster of one node."""
         if self._rules_at is None or abs(now - self._rules_at) >= RULES_PERIOD:
-            await self._read_rules(now)
+            await self.read_rules(now)
 
-    async def _read_rules(self, now: datetime) -> None:
+    async def read_rules(self, now: datetime) -> None:
+        """Read the rules now."""
         self._rules_at = now
         rules = await ha_rules.read(self._api, TIMEOUT_S)
         if isinstance(rules, Known):

@@ -14,6 +14,7 @@ from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.drain_node_failure import HaRecovery
 from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.verdict import Held, Hold
 from qlop.model.survive_status import SurviveState, SurviveStatus
 from qlop.model.units import format_span
 
@@ -22,8 +23,8 @@ NOT_READ = "The cluster could not be read completely."
 DELIVERY = timedelta(minutes=1)
 """The time that an alert needs to reach a person."""
 
-AGE_MIN = timedelta(seconds=90)
-"""PVE copies at most once a minute, so a younger copy is never late."""
+_OBSTACLES = frozenset({Hold.NO_NODE, Hold.NO_STORAGE, Hold.NO_DEVICE, Hold.DENIED})
+"""With these holds, a guest gets no protection until a person acts."""
 
 
 def unknown(one: SurviveStatus, reason: str) -> SurviveStatus:
@@ -55,6 +56,16 @@ def judged(
     return _with_copies(one, guest, source) if recovery.needs_copy else one
 
 
+def with_hold(one: SurviveStatus, held: Held | None) -> SurviveStatus:
+    """Return the status with the reason why the planner does not protect the guest."""
+    if held is None or one.state is not SurviveState.PREPARING:
+        return one
+    if held.reason in _OBSTACLES:
+        return _broken(one, held.message, held.remedy)
+    is_waiting = held.reason in {Hold.IN_FLIGHT, Hold.TASK_RUNNING}
+    return one if is_waiting else replace(one, reason=held.message, remedy=held.remedy)
+
+
 def at_time(one: SurviveStatus, now: datetime) -> SurviveStatus:
     """Return the status with the result of its copy's age."""
     if one.alert_at is None or one.data_loss_max is None or now < one.alert_at:
@@ -70,7 +81,7 @@ def at_time(one: SurviveStatus, now: datetime) -> SurviveStatus:
 def alert_age(data_loss_max: timedelta, interval: timedelta) -> timedelta:
     """Return the age from which a copy is late. The next cycle and the alert still come in time."""
     lead = min(max(data_loss_max / 5, interval + DELIVERY), data_loss_max / 2)
-    return max(data_loss_max - lead, min(AGE_MIN, data_loss_max))
+    return data_loss_max - lead
 
 
 def _without_ha(one: SurviveStatus, guest: ObservedGuest, source: PlanInput) -> SurviveStatus:

@@ -8,6 +8,8 @@ from qlop.model.ids import GuestName
 from qlop.model.plan.drain_node_failure import NodeFailure
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import NONE, Questions
+from qlop.model.plan.verdict import held_in
+from qlop.model.subject import Subject, SubjectKind
 from qlop.model.survive_status import SurviveState, SurviveStatus
 
 _QUESTIONS = Questions(node_limits=True, replication=True)
@@ -30,7 +32,7 @@ class OutlookCheck:
             self._names = sorted(
                 name
                 for service in desired.services.values()
-                if service.survive or service.ha or service.replication
+                if service.survive is not None
                 for name in service.guests
             )
         return _QUESTIONS if self._names else NONE
@@ -68,13 +70,16 @@ class OutlookCheck:
             vmid = plan.verdicts[name].vmid if name in plan.verdicts else None
             if vmid is not None and (guest := source.observed.guests.get(vmid)):
                 service = source.desired.services[source.desired.guests[name].service]
+                assert service.survive is not None, "only these services are in the list"
                 declared = SurviveStatus(
                     guest=name,
                     service=service.name,
                     node=guest.node,
                     state=SurviveState.READY,
-                    has_ha=bool(service.survive or service.ha),
-                    data_loss_max=service.survive.data_loss_max if service.survive else None,
+                    has_ha=service.survive.ha is not None,
+                    data_loss_max=service.survive.data_loss_max,
                 )
-                found.append(outlook.judged(declared, guest, source, recoveries))
+                verdict = plan.object_verdicts.get(Subject(SubjectKind.SURVIVE, name).object_id)
+                one = outlook.judged(declared, guest, source, recoveries)
+                found.append(outlook.with_hold(one, held_in(verdict.verdict) if verdict else None))
         return tuple(found)

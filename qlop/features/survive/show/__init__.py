@@ -1,0 +1,1 @@
+"""Show whether guests would survive the death of their node."""
