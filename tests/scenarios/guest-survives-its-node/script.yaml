@@ -1,5 +1,4 @@
 start: empty
-transcript: end
 slow: replication runs every minute
 script:
   - {at: 400, order: approve ha/vm:10000 1h}
