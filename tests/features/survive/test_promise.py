@@ -38,7 +38,7 @@ class Run:
         script += [Step(at=at, verb=verb, what=what) for at, verb, what in steps]
         told = replace(STORY, script=tuple(script), until=until, expect=Expectation())
         self.played = stage.play(told, Watch)
-        assert self.played.broken == (), self.played.transcript
+        assert self.played.broken == ()
         self.last = self.cycles[-1].status
 
     def after(self, at):
@@ -74,7 +74,7 @@ def test_healthy_guest_has_no_alert_and_needs_no_new_plans():
 
 
 def test_planned_move_is_no_failover_and_has_no_alert():
-    run = Run((900, "order", "drain pve1 1m"), (1200, "order", "undrain pve1 1m"), until=1700)
+    run = Run((900, "hand", "POST /cluster/ha/resources/vm:10000/migrate node=pve2"), until=1700)
 
     assert len({one.status.survive[0].node for one in run.after(READY_AT)}) == 2
     assert (run.alerts(), run.failovers()) == ([], [])
@@ -83,7 +83,11 @@ def test_planned_move_is_no_failover_and_has_no_alert():
 
 @pytest.mark.parametrize("at", [900, 920, 945])
 def test_alert_comes_a_minute_before_the_oldest_copy_is_too_old(at):
-    run = Run((at, "hand", "PUT /cluster/replication/10000-1 rate=0.0001"), until=1400)
+    run = Run(
+        (900, "order", "freeze all 1h"),
+        (at, "hand", "PUT /cluster/replication/10000-1 disable=1"),
+        until=1400,
+    )
 
     status, problem = run.alerts()[0]
     assert problem.title == "The copy of web is getting too old."
@@ -109,7 +113,7 @@ def test_history_has_bounds_for_the_outage_and_the_loss():
     (failover,) = run.failovers()
     assert failover.node == "pve1" != failover.target
     assert 120 < failover.away_s < 300
-    assert 0 < failover.lost_s < 300
+    assert run.played.world.truth.failovers[0].lost_s <= failover.lost_s < 300
     assert run.last.survive[0].state is SurviveState.READY
     assert history.history_document([failover])[0]["notice"] == "failover"
 
@@ -131,7 +135,24 @@ def test_failover_is_found_after_qlop_was_off(tmp_path, returns):
 
     (failover,) = found
     assert 120 < failover.away_s < 360
-    assert 0 < failover.lost_s < 480
+    assert run.played.world.truth.failovers[0].lost_s <= failover.lost_s < 480
+
+
+@pytest.mark.parametrize(("node", "moved"), [("pve2", "bpjs"), ("pve1", "simrs-db")])
+def test_database_and_claims_of_the_example_run_after_the_death_of_a_node(node, moved):
+    told = story.read("whole-example-site")
+    down = Step(at=900, verb="sim", what=f"node {node} down")
+
+    played = stage.play(
+        replace(told, script=(*told.script, down), until=1200, expect=Expectation())
+    )
+
+    assert played.broken == ()
+    guests = {one.config.get("name"): one for one in played.world.guests.values()}
+    assert all(
+        guests[name].is_running and guests[name].node != node for name in ("bpjs", "simrs-db")
+    )
+    assert [one.vmid for one in played.world.truth.failovers] == [guests[moved].vmid]
 
 
 def test_damaged_file_is_ignored(tmp_path):

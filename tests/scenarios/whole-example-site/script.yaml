@@ -8,4 +8,6 @@ script:
   - {at: 310, order: approve access/lb 1h}
   - {at: 311, order: approve access/simrs 1h}
   - {at: 312, order: approve access/apm-registration 1h}
+  - {at: 313, order: approve ha/vm:10003 1h}
+until: 600
 expect: {ready: 13}
