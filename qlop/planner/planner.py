@@ -52,7 +52,15 @@ from qlop.guests.existence import (
     own_backups,
     unreadable_guest,
 )
-from qlop.guests.gates import address_conflicts, budgets, dependency, fuse, pending_rename, rollout
+from qlop.guests.gates import (
+    address_conflicts,
+    budgets,
+    dependency,
+    fuse,
+    pending_rename,
+    restore_order,
+    rollout,
+)
 from qlop.guests.placement import spread
 from qlop.guests.preconditions import (
     guest_running_qlop,
@@ -104,6 +112,7 @@ def plan(source: PlanInput) -> Plan:
     disruptions = fuse.planned_disruptions(builder)
     address_conflicts.hold_conflicts(builder)
     dependency.hold_dependents(builder)
+    restore_order.hold_later(builder)
     first_start.hold_unfiltered(builder)
     rollout.hold_rollout(builder)
     moves = plan_moves.plan_moves(builder)
@@ -152,7 +161,8 @@ def _plan_guests(builder: PlanBuilder) -> None:
         ):
             existing_guest.plan_guest(builder, want, owned)
     if missing:
-        missing = restore_missing.plan_guests(builder, claim.plan_guests(builder, missing))
+        missing = restore_order.ordered_first(builder, claim.plan_guests(builder, missing))
+        missing = restore_missing.plan_guests(builder, missing)
         missing = adopt_guest.plan_guests(builder, undo.plan_returns(builder, missing))
         builder.renamed = {
             **missing_under_old_name.creation_holds(builder, missing),

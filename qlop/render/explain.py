@@ -1,10 +1,11 @@
 """Explain a guest: its manifest, its present state, and the changes that follow."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import assert_never
 
+from qlop.features.survive.show.outlook import outlook_document, outlook_lines
 from qlop.model.desired.backup_job import declared_job
 from qlop.model.desired.features.healing import HealingRule
 from qlop.model.desired.state import (
@@ -28,6 +29,7 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput, Planned
 from qlop.model.plan.verdict import Act, Converged, Held, SubjectVerdict
 from qlop.model.subject import IN_GUEST_KINDS, OBJECT_KINDS, Subject, SubjectKind, parse_subject
+from qlop.model.survive_status import SurviveStatus
 from qlop.model.units import MIB, format_size, format_span
 from qlop.render.action import action_text
 from qlop.render.change_policy import change_policy_text, window_text
@@ -59,10 +61,17 @@ class Explanation:
     """The declaration of an object of the cluster."""
     built_from: str = ""
     """The version of the guest's template, if qlop builds that."""
+    survive: tuple[SurviveStatus, ...] = ()
+    judged_at: datetime | None = None
 
 
 def explain(
-    name: str, *, given: PlanInput, plan: Plan, records: Iterable[JournalRecord]
+    name: str,
+    *,
+    given: PlanInput,
+    plan: Plan,
+    records: Iterable[JournalRecord],
+    survive: Sequence[SurviveStatus] = (),
 ) -> tuple[Explanation, ...]:
     """Return an explanation for each subject that ``name`` matches.
 
@@ -76,7 +85,11 @@ def explain(
         return _explain_in_guest(subject, given=given, plan=plan)
     name = subject.name if subject is not None else name
     return tuple(
-        _explain_guest(GuestName(guest), given=given, plan=plan, records=journal)
+        replace(
+            _explain_guest(GuestName(guest), given=given, plan=plan, records=journal),
+            survive=tuple(one for one in survive if one.guest == guest),
+            judged_at=given.now,
+        )
         for guest in _matching_guests(name, given, plan)
     )
 
@@ -208,6 +221,7 @@ def explanation_lines(found: Explanation, *, now: datetime) -> list[Line]:
             *_verdict_lines(found, now=now),
             *(line(Span("  Warning: ", Tone.WARN), warning) for warning in warnings),
         ],
+        outlook_lines(found.survive, now),
         _section("What will change", changes),
         _manifest_lines(found),
         _observed_lines(found.have, found.built_from),
@@ -458,6 +472,9 @@ def explanation_document(found: Explanation) -> Document:
         "inherited": json_value(found.service.inherited if found.service else {}),
         "seen": json_value(found.have),
         "health": json_value(found.health),
+        "survive": next(
+            (outlook_document(one, at) for one in found.survive if (at := found.judged_at)), None
+        ),
         "actions": [
             {
                 "id": planned.id,

@@ -57,7 +57,10 @@ def _explain(view: View, name: str) -> Answer:
         raise NoAnswerError(503, "no plan yet")
     named = view.named(name)
     name = named.name
-    found = explain.explain(name, given=view.source, plan=view.plan, records=view.records())
+    survive = view.status.survive if view.status is not None else ()
+    found = explain.explain(
+        name, given=view.source, plan=view.plan, records=view.records(), survive=survive
+    )
     if not found:
         hint = subject_names.hint(name, subject_names.known_names(view.source, view.plan))
         raise NoAnswerError(404, f"no guest, service or VMID {line.printable(name)}; {hint}\n")

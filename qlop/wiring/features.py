@@ -26,6 +26,7 @@ from qlop.features.load_tests.run.runner import LoadTestRunner
 from qlop.features.load_tests.show import in_daemon as load_tests
 from qlop.features.restore_tests.show import in_daemon as restore_tests
 from qlop.features.software.show import in_daemon as software
+from qlop.features.survive.show import in_daemon as survive
 from qlop.features.templates.show import in_daemon as templates
 from qlop.model.history.firewall import AccessProbed
 from qlop.model.history.load_tests import LoadTested
@@ -129,6 +130,7 @@ FEATURES = (
     Feature("balancer", balancer.GAUGES, None, {}, None),
     Feature("software", software.GAUGES, None, {}, None),
     Feature("templates", templates.GAUGES, None, {}, None),
+    Feature("survive", survive.GAUGES, survive.problems, {}, None),
     Feature("healing", (), None, healing.ROUTES, None),
     Feature("files", (), None, {}, None),
     Feature("images", (), None, {}, None),

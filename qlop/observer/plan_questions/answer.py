@@ -145,6 +145,7 @@ class AnswerReader:
         """Read the replication jobs and the objects of PVE HA. ``rows`` has the guests."""
         if await self._protection.read_due(now, asked, rows) and asked.replication:
             self._replication.forget()
+            await self._node_limits.read_rules(now)
         nodes_of = None
         if asked.replication and self._protection.found and self._replication.is_due(now):
             nodes_of = {

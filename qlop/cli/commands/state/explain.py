@@ -40,7 +40,9 @@ def _explain_now(
     if result.plan is None or result.source is None:
         raise CommandError(result.status.stalled or "no plan could be made")
     name = typed_name.found_in(result, name).name
-    found = rendering.explain(name, given=result.source, plan=result.plan, records=records)
+    found = rendering.explain(
+        name, given=result.source, plan=result.plan, records=records, survive=result.status.survive
+    )
     if not found:
         known = subject_names.known_names(result.source, result.plan)
         raise CommandError(f"no guest, service or VMID {name}", subject_names.hint(name, known))

@@ -48,6 +48,11 @@ class Job:
         return self.since is not None or not self.is_own
 
     @property
+    def is_cut_off(self) -> bool:
+        """Return whether the copy has no snapshot in common with the disks. No run mends that."""
+        return self.is_own and "No common base snapshot" in self.state.error
+
+    @property
     def has_copy(self) -> bool:
         """Return whether a run has copied all volumes."""
         synced_at = self.state.synced_at

@@ -67,6 +67,7 @@ class GuestProtection:
                 node
                 for node, job in self._jobs.items()
                 if node in self._targets and (job.has_copy or (job.is_current and node in before))
+                if not job.is_cut_off
             ]
         return [] if self._needs.ties else [n for n in nodes if allowed is None or n in allowed]
 
@@ -78,6 +79,7 @@ class GuestProtection:
             or (None if wanted.ha else removal.undeclared_ha(self._builder, self._have))
             or obstacles.why_not(self._builder, self._want, self._guest)
             or self._keep_jobs()
+            or self._renew_jobs()
             or (self._keep_ha(wanted.ha) if wanted.ha else None)
             or self._remove_jobs()
             or self._adopt_jobs()
@@ -101,7 +103,9 @@ class GuestProtection:
         builder, wanted = self._builder, self._wanted.replication
         if wanted is None:
             return None
-        kept = {node: job for node, job in self._jobs.items() if node in self._targets}
+        kept = {
+            n: job for n, job in self._jobs.items() if n in self._targets and not job.is_cut_off
+        }
         own = (job for job in kept.values() if job.is_own)
         steps = [
             *filter(None, (jobs.correction(builder, job, self._needs, wanted) for job in own)),
@@ -182,6 +186,19 @@ class GuestProtection:
             return None
         builder.replan_at(builder.source.now)
         return waiting("PVE HA gets the guest after its current change.")
+
+    def _renew_jobs(self) -> Held | None:
+        """Remove a job whose copy PVE can't update any more. It is then added again."""
+        for node, job in sorted(self._jobs.items()):
+            if job.is_cut_off:
+                step = writes.removal(job.found, f"PVE can't update the copy on {node} any more")
+                what = (
+                    f"to delete the old copy on {node} and to make a new one. It has no snapshot in"
+                    " common with the disks, which can happen after a failover"
+                )
+                held = removal.relied_on(self._have, [node])
+                return held or writes.send_approved(self._builder, step, what)
+        return None
 
     def _remove_jobs(self) -> Held | None:
         """Remove own jobs to other nodes than the targets, when all targets have their copy."""
