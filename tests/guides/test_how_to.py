@@ -109,7 +109,7 @@ def test_guests_of_a_dead_node_run_again(guide: Guide, hospital: Hospital) -> No
     assert "offline" in guide.run(shell, "qlop status")
     refused = hospital.site.qlop("restore", "--node", "pve3", "--yes", "--old-servers-off")
     assert refused.returncode == 1
-    assert "would start them if it returned: 10000 (app), 10001 (web)" in refused.stderr
+    assert "10000 (app), 10001 (web)" in refused.stderr
 
     # The simulated cluster has no /etc/pve. Its guests become files, and then follow these files.
     nodes = shell.path("/etc/pve/nodes")

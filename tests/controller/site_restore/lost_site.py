@@ -152,7 +152,7 @@ class Site:
             runner.also_read = runner.also_read.joined(plan.questions)
 
     async def run_until(self, is_over, *, after_kill=None):
-        """Run the daemon until ``is_over`` is true for a cycle. A person approves firewall rules."""
+        """Run the daemon until ``is_over`` is true for a cycle. A person approves changes of objects."""
         while await self._dies_before(is_over):
             self.deaths += 1
             await asyncio.sleep(5)
@@ -167,10 +167,7 @@ class Site:
             assert len(self.names()) == len(set(self.names())), self.names()
             for ask in result.plan.awaiting_approval:
                 key = approval_key(ask.action)
-                if (
-                    ask.action.subject.startswith("access/")
-                    and key not in result.source.orders.approvals
-                ):
+                if "/" in ask.action.subject and key not in result.source.orders.approvals:
                     self.book.append(Approve(**self.signer()(), action=key))
             if is_over(result):
                 daemon.loop.stop()

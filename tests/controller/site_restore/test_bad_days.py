@@ -16,7 +16,7 @@ from qlop.model.plan.verdict import Hold
 from qlop.render.order_progress import Stage
 from tests import virtual_time
 from tests.controller.site_restore.lost_site import Site
-from tests.e2e.served import PREAMBLE
+from tests.e2e.served import PREAMBLE, service
 from tests.scenarios import setup_token
 from tests.simulated.prober import SimProber
 from tests.virtual_time import BEGAN
@@ -173,3 +173,37 @@ async def test_backup_from_after_the_chosen_time_is_not_used(new):
     plan = await new().plan(Wishes(at=BEGAN - timedelta(days=1)))
 
     assert Way.RESTORE not in {row.way for row in plan.guests}
+
+
+def test_guest_of_a_dead_node_is_restored_unless_its_disks_are_shared():
+    text = PREAMBLE.replace("1s", "30s", 1) + "".join(
+        service(name, power="running", placement=f"{{preferred: [{node}]}}", disks=disks)
+        for name, node, disks in (
+            ("local", "pve3", "[{slot: scsi0, storage: local-lvm, size: 1GiB}]"),
+            ("shared", "pve3", "[{slot: scsi0, storage: nas, size: 1GiB}]"),
+            ("other", "pve1", "[{slot: scsi0, storage: local-lvm, size: 1GiB}]"),
+        )
+    )
+
+    async def lose_node():
+        site = site_of(text)
+        await site.converge()
+        for guest in site.last.status.subjects:
+            site.do(f"backup {guest.vmid} nas")
+        site.do("node pve3 down")
+        await site.run_until(lambda result: not result.source.observed.is_online("pve3"))
+        with pytest.raises(CommandError, match="still has guests") as error:
+            await site.plan(Wishes(node="pve3"))
+        assert "pvecm delnode pve3" in error.value.remedy
+        with pytest.raises(CommandError, match="pve3 is offline"):
+            await site.plan(Wishes())
+        for guest in list(site.cluster.world.guests.values()):
+            if guest.node == "pve3":
+                site.do(f"guest {guest.vmid} forget")
+        return site, await site.restore(Wishes(node="pve3"))
+
+    site, plan = virtual_time.run(lose_node())
+
+    assert {row.name: row.way for row in plan.guests} == {"local": Way.RESTORE, "shared": Way.LEFT}
+    assert site.progress.guests["local"].stage is Stage.DONE
+    assert "shared" not in site.names()
