@@ -5,10 +5,14 @@ result at once, but the observed data may be older. A comparison would show drif
 mismatch that does not exist. So such an action counts as in flight until the next observation.
 """
 
+from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
+from typing import TypeVar
 
-from qlop.model.history.records import OBSERVATION_TIME_MAX, History
+from qlop.model.history.records import OBSERVATION_TIME_MAX, History, Inflight, Intent_co
+
+_Name = TypeVar("_Name")
 
 
 def as_of_observation(history: History, asked_at: datetime) -> History:
@@ -17,13 +21,24 @@ def as_of_observation(history: History, asked_at: datetime) -> History:
     This is ``history`` itself if no action has ended since. All times are from the clock of this
     machine. An end too far after ``asked_at`` was recorded with a wrong clock, and is ignored.
     """
-    ended_since = {
-        subject: ended
-        for subject, ended in history.ended.items()
-        if ended.ended_at is not None
-        and asked_at < ended.ended_at <= asked_at + OBSERVATION_TIME_MAX
-        and subject not in history.inflight
-    }
-    if not ended_since:
+    guests = _ended_since(history.ended, asked_at)
+    objects = _ended_since(history.objects_ended, asked_at)
+    if guests.keys() <= history.inflight.keys() and (
+        objects.keys() <= history.objects_in_flight.keys()
+    ):
         return history
-    return replace(history, inflight={**history.inflight, **ended_since})
+    return replace(
+        history,
+        inflight={**guests, **history.inflight},
+        objects_in_flight={**objects, **history.objects_in_flight},
+    )
+
+
+def _ended_since(
+    ended: Mapping[_Name, Inflight[Intent_co]], asked_at: datetime
+) -> dict[_Name, Inflight[Intent_co]]:
+    return {
+        subject: one
+        for subject, one in ended.items()
+        if one.ended_at is not None and asked_at < one.ended_at <= asked_at + OBSERVATION_TIME_MAX
+    }

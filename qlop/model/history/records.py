@@ -393,6 +393,8 @@ class History:
     ended: Mapping[GuestName, Inflight] = field(default_factory=dict)
     """The last action on each guest, if it ended recently (``OBSERVATION_TIME_MAX``)."""
     objects_in_flight: Mapping[ObjectId, Inflight[ObjectIntended]] = field(default_factory=dict)
+    objects_ended: Mapping[ObjectId, Inflight[ObjectIntended]] = field(default_factory=dict)
+    """Like ``ended``, for the objects of the cluster."""
     security_groups: frozenset[ServiceName] = frozenset()
     """The services for which qlop may have written firewall rules."""
     has_images: bool = False

@@ -1,5 +1,6 @@
 """An action that ends during an observation counts as in flight for this observation."""
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 import pytest
@@ -7,8 +8,9 @@ import pytest
 from qlop.model.action.action import Verb
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.observation_lag import as_of_observation
-from qlop.model.history.records import OBSERVATION_TIME_MAX, JournalRecord
+from qlop.model.history.records import OBSERVATION_TIME_MAX, Finished, JournalRecord, Outcome
 from tests import builders as b
+from tests.journal.records import object_intended
 
 SOON = b.NOW + timedelta(seconds=1)
 LONG_AGO = b.NOW - OBSERVATION_TIME_MAX - timedelta(seconds=1)
@@ -65,3 +67,11 @@ def test_old_ends_are_forgotten() -> None:
     history = fold([*started("web", LONG_AGO), *started("db", b.NOW)])
 
     assert list(history.ended) == ["db"]
+
+
+@pytest.mark.parametrize(("at", "in_flight"), [(b.NOW, []), (SOON, ["ha/vm:10000"])])
+def test_object_that_was_added_during_an_observation_is_in_flight(at, in_flight) -> None:
+    begun = replace(object_intended(0, name="ha/vm:10000"), at=b.NOW)
+    ended = Finished(at=at, action=begun.action, attempt=1, outcome=Outcome.SUCCEEDED)
+
+    assert list(as_of_observation(fold([begun, ended]), b.NOW).objects_in_flight) == in_flight

@@ -190,6 +190,7 @@ class HistoryFold:
                 runs=self._runs,
                 ended=dict(self._ended),
                 objects_in_flight=dict(self._objects.in_flight),
+                objects_ended=dict(self._objects.ended),
                 security_groups=frozenset(self._objects.security_groups),
                 has_images=self._objects.has_images,
                 access_proofs=dict(self._objects.access_proofs),

@@ -5,7 +5,14 @@ from dataclasses import replace
 from qlop.model.action.action import Verb
 from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.firewall import AccessProbed
-from qlop.model.history.records import Dispatched, Finished, Inflight, ObjectIntended, Outcome
+from qlop.model.history.records import (
+    OBSERVATION_TIME_MAX,
+    Dispatched,
+    Finished,
+    Inflight,
+    ObjectIntended,
+    Outcome,
+)
 from qlop.model.ids import ObjectId, ServiceName
 from qlop.model.observed.firewall import service_of
 from qlop.model.observed.images import VOLUME
@@ -16,6 +23,7 @@ class ObjectFold:
 
     def __init__(self) -> None:
         self.in_flight: dict[ObjectId, Inflight[ObjectIntended]] = {}
+        self.ended: dict[ObjectId, Inflight[ObjectIntended]] = {}
         self.security_groups: set[ServiceName] = set()
         self.has_images = False
         self.access_proofs: dict[ServiceName, AccessProbed] = {}
@@ -45,6 +53,11 @@ class ObjectFold:
             self.in_flight[subject] = replace(found, ambiguous=True, doubtful_since=record.at)
             return None
         del self.in_flight[subject]
+        self.ended = {
+            name: other
+            for name, other in self.ended.items()
+            if other.ended_at and abs(record.at - other.ended_at) <= OBSERVATION_TIME_MAX
+        } | {subject: replace(found, ambiguous=False, ended_at=record.at)}
         is_removed = found.intended.verb is Verb.REMOVE and record.outcome is Outcome.SUCCEEDED
         if is_removed and (service := service_of(subject)):
             self.security_groups.discard(service)
