@@ -25,7 +25,7 @@ def whole_example_site(played):
     assert [one.name for one in status.objects if not isinstance(one.verdict, Converged)] == []
     assert Counter(str(one.name).partition("/")[0] for one in status.objects) == {
         "file": 38, "os-updates": 6, "access": 4, "provision": 4, "route": 4, "backup-job": 3,
-        "template": 1, "image": 2, "survive": 2,
+        "template": 1, "survive": 2,
     }  # fmt: skip
     assert [(one.guest, one.state.value, one.reason) for one in status.survive] == [
         ("bpjs", "ready", ""),

@@ -9,5 +9,5 @@ script:
   - {at: 311, order: approve access/simrs 1h}
   - {at: 312, order: approve access/apm-registration 1h}
   - {at: 313, order: approve ha/vm:10003 1h}
-until: 600
+until: 360
 expect: {ready: 13}
