@@ -47,13 +47,20 @@ def check_objects(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         if planned.action.about.kind in SURVIVE_KINDS:
             yield from check_survive(source, planned, names)
         else:
-            yield from _check_declared(source, planned, names, is_declared=subject in declared)
+            yield from _check_declared(
+                source, planned, have, names, is_declared=subject in declared
+            )
 
 
 def _check_declared(
-    source: PlanInput, planned: PlannedObject, names: set[ClusterName], *, is_declared: bool
+    source: PlanInput,
+    planned: PlannedObject,
+    have: ObservedObject | None,
+    names: set[ClusterName],
+    *,
+    is_declared: bool,
 ) -> Iterator[Finding]:
-    have, subject = planned.found, planned.action.subject
+    subject = planned.action.subject
     if have is not None and not is_ours(have, names):
         yield broken("not-ours", f"{planned.id} changes {subject}, which qlop does not manage")
     if planned.action.about.kind is SubjectKind.BACKUP_JOB:

@@ -73,7 +73,7 @@ OF_ALL_GUESTS = """
     type source vmidRange power whenMissing cpu memory osType networks allowFrom access dns
     hookScript onBoot startup tags description pool protection placement snapshots loadTest backup
     provision osUpdates shutdown changes windows update health exporters rollback dependsOn
-    profiles replicas vmid publish guestName
+    profiles replicas vmid publish guestName survive ha replication
 """
 
 
@@ -125,7 +125,7 @@ def test_every_key_of_a_service_says_whether_it_makes_a_new_revision():
 NOT_EXPLAINED = """
     kind source networks_declared create_options snapshots when_missing exporters
     update load_test rollback balancer backup files provision os_updates fingerprint secrets vpn
-    waf_modes labels annotations profiles
+    waf_modes labels annotations profiles survive
 """
 
 
@@ -142,7 +142,12 @@ def test_every_field_of_a_guest_or_service_is_explained_or_left_out():
 def test_every_question_is_answered():
     found = unread(
         Questions,
-        text("observer/**/*.py", "pve/reads/*.py", "features/images/run/*.py"),
+        text(
+            "observer/**/*.py",
+            "pve/reads/*.py",
+            "features/images/run/*.py",
+            "features/survive/run/*.py",
+        ),
         "asked",
         "questions",
     )

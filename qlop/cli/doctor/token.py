@@ -25,6 +25,9 @@ _WORKS_WITHOUT = {
     Feature.SYSTEM_OPTIONS: "Guests that need it are held until you grant it or remove the option.",
     Feature.FILE_SYSTEMS: "There is no alert if the disk of a VM fills up.",
     Feature.POOLS: "Guests that need it are held until you grant it.",
+    Feature.HA: "Guests with `survive` or `ha` stay down if their node fails.",
+    Feature.REPLICATION: "Only guests on local ZFS need it.",
+    Feature.REPLICATION_BEFORE_9: "Only guests on local ZFS need it.",
 }
 """Features that few sites need, or that have a replacement. Without them there is a warning."""
 

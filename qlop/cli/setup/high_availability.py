@@ -6,7 +6,38 @@ from qlop.render import pveum
 
 
 def steps(token_id: str) -> list[tuple[str, list[str]]]:
-    """Return each step, with its commands for root on a node."""
+    """Return each step if qlop manages its own VM, with the commands for root on a node."""
+    features = [Feature.LEASE, Feature.HA, Feature.REPLICATION]
+    return [
+        *steps_by_hand(token_id)[:2],
+        (
+            (
+                "As root on a node, grant the privileges for the lease, PVE HA and replication.\n"
+                "   Sys.Console is granted without propagation, so it opens no console of a node:"
+            ),
+            pveum.role_commands(privileges.grants_of(features), token_id),
+        ),
+        (
+            (
+                "If qlop does not manage its VM yet, run `qlop import VMID` and `qlop adopt NAME`.\n"
+                "   To keep the VM unmanaged, follow `qlop setup --ha --by-hand` instead."
+            ),
+            [],
+        ),
+        ("Add `survive: {maxDataLoss: 5m}` to the manifest of the VM, and run `qlop plan`.", []),
+        (
+            (
+                "qlop asks before the first HA resource of a cluster: `qlop approve`.\n"
+                "   From then on, a node with HA guests reboots itself if it loses the quorum."
+            ),
+            [],
+        ),
+        ("Run `qlop doctor`. On PVE 8, it shows one more privilege for replication.", []),
+    ]
+
+
+def steps_by_hand(token_id: str) -> list[tuple[str, list[str]]]:
+    """Return each step for a VM that qlop does not manage."""
     return [
         (
             "Run qlop in a VM of a cluster with at least three nodes. List all nodes in api.endpoints.",

@@ -2,6 +2,7 @@
 
 from qlop.model.observed.state import Observed
 from qlop.model.plan.questions import NONE, Questions
+from qlop.model.subject import SURVIVE_KINDS
 from qlop.ports import ErrorKind, PortError
 
 
@@ -25,6 +26,8 @@ def check(needed: Questions, asked: Questions, observed: Observed) -> None:
     """
     unread = Questions(
         objects=needed.objects - observed.objects.keys(),
+        qdevice=needed.qdevice and observed.has_qdevice is None,
+        replication=needed.objects >= SURVIVE_KINDS and observed.replication is None,
         archives=needed.archives and observed.archives is None,
         previews=needed.previews - observed.pruned.keys(),
         guest_files=needed.guest_files - observed.guest_files.keys(),

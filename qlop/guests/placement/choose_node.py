@@ -103,8 +103,10 @@ def _refusal(
     free = max(0, capacity.memory_free(node))
     if memory_bytes <= free:
         return None
+    kept = capacity.for_failover.get(node, 0)
     return Hold.NO_CAPACITY, (
         f"has {free / GIB:.1f}GiB of memory left for guests ({memory_bytes / GIB:.1f}GiB required)"
+        + (f", and keeps {kept / GIB:.1f}GiB free for a failover" if kept else "")
     )
 
 

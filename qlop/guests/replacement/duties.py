@@ -1,6 +1,7 @@
 """Report a guest in use that lacks the HA resource or the replication of the guest before it.
 
-PVE ties both to a VMID, and qlop's token may not change them. The hold has the commands.
+PVE ties both to a VMID. Those that a manifest declares follow the guest (``features.survive``).
+For the others, the hold has the commands.
 """
 
 import shlex
@@ -8,13 +9,18 @@ from collections.abc import Iterator, Sequence
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes.power import ha_id
+from qlop.guests.ownership import ha
+from qlop.model.desired.features.survive import Survival
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
+from qlop.model.observed.cluster_object import is_ours
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.survive import objects_of
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.subject import SubjectKind
 
 
 def hold_unprotected(builder: PlanBuilder) -> None:
@@ -28,9 +34,11 @@ def hold_unprotected(builder: PlanBuilder) -> None:
         olds = builder.ownership.predecessors.get(replica, ())
         order = builder.orders.restores.get(replica)
         known = builder.source.history.last_known.get(guest.vmid) if order else None
+        declared = builder.source.desired.services[want.service].survive or Survival()
+        in_other_ha = [one for one in olds if not ha.is_own(builder, one)]
         holds = [
-            *_ha(builder, want, guest, olds, known),
-            *_replication(builder, guest, olds, known),
+            *_ha(builder, want, guest, in_other_ha, None if declared.ha else known),
+            *_replication(builder, guest, olds, None if declared.replication else known),
         ]
         if holds and isinstance(builder.verdicts[want.name].verdict, Converged):
             remedies = [held.remedy for held in holds]
@@ -99,6 +107,8 @@ def _replication(
     found = builder.source.observed.replication
     if not isinstance(found, Known):
         return
+    listed = objects_of(builder.source.observed, SubjectKind.REPLICATION).values()
+    managed = {job.subject.name for job in listed if is_ours(job, builder.cluster_names)}
     own = found.value.get(guest.vmid, ())
     wanted = [
         (
@@ -109,7 +119,7 @@ def _replication(
         )
         for old in olds
         for job in found.value.get(old.vmid, ())
-        if job.is_enabled
+        if job.is_enabled and job.id not in managed
     ]
     wanted += [
         (target, schedule, f"The guest was replicated to {target} before the restore.", "")

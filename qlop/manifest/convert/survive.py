@@ -17,8 +17,11 @@ def survival(spec: ServiceSpec) -> Survival | None:
     loss = spec.survive.max_data_loss if spec.survive and is_on(spec.survive) else None
     ha = replication = None
     if loss or is_on(spec.ha):
-        limits = spec.ha.model_dump(exclude_none=True, exclude={"enabled"}) if spec.ha else {}
-        ha = Ha(**limits)
+        limits = spec.ha or schema.Ha.with_defaults()
+        ha = Ha(
+            max_restart=1 if limits.max_restart is None else limits.max_restart,
+            max_relocate=1 if limits.max_relocate is None else limits.max_relocate,
+        )
     if loss or is_on(spec.replication):
         part = spec.replication or schema.Replication.with_defaults()
         replication = Replication(

@@ -23,7 +23,13 @@ def test_printed_steps_set_up_the_lease_and_ha(tmp_path: Path, guide: Guide) -> 
         site.declare()
         assert "pvesh create /cluster/mapping/dir" in site.qlop("doctor").stdout
 
+        by_hand = guide.take("--by-hand")
         steps = site.qlop(*guide.take("--ha").split()[1:]).stdout.splitlines()
+        assert node_shell.run(site.server, tmp_path, [r for r in steps if r[:5] == " " * 5]) == ""
+        assert "The lease is set up: 'free'" in site.qlop("doctor").stdout
+        assert site.cluster.world.ha.of(100) is None
+
+        steps = site.qlop(*by_hand.split()[1:]).stdout.splitlines()
         output = node_shell.run(site.server, tmp_path, [row for row in steps if row[0] == " "])
 
         assert output == ""

@@ -86,6 +86,10 @@ class StepOptions:
     ha: Annotated[
         bool, typer.Option("--ha", help="Only print the steps to run qlop under PVE HA.")
     ] = False
+    by_hand: Annotated[
+        bool,
+        typer.Option("--by-hand", help="With --ha: the steps for a VM that qlop does not manage."),
+    ] = False
     standby: Annotated[
         bool, typer.Option("--standby", help="Only print the steps to add a hot standby.")
     ] = False
@@ -111,10 +115,8 @@ def setup(
     `qlop doctor`. It can be interrupted and run again. Existing settings are changed
     only after a question, and a copy is kept.
     """
-    if steps.ha or steps.standby:
-        listed = high_availability.steps if steps.ha else high_availability.standby_steps
-        typer.echo("\n".join(high_availability.steps_text(listed(connection.token_id))))
-        return 0
+    if steps.ha or steps.standby or steps.by_hand:
+        return _print_steps(steps, connection.token_id)
     if not hosts:
         raise typer.BadParameter("The name of a node is required, for example: qlop setup pve1")
     if connection.images and connection.read_only:
@@ -144,6 +146,15 @@ def setup(
         terminal.say("")
         terminal.say(f"Next, describe the first VM: {options.command_text('new web', config)}")
     return doctor.exit_code(areas)
+
+
+def _print_steps(steps: StepOptions, token_id: str) -> int:
+    if steps.by_hand and not steps.ha:
+        raise typer.BadParameter("--by-hand requires --ha")
+    in_ha = high_availability.steps_by_hand if steps.by_hand else high_availability.steps
+    listed = in_ha if steps.ha else high_availability.standby_steps
+    typer.echo("\n".join(high_availability.steps_text(listed(token_id))))
+    return 0
 
 
 def _check_writable(config: Path) -> None:

@@ -98,8 +98,10 @@ def targets(
     """Return the nodes that should have a copy. Those with a job stay."""
     service, capacity = builder.source.desired.services[want.service], builder.capacity
     wanted = service.survive.replication if service.survive else None
-    if wanted is None or not needs.volumes:
+    if not needs.volumes or service.survive is None:
         return []
+    if wanted is None:  # PVE HA uses the jobs that the guest has.
+        return [node for node in needs.nodes if node in jobs and service.survive.ha]
     others = sorted(
         (node for node in needs.nodes if node != guest.node),
         key=lambda node: (

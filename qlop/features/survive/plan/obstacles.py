@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from qlop.guests.builder import missing_privilege
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.changes import replication_targets
 from qlop.guests.ownership.marks import config_of
 from qlop.model import privileges
 from qlop.model.desired.features import survive
@@ -92,9 +93,15 @@ def needs_of(
         for disk in disks.values()
         if disk.storage is not None and (found := storages.get(disk.storage)) and not found.shared
     }
-    if all(_is_cloud_init(disks[slot]) for slot in local):
-        local = {}  # PVE writes this drive again at the start (PVE/QemuServer/Cloudinit.pm).
-    ties = [held for slot in sorted(local) if (held := _tie(disks[slot], local[slot], wanted))]
+    # PVE does not copy the cloud-init drive, but writes it at the start (PVE/QemuServer/Cloudinit.pm).
+    local = {slot: found for slot, found in local.items() if not _is_cloud_init(disks[slot])}
+    has_jobs = guest is not None and replication_targets.jobs_of(guest, builder.source.observed)
+    is_copied = bool(wanted.replication or has_jobs)
+    ties = [
+        held
+        for slot in sorted(local)
+        if (held := _tie(disks[slot], local[slot], wanted, is_copied=is_copied))
+    ]
     options = have.options if have else want.options
     paths = {slot: (disk.volume, disk.properties) for slot, disk in disks.items()}
     devices = node_ties.of_options(options) | node_ties.of_disks(paths)
@@ -140,10 +147,12 @@ def _is_cloud_init(disk: Disk) -> bool:
     return "cloudinit" in disk.volume and ":iso/" not in disk.volume
 
 
-def _tie(disk: Disk, storage: ObservedStorage, wanted: Survival) -> Held | None:
+def _tie(
+    disk: Disk, storage: ObservedStorage, wanted: Survival, *, is_copied: bool
+) -> Held | None:
     """Return why no other node gets a disk on a local storage."""
     where, reason = f"{disk.slot} is on {storage.storage}", Hold.NO_STORAGE
-    if disk.is_cdrom and not _is_cloud_init(disk):
+    if disk.is_cdrom:
         if wanted.ha is None:
             return None
         reason, message = Hold.NO_DEVICE, f"The CD in {where}, which other nodes can't read."
@@ -158,7 +167,7 @@ def _tie(disk: Disk, storage: ObservedStorage, wanted: Survival) -> Held | None:
     elif storage.plugin != "zfspool":
         message = f"Disk {where} ({storage.plugin}). PVE can replicate only ZFS."
         remedy = "Move the disk to local ZFS or to a shared storage in PVE, and write this storage in the manifest."
-    elif wanted.replication is None:
+    elif not is_copied:
         message = f"Disk {where}, and the manifest has no replication."
         remedy = "Write `survive: {maxDataLoss: 5m}`, or add `replication: {every: 15m}`."
     else:

@@ -13,6 +13,7 @@ from qlop.guests.preconditions import suspend
 from qlop.guests.removal import waiting_for_deletion
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
+from qlop.model.guest.owner_mark import OWN_TAG
 from qlop.model.ids import GuestName, VmId
 from qlop.model.observed import survive
 from qlop.model.observed.reading import Known, Unknown
@@ -146,7 +147,9 @@ def _plan_unless_in_use(
     if guest is None:
         held = removal.retire(builder, have, None, f"guest {vmid} no longer exists")
     elif replica is None:
-        if any(one is guest for one in ownership.unmanaged) and config_of(guest).mark is None:
+        # A guest that has only lost its notes still has the tag, and can be claimed.
+        is_unmanaged = any(one is guest for one in ownership.unmanaged)
+        if is_unmanaged and config_of(guest).mark is None and OWN_TAG not in guest.tags.split(";"):
             held = removal.hand_over(builder, have)
     elif suspend.service_hold(builder, replica[0], [guest]):
         return None

@@ -14,7 +14,7 @@ from datetime import timedelta
 from qlop.features.survive.plan import jobs, obstacles, removal, rules, writes
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.desired.features.survive import Ha, Survival
+from qlop.model.desired.features.survive import MINUTE, Ha, Survival
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
@@ -89,7 +89,7 @@ class GuestProtection:
         others = ", ".join(
             sorted(self._nodes - {self._guest.node} if wanted.ha else self._targets)
         )
-        note = f"can start on {others}" if wanted.ha else f"copied to {others or 'no node'}"
+        note = f"PVE HA may use {others}" if wanted.ha else f"copied to {others or 'no node'}"
         return held or Converged(note=note)
 
     def _narrow(self) -> Held | None:
@@ -202,7 +202,10 @@ class GuestProtection:
 
     def _remove_jobs(self) -> Held | None:
         """Remove own jobs to other nodes than the targets, when all targets have their copy."""
-        spare = {n: job for n, job in self._jobs.items() if job.is_own and n not in self._targets}
+        needed = self._targets if self._wanted.replication else []
+        spare = {
+            node: job for node, job in self._jobs.items() if job.is_own and node not in needed
+        }
         if not spare or self._missing_copy():
             return None
         found = [job.found for job in spare.values()]
@@ -237,6 +240,7 @@ class GuestProtection:
             job = self._jobs.get(node)
             if job is not None and job.has_copy:
                 continue
+            self._builder.replan_at(self._builder.source.now + MINUTE / 2)
             if not self._builder.source.observed.is_online(node):
                 message = f"Node {node} is offline, so it gets no copy."
                 return Held(reason=Hold.NODE_OFFLINE, message=message, remedy=f"Start {node}.")

@@ -78,8 +78,7 @@ def relied_on(have: writes.Protection, nodes: Collection[NodeName]) -> Held | No
     return Held(
         reason=Hold.HA_MANAGED,
         message=f"The copies on {listed} are kept, because PVE HA may start the guest there.",
-        remedy=f"Take {listed} out of the guest's HA rule, or run on a node:"
-        f" `ha-manager remove {have.resource.subject.name}`.",
+        remedy="Declare the replication again, or take the guest out of PVE HA first.",
     )
 
 
