@@ -96,6 +96,7 @@ async def test_new_guest_leaves_the_memory_for_a_failover_free(site):
 
 @on_site()
 async def test_offline_node_and_failing_copy_are_named(site):
+    await site.until(lambda: 10000 in site.cluster.world.guests)
     await site.do(sim="node pve3 down")
     await site.do(sim="storage tank@pve2 fill 100%")
     await site.approve()
@@ -112,7 +113,7 @@ async def test_job_resource_and_rule_of_others_are_adopted_after_approvals(site)
     await site.green()
     await site.do(hand="POST /cluster/replication id=10000-7 type=local target=pve2")
     await site.do(hand="POST /cluster/ha/resources sid=vm:10000 comment=mine")
-    await site.do(hand=f"{RULE} resources=vm:10000 nodes=pve1")
+    await site.do(hand=f"{RULE} resources=vm:10000 nodes=pve1 strict=1")
     await site.do(write={"db.yaml": DB})
     for subject in ("ha/vm:10000", "ha-rule/mine", "replication/10000-7"):
         await site.until(lambda: site.last.plan.awaiting_approval)

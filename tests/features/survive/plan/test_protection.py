@@ -167,6 +167,25 @@ async def test_removed_guest_that_keeps_running_stays_protected(site):
     assert (site.removed(), site.state()) == ([], "started")
 
 
+@on_site(db=DB.replace("cpu:", "vmid: 10000\n  guestName: db\n  cpu:"))
+async def test_guest_that_lost_its_notes_keeps_the_marks_of_its_objects(site):
+    await site.protected()
+    before = len(site.sent)
+    await site.do(hand="PUT /nodes/pve1/qemu/10000/config description=hello")
+    await asyncio.sleep(600)
+    assert site.sent[before:] == []
+
+
+@on_site()
+async def test_unreadable_lists_hold_the_protection(site):
+    await site.do(sim="fault 5xx route='GET /cluster/ha/rules' times=all")
+    await site.holds("observation-incomplete")
+    await asyncio.sleep(300)
+    assert site.targets() == []
+    await site.do(sim="faults clear")
+    await site.protected()
+
+
 @on_site()
 async def test_vanished_guest_leaves_ha_and_keeps_its_copies(site):
     await site.protected()
@@ -235,6 +254,7 @@ async def test_protection_is_added_and_removed_after_a_fault(site, effect, route
     await site.edit(LINE, "")
     await until(lambda: not site.targets())
     assert (site.ha.rules, site.state()) == ({}, None)
+    await site.green()
     assert "action-failed" in site.text or "lost" in site.text, site.text
 
 
