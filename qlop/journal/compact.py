@@ -265,6 +265,7 @@ def _without_counts(history: History) -> History:
         unsent={},
         repetitions={},
         ended={},
+        objects_ended={},
         replicas=frozenset(),
         creations=frozenset(),
         unanswered={},

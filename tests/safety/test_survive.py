@@ -18,7 +18,9 @@ from tests import builders as b
 
 def own(name, **options):
     subject = parse_subject(name)
-    return ObservedObject(subject=subject, options={"comment": mark_text(b.CLUSTER, subject), **options})
+    return ObservedObject(
+        subject=subject, options={"comment": mark_text(b.CLUSTER, subject), **options}
+    )
 
 
 def rule(nodes, **options):
@@ -36,7 +38,11 @@ def codes(kind, found, *others, synced=True, guest=VM, **options):
     is_new = kind is AddObject
     there = [*others, *([] if is_new else [found])]
     job = ReplicationJob(
-        id="10000-0", vmid=10000, target="pve2", schedule="*/1", synced_at=b.NOW if synced else None
+        id="10000-0",
+        vmid=10000,
+        target="pve2",
+        schedule="*/1",
+        synced_at=b.NOW if synced else None,
     )
     observed = replace(
         b.observed(guest, stores=[replace(one, plugin="zfspool") for one in b.storages()]),
@@ -50,8 +56,12 @@ def codes(kind, found, *others, synced=True, guest=VM, **options):
         },
     )
     action = kind(about=found.subject, options=found.options if is_new else options)
-    planned = PlannedObject(id=action_id(action), action=action, reason="", found=None if is_new else found)
-    findings = check_survive(b.plan_input(b.desired(b.desired_guest()), observed), planned, {b.CLUSTER})
+    planned = PlannedObject(
+        id=action_id(action), action=action, reason="", found=None if is_new else found
+    )
+    findings = check_survive(
+        b.plan_input(b.desired(b.desired_guest()), observed), planned, {b.CLUSTER}
+    )
     return " ".join(one.code.removeprefix("audit-") for one in findings)
 
 
@@ -97,5 +107,7 @@ def test_only_own_objects_of_own_guests_are_changed():
 
 def test_group_stays_ours_when_pve_9_makes_a_rule_of_it():
     group = own("ha-group/qlop-10000")
-    assert is_ours(replace(group, subject=parse_subject("ha-rule/ha-rule-qlop-10000")), {b.CLUSTER})
+    assert is_ours(
+        replace(group, subject=parse_subject("ha-rule/ha-rule-qlop-10000")), {b.CLUSTER}
+    )
     assert not is_ours(replace(group, subject=parse_subject("ha-rule/other")), {b.CLUSTER})

@@ -46,6 +46,10 @@ def _guest_command(cluster: Cluster, node: str, words: list[str]) -> None:
         case ["qm" | "pct", "snapshot", vmid, name]:
             path = colleague.path_of(cluster.world.guests[int(vmid)])
             _call(cluster, "POST", f"{path}/snapshot", {"snapname": name})
+        case ["ha-manager", "set", sid, option, value]:
+            _call(cluster, "PUT", f"/cluster/ha/resources/{sid}", {option[2:]: value})
+        case ["ha-manager", "rules", "set", kind, name, option, value]:
+            _call(cluster, "PUT", f"/cluster/ha/rules/{name}", {"type": kind, option[2:]: value})
         case ["ha-manager", "migrate", sid, target]:
             _call(cluster, "POST", f"/cluster/ha/resources/{sid}/migrate", {"node": target})
         case _:

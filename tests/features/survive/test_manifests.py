@@ -45,7 +45,11 @@ def test_single_node_can_not_survive():
 def test_keys_do_not_change_the_fingerprint_and_can_be_switched_off():
     plain, off, on = (
         loaded(text).desired.services["db"]
-        for text in (PLAIN, DB.replace("5m}", "5m, enabled: false}"), DB + "  ha: {maxRestart: 0}\n")
+        for text in (
+            PLAIN,
+            DB.replace("5m}", "5m, enabled: false}"),
+            DB + "  ha: {maxRestart: 0}\n",
+        )
     )
 
     assert plain.fingerprint == off.fingerprint == on.fingerprint
@@ -54,7 +58,15 @@ def test_keys_do_not_change_the_fingerprint_and_can_be_switched_off():
 
 @pytest.mark.parametrize(
     ("minutes", "schedule"),
-    [(1, "*/1"), (5, "*/1"), (10, "*/4"), (15, "*/6"), (60, "*/20"), (240, "*/1:00"), (9999, "00:00")],
+    [
+        (1, "*/1"),
+        (5, "*/1"),
+        (10, "*/4"),
+        (15, "*/6"),
+        (60, "*/20"),
+        (240, "*/1:00"),
+        (9999, "00:00"),
+    ],
 )
 def test_schedule_leaves_time_for_a_run_and_a_warning(minutes, schedule):
     every = survive.interval_for(timedelta(minutes=minutes))
