@@ -8,6 +8,7 @@ import pytest
 from qlop.features.drain.plan.node_failures import node_failures
 from qlop.features.survive.plan import outlook
 from qlop.model.observed.reading import Known, Unknown
+from qlop.model.plan.verdict import Held, Hold
 from qlop.model.survive_status import SurviveState, SurviveStatus
 from qlop.pve.migration import parse_groups, parse_limits
 from tests import builders as b
@@ -76,6 +77,32 @@ def test_oldest_copy_counts_and_becomes_late_before_the_limit():
     assert outlook.at_time(found, b.NOW + 3 * MINUTE).state is SurviveState.LATE
 
 
+def test_copy_becomes_late_in_time_also_if_the_jobs_are_unreadable():
+    last = judged(replicated(JOB, OLDER), data_loss_max=5 * MINUTE)
+    unread = judged(seen(replicated(), replication=Unknown("timeout")), data_loss_max=5 * MINUTE)
+
+    found = outlook.with_last_copy(unread, last)
+
+    assert outlook.at_time(found, b.NOW + MINUTE).state is SurviveState.UNKNOWN
+    assert outlook.at_time(found, b.NOW + 3 * MINUTE).state is SurviveState.LATE
+
+
+@pytest.mark.parametrize(
+    ("reason", "state", "shown"),
+    [
+        (Hold.DENIED, "broken", True),
+        (Hold.APPROVAL, "preparing", True),
+        (Hold.IN_FLIGHT, "preparing", False),
+    ],
+)
+def test_guest_without_protection_shows_the_hold_of_the_planner(reason, state, shown):
+    preparing = judged(replicated(JOB, guests=NEW))
+
+    found = outlook.with_hold(preparing, Held(reason=reason, message="Why."))
+
+    assert (found.state.value, found.reason == "Why.") == (state, shown)
+
+
 def test_guest_on_shared_storage_needs_no_copy():
     found = judged(cluster(SHARED, orders=[]))
 
@@ -97,7 +124,7 @@ FULL = replace(theirs(gib=cluster().observed.nodes[b.PVE2].memory_bytes // 2**30
     [
         (replicated(JOB), "broken", "may choose pve2, which has no copy"),
         (replicated(JOB, replace(OLDER, synced_at=None)), "unknown", "no complete copy"),
-        (replicated(JOB, replace(OLDER, synced_at=None, error="full")), "broken", "failed: full."),
+        (replicated(JOB, replace(OLDER, synced_at=None, error="full")), "late", "failed: full."),
         (replicated(JOB, replace(OLDER, is_enabled=False)), "late", "10000-1 is disabled"),
         (seen(replicated(), replication=Unknown("timeout")), "unknown", "could not be read"),
         (cluster(WEB, orders=[]), "broken", "can't be replicated"),

@@ -41,6 +41,10 @@ def status(*guests):
         ({"copied_at": None}, "db starts on pve1 and loses no data."),
         ({"has_ha": False}, "db stays down. A start by hand on pve1 loses up to 3m of data."),
         ({"state": SurviveState.BROKEN, "reason": "No room."}, "db may stay down. No room."),
+        (
+            {"state": SurviveState.LATE, "copied_at": None},
+            "db may start from an old copy, or stay down.",
+        ),
         ({"state": SurviveState.PREPARING}, "db stays down."),
         ({"state": SurviveState.UNKNOWN}, "the result for db is unknown."),
     ],

@@ -9,8 +9,13 @@ from qlop.features.survive.plan.outlook import alert_age
 from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.features.survive.show import in_daemon, outlook
 from qlop.model.history.survive import Failover
+from qlop.model.observed.reading import Unknown
 from qlop.model.survive_status import SurviveState
 from qlop.render import history
+from qlop.render.explain import explain, explanation_document, explanation_lines
+from qlop.render.handbook import recovery
+from qlop.render.handbook.facts import Facts
+from qlop.render.status import status_document, status_lines
 from tests.scenarios import stage, story
 from tests.scenarios.converged_start import BEGIN
 from tests.scenarios.invariants import Invariants
@@ -153,6 +158,32 @@ def test_database_and_claims_of_the_example_run_after_the_death_of_a_node(node, 
         guests[name].is_running and guests[name].node != node for name in ("bpjs", "simrs-db")
     )
     assert [one.vmid for one in played.world.truth.failovers] == [guests[moved].vmid]
+
+
+def test_status_explanation_and_handbook_say_what_would_happen():
+    last = Run(until=READY_AT).cycles[-1]
+    source, found, now = last.source, last.status.survive, last.status.at
+    (explained,) = explain("web", given=source, plan=last.plan, records=(), survive=found)
+    facts = Facts(
+        desired=source.desired,
+        observed=source.observed,
+        history=source.history,
+        managed={},
+        backups={},
+        dumps_verified_at={},
+        privileges=Unknown(""),
+        operators=Unknown(""),
+        survive={"web": found[0]},
+    )
+
+    said = "If pve1 dies now, web starts on pve2 or pve3 and loses up to "
+    for lines in (
+        status_lines(last.status, now=now, stale_after=MINUTE),
+        explanation_lines(explained, now=now),
+    ):
+        assert any(said in span.text for one in lines for span in one)
+    assert explanation_document(explained)["survive"] == status_document(last.status)["survive"][0]
+    assert f"{said}5m of data" in "".join(recovery.failovers(facts, ["web"]))
 
 
 def test_damaged_file_is_ignored(tmp_path):

@@ -66,6 +66,13 @@ def with_hold(one: SurviveStatus, held: Held | None) -> SurviveStatus:
     return one if is_waiting else replace(one, reason=held.message, remedy=held.remedy)
 
 
+def with_last_copy(one: SurviveStatus, last: SurviveStatus | None) -> SurviveStatus:
+    """Return an unknown status with the last known copy, so that it still becomes late in time."""
+    if one.state is not SurviveState.UNKNOWN or last is None or last.node != one.node:
+        return one
+    return replace(one, targets=last.targets, copied_at=last.copied_at, alert_at=last.alert_at)
+
+
 def at_time(one: SurviveStatus, now: datetime) -> SurviveStatus:
     """Return the status with the result of its copy's age."""
     if one.alert_at is None or one.data_loss_max is None or now < one.alert_at:
@@ -127,7 +134,9 @@ def _without_copy(one: SurviveStatus, node: NodeName, job: ReplicationJob | None
             "Use `survive` in its manifest, and see `qlop plan`.",
         )
     if job.error or not job.is_enabled:
-        return _broken(one, _job_text(job), _check_jobs(one.node))
+        # After a failover, the old node has an old copy, and the new one does not know its age.
+        late = replace(one, state=SurviveState.LATE)
+        return replace(late, reason=_job_text(job), remedy=_check_jobs(one.node))
     reason = f"PVE HA may choose {node}, and {one.node} reports no complete copy there."
     return replace(unknown(one, reason), remedy=_check_jobs(one.node))
 

@@ -65,7 +65,7 @@ class OutlookCheck:
     ) -> tuple[SurviveStatus, ...]:
         recoveries = {vmid: one for node in failures for vmid, one in node.recoveries.items()}
         self.questions(source.desired)
-        found = []
+        found, last = [], {one.guest: one for one in self._judged}
         for name in self._names:
             vmid = plan.verdicts[name].vmid if name in plan.verdicts else None
             if vmid is not None and (guest := source.observed.guests.get(vmid)):
@@ -81,5 +81,7 @@ class OutlookCheck:
                 )
                 verdict = plan.object_verdicts.get(Subject(SubjectKind.SURVIVE, name).object_id)
                 one = outlook.judged(declared, guest, source, recoveries)
+                if source.observed.is_online(guest.node):
+                    one = outlook.with_last_copy(one, last.get(name))
                 found.append(outlook.with_hold(one, held_in(verdict.verdict) if verdict else None))
         return tuple(found)

@@ -35,6 +35,8 @@ def _result(one: SurviveStatus, now: datetime) -> str:
         return f"{one.guest} may stay down"
     if one.state in {SurviveState.BROKEN, SurviveState.PREPARING}:
         return f"{one.guest} stays down"
+    if one.state is SurviveState.LATE and one.copied_at is None:
+        return f"{one.guest} may start from an old copy, or stay down"
     loss = f"up to {age_text(now - one.copied_at)} of data" if one.copied_at else "no data"
     nodes = " or ".join(one.targets)
     if one.has_ha:
