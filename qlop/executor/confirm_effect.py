@@ -5,10 +5,11 @@ ends before anything has begun. The configuration of a clone may be readable onl
 has ended.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import assert_never
 
+from qlop.executor import ha_requests
 from qlop.executor.intent import EXPECTS_SIZE
 from qlop.model.action.action import Verb
 from qlop.model.guest.guest import Power
@@ -43,7 +44,7 @@ SKEW = timedelta(minutes=1)
 count as missing."""
 
 HA_TIMEOUT = timedelta(minutes=30)
-"""The HA manager starts its own task up to 20 s later. That task may be a migration."""
+"""How long the HA manager may take for a request. A migration has no limit while it runs."""
 
 _NEW_PROCESS = frozenset({Verb.REBOOT, Verb.RESTART})
 """After these actions a guest has a new process. After a reset it keeps its process."""
@@ -70,7 +71,11 @@ async def wait_for_effect(
 
     None means that nothing is missing. After errors the guest is read again.
     """
-    timeout_s = _timeout(intended.verb, upid).total_seconds()
+    parts = parse_upid(upid) if upid is not None else None
+    # The tasks `hastart`, `hastop` and `hamigrate` only send a request (PVE/API2/Qemu.pm).
+    if parts is not None and parts.verb.startswith("ha"):
+        return await _wait_for_ha(api, clock, intended)
+    timeout_s = (REBOOT_TIMEOUT if intended.verb in _NEW_PROCESS else TIMEOUT).total_seconds()
     pause_s, waited_s = POLL_FIRST_S, 0.0
     while True:
         error_kind = ErrorKind.TRANSIENT
@@ -89,12 +94,34 @@ async def wait_for_effect(
         pause_s = grown(pause_s, POLL_MAX_S)
 
 
-def _timeout(verb: Verb, upid: Upid | None) -> timedelta:
-    parts = parse_upid(upid) if upid is not None else None
-    # The tasks `hastart`, `hastop` and `hamigrate` only send a request (PVE/API2/Qemu.pm).
-    if parts is not None and parts.verb.startswith("ha"):
-        return HA_TIMEOUT
-    return REBOOT_TIMEOUT if verb in _NEW_PROCESS else TIMEOUT
+async def _wait_for_ha(api: PveApi, clock: Clock, intended: Intended) -> MissingEffect | None:
+    """Wait until the HA manager has carried out a request, or no longer works on it."""
+    pause_s, waited_s, is_command = POLL_FIRST_S, 0.0, intended.verb is not Verb.START
+    while True:
+        error_kind, state = ErrorKind.TRANSIENT, None
+        try:
+            state, node = await ha_requests.state_of(api, intended.vmid)
+            # The manager may start a guest on another node.
+            found = replace(intended, node=NodeName(node) or intended.node)
+            text = await _missing(api, found, clock.now())
+        except PortError as error:
+            text = f"the guest could not be read: {error}"
+            if error.kind is ErrorKind.TRANSIENT:
+                error_kind = ErrorKind.AMBIGUOUS
+        if not text:
+            return None
+        if state in ha_requests.FAILED:
+            message = f"PVE HA has not carried out the request (state: {state})"
+            return MissingEffect(message=message, error=ErrorKind.TRANSIENT)
+        # A migration that has failed, or a command that was dropped, leaves the old state.
+        is_idle = is_command and state is not None and state not in ha_requests.WORKING
+        limit = ha_requests.BEGIN if is_idle else HA_TIMEOUT
+        if waited_s >= limit.total_seconds() and state not in ha_requests.MOVING:
+            hint = ". The tasks of the guest in PVE may show why" if is_idle else ""
+            return MissingEffect(message=text + hint, error=error_kind)
+        await clock.sleep(timedelta(seconds=pause_s))
+        waited_s += pause_s
+        pause_s = grown(pause_s, POLL_MAX_S)
 
 
 async def _missing(  # noqa: C901 - one case for each effect

@@ -96,6 +96,8 @@ def _settle_call(
     intended = in_flight.intended
     guest = observed.guests.get(intended.vmid)
     tasks = _tasks_of(intended, observed)
+    # PVE HA carries out a request with a task of its own.
+    tasks = tuple(task for task in tasks if task.verb.startswith("ha")) or tasks
     running = [task for task in tasks if not task.exit_status]
     if intended.verb in {Verb.CREATE, Verb.RESTORE} and len(running) == 1:
         # A container has its owner mark before it is complete (`create_vm` in PVE/API2/LXC.pm).

@@ -183,7 +183,7 @@ def _power(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> Proposal:
     """Return the start or shutdown of a guest, if the manifest allows it now."""
-    proposal = power.plan_power(want, guest, have)
+    proposal = power.plan_power(builder, want, guest, have)
     if proposal.steps:
         if held := device_check.start_hold(want, guest, builder.source.observed, builder.capacity):
             return Proposal(held=held)

@@ -11,7 +11,7 @@ from datetime import timedelta
 from qlop.guests.adoption import release, renaming
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.changes import power
+from qlop.guests.changes import power, replication_targets
 from qlop.guests.config import existing_volumes
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
@@ -197,8 +197,10 @@ def _deletion(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
 def _destroy(builder: PlanBuilder, deletion: _Deletion) -> None:
     orphan, backup = deletion.orphan, deletion.backup
     guest = orphan.guest
-    held = waiting_for_deletion.removal_hold(builder, guest) or existing_volumes.removal_hold(
-        builder.source.desired, guest
+    held = (
+        waiting_for_deletion.removal_hold(builder, guest)
+        or existing_volumes.removal_hold(builder.source.desired, guest)
+        or replication_targets.removal_hold(builder, guest)
     )
     if held is not None:
         builder.set_verdict(orphan.name, guest.vmid, held)
@@ -263,7 +265,7 @@ def _hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest, why: str)
             message=f"The guest was {why}. {task.user} is running {task.verb} on it.",
             remedy="Wait for the task to finish.",
         )
-    if power.is_ha_managed(guest):
+    if power.is_in_unmanaged_ha(builder, guest):
         return Held(
             reason=Hold.HA_MANAGED,
             message=f"The guest was {why}. PVE HA controls it.",

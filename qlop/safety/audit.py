@@ -37,6 +37,7 @@ from qlop.safety.firewall import check_first_starts
 from qlop.safety.followers import check_followers, with_followers_consent
 from qlop.safety.guest_files import check_files
 from qlop.safety.guest_running_qlop import check_own_guest
+from qlop.safety.ha_guests import check_ha_guests
 from qlop.safety.healing import check_healing
 from qlop.safety.identity import check_duplicates, only_marks
 from qlop.safety.lines import check_lines
@@ -103,6 +104,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_user_data(source, plan),
         *check_load_test(source, plan),
         *check_healing(source, plan),
+        *check_ha_guests(source, plan),
         *check_balancers(source, plan),
         *check_drains(source, plan),
         *_check_order(plan),

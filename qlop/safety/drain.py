@@ -27,6 +27,7 @@ from qlop.model.plan.plan import (
 )
 from qlop.model.subject import SubjectKind
 from qlop.safety.finding import refused
+from qlop.safety.ha_guests import has_own_resource
 from qlop.safety.managed_guests import known_config, managed_guests
 from qlop.safety.orders import is_approved
 
@@ -64,7 +65,7 @@ def _check_approval(
     source: PlanInput, planned: PlannedAction, action: MigrateGuest
 ) -> Iterator[Finding]:
     guest, orders = source.observed.guests[action.vmid], in_force(source.orders, source.now)
-    if _is_active_in_ha(guest):
+    if _is_active_in_ha(guest) and not has_own_resource(source, guest):
         yield refused(planned, "ha-managed", "moves a guest whose node PVE HA chooses")
     is_asked = action.mode is MigrationMode.RESTART and not any(
         (want.service, want.index) == (planned.service, planned.index)

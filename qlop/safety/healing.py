@@ -11,6 +11,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.history.records import EXPECTS_CHECK, EXPECTS_HEALING
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import refused
+from qlop.safety.ha_guests import has_own_resource
 
 STEPS_MAX = 3
 SILENCE_S = 120
@@ -62,7 +63,7 @@ def _objection(source: PlanInput, planned: PlannedAction) -> str:
     )
     if health is None or health.condition is not Condition.UNHEALTHY:
         return "heals a guest that is not known to be unhealthy"
-    if guest is None or guest.ha_state not in {"", "ignored"}:
+    if guest is None or not (guest.ha_state in {"", "ignored"} or has_own_resource(source, guest)):
         return "heals a guest that PVE HA controls"
     if isinstance(action, ResetGuest) and (
         source.observed.silent_s.get(action.vmid, 0) < SILENCE_S

@@ -9,10 +9,9 @@ from qlop.guests.builder import backoff
 from qlop.guests.builder.capacity import Capacity, promised_bytes, storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest
-from qlop.guests.changes import replication_targets
-from qlop.guests.changes.power import is_ha_managed
+from qlop.guests.changes import ha_move, power, replication_targets
 from qlop.guests.config import allowed_changes, device_check, node_check
-from qlop.guests.ownership import ownership
+from qlop.guests.ownership import ha, ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node
 from qlop.model.action.action import Action, MigrateGuest, MigrationMode
@@ -50,6 +49,7 @@ def plan_migration(
     target = _choose(builder, want, guest, have)
     if isinstance(target, Held):
         return Proposal(held=target)
+    reason += ha_move.note(builder, guest, want.shutdown_timeout)
     step = migration_step(
         want.name, guest, want.shutdown_timeout, observed=observed, target=target, reason=reason
     )
@@ -58,6 +58,8 @@ def plan_migration(
     )
     if not proposal.steps:
         return proposal
+    if ha.is_own(builder, guest) and (failed := builder.backoff_hold(action_id(step.action))):
+        return Proposal(held=ha_move.with_leftover(builder, guest, target, failed))
     capacity.move_guest_away(guest.node, want.service)
     capacity.add_guest(target, want.service, promised_bytes(guest, want))
     for storage, size in bytes_copied(guest, have, observed, target).items():
@@ -87,7 +89,7 @@ def _hold(
             " whether it is running.",
             remedy="Wait for the node's statistics.",
         )
-    if is_ha_managed(guest):
+    if power.is_in_unmanaged_ha(builder, guest):
         return Held(
             reason=Hold.HA_MANAGED,
             message=f"The guest can't be moved by qlop: {reason}, but PVE HA controls"
@@ -103,6 +105,7 @@ def _hold(
         unread
         or local_device_hold(guest, have, builder.source.observed)
         or replication_targets.unread_hold(builder, guest)
+        or ha_move.unread_hold(builder, guest)
     )
 
 
@@ -111,11 +114,14 @@ def _choose(
 ) -> NodeName | Held:
     observed, later = builder.source.observed, _last_resorts(builder, want, guest)
     without_job: set[NodeName] = set()
+    awaited: set[NodeName] = set()
 
     def refuses(node: NodeName) -> choose_node.Refusal:
         refusal = _refusal(builder, want, guest, have, node)
         if refusal is not None and refusal[1] == replication_targets.NO_TARGET:
             without_job.add(node)
+        if refusal is not None and refusal[1] in ha_move.AWAITED:
+            awaited.add(node)
         is_later = any(node in nodes for nodes in later)
         return refusal or ((Hold.NO_NODE, "is tried later") if is_later else None)
 
@@ -131,6 +137,8 @@ def _choose(
         if not (isinstance(chosen, Held) and later):
             break
         del later[0]
+    if isinstance(chosen, Held) and awaited:
+        return replace(chosen, remedy=ha_move.remedy(guest))
     if isinstance(chosen, Held) and without_job:
         return replace(
             chosen, remedy=replication_targets.remedy(guest, observed, min(without_job))
@@ -156,7 +164,9 @@ def _refusal(
         if storage_on(observed, disk.storage, node) is None:
             return Hold.NO_STORAGE, f"has no active storage {disk.storage}"
     is_live = mode_of(guest) is MigrationMode.ONLINE
-    if why := replication_targets.refusal(guest, observed, node, is_bound=is_live):
+    if why := ha_move.refusal(builder, guest, node) or replication_targets.refusal(
+        guest, observed, node, is_bound=is_live
+    ):
         return Hold.NO_NODE, why
     for storage, size in sorted(bytes_copied(guest, have, observed, node).items()):
         on_target = storage_on(observed, storage, node)

@@ -3,7 +3,9 @@
 from datetime import timedelta
 from typing import assert_never
 
+from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.guests.ownership import ha
 from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
@@ -27,10 +29,13 @@ _RECOVERED_HA_STATES = frozenset(
 """States in which PVE HA restarts a guest on another node. It does not in ``error`` or ``freeze``."""
 
 
-def plan_power(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> Proposal:
+def plan_power(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> Proposal:
     """Return the action that gives a managed guest the power state in its manifest.
 
-    Guests in PVE HA are held, because qlop and PVE HA would work against each other.
+    PVE passes the request for a guest in HA to its manager. If qlop does not manage the HA resource,
+    the guest is held, because qlop and its owner would work against each other.
     """
     if guest.power is want.power:
         return Proposal()
@@ -40,7 +45,7 @@ def plan_power(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> P
             message=f"Node {guest.node} does not report whether the guest is running.",
             remedy="Wait for the node's statistics, or check the pvestatd service on the node.",
         )
-    if is_ha_managed(guest):
+    if is_in_unmanaged_ha(builder, guest):
         return Proposal(held=_ha_hold(want, guest))
     match want.power:
         case Power.RUNNING:
@@ -68,6 +73,16 @@ def shutdown(
 def is_ha_managed(guest: ObservedGuest) -> bool:
     """Return whether PVE HA controls the power and placement of a guest."""
     return bool(guest.ha_state) and guest.ha_state != "ignored"
+
+
+def is_in_unmanaged_ha(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether PVE HA controls a guest with a resource that qlop does not manage."""
+    return is_ha_managed(guest) and not ha.is_own(builder, guest)
+
+
+def is_in_own_ha(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether PVE HA controls a guest with a resource that qlop manages."""
+    return is_ha_managed(guest) and ha.is_own(builder, guest)
 
 
 def ha_id(guest: ObservedGuest) -> str:

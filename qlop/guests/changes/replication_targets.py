@@ -9,11 +9,14 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership.marks import config_of
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import NodeName, StorageId
+from qlop.model.observed import survive
+from qlop.model.observed.cluster_object import is_ours
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
+from qlop.model.subject import SURVIVE_KINDS
 from qlop.model.text import sentence
 
 NO_TARGET = "is not a replication target of the guest"
@@ -48,7 +51,7 @@ def is_in_jobs(disk: Disk, guest: ObservedGuest, observed: Observed) -> bool:
     return disk.properties.get("replicate") != "0" and is_replicable(disk.storage, guest, observed)
 
 
-def unread_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
+def unread_hold(builder: PlanBuilder, guest: ObservedGuest, what: str = "moved") -> Held | None:
     """Ask for the current jobs if a guest may have some. Return a hold if they can't be read."""
     observed = builder.source.observed
     if not any(is_in_jobs(disk, guest, observed) for disk in config_of(guest).disks.values()):
@@ -59,9 +62,31 @@ def unread_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     return Held(
         reason=Hold.CONFIG_UNREAD,
         message=sentence(
-            f"The guest is not moved, because its replication is unknown: {observed.replication.reason}"
+            f"The guest is not {what}, because its replication is unknown: {observed.replication.reason}"
         ),
         remedy="Check that `pvesr list` works on a node.",
+    )
+
+
+def removal_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
+    """Return why a guest is not destroyed yet. PVE would purge its jobs, and keep their copies."""
+    observed = builder.source.observed
+    objects = (
+        one for kind in SURVIVE_KINDS for one in survive.objects_of(observed, kind).values()
+    )
+    has_own = any(
+        survive.vmid_of(one.subject.name) == guest.vmid and is_ours(one, builder.cluster_names)
+        for one in objects
+    )
+    if held := unread_hold(builder, guest, "destroyed"):
+        return held
+    if not (has_own or any(job.is_being_removed for job in jobs_of(guest, observed).values())):
+        return None
+    return Held(
+        reason=Hold.TASK_RUNNING,
+        message="The guest is destroyed when its HA resource, its replication jobs and their copies"
+        " have been removed.",
+        remedy=f"The nodes with the copies must be online. `pvesr status` on {guest.node} shows the jobs.",
     )
 
 

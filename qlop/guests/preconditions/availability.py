@@ -1,8 +1,8 @@
-"""Check whether a guest can be changed now: its node, its lock, and the tasks of PVE."""
+"""Check whether a guest can be changed now: its node, its lock, the tasks of PVE, and PVE HA."""
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power
-from qlop.guests.preconditions import locked, node_tasks
+from qlop.guests.preconditions import ha_state, locked, node_tasks
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
@@ -12,7 +12,11 @@ def hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | 
     """Return why a managed guest can't be changed now, None if it can."""
     node = guest.node
     if builder.source.observed.is_online(node):
-        return locked.hold(builder, name, guest) or node_tasks.hold(builder, guest)
+        return (
+            locked.hold(builder, name, guest)
+            or node_tasks.hold(builder, guest)
+            or ha_state.busy_hold(builder, guest)
+        )
     return Held(
         reason=Hold.NODE_OFFLINE,
         message=f"Node {node} is offline. The guest may still be running there, so qlop"

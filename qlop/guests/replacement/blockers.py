@@ -45,7 +45,7 @@ def begin_hold(
             f" Reason: {reason}.",
             remedy="To have it replaced, set protection: false first.",
         )
-    held = ha_hold(guest) or _unused_hold(builder, want)
+    held = ha_hold(builder, guest) or _unused_hold(builder, want)
     if held is not None:
         return held
     if guest.power not in {Power.RUNNING, Power.STOPPED}:
@@ -61,12 +61,13 @@ def begin_hold(
     )
 
 
-def ha_hold(guest: ObservedGuest) -> Held | None:
+def ha_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     """Return the hold of a guest that PVE HA would start again, else None.
 
     An ignored resource keeps its rules, so qlop can name them for the new guest (``duties``).
+    qlop sets its own resources to ``ignored`` itself (``gates.ha_manager``).
     """
-    if not power.is_ha_managed(guest):
+    if not power.is_in_unmanaged_ha(builder, guest):
         return None
     return Held(
         reason=Hold.HA_MANAGED,
@@ -133,8 +134,8 @@ def continue_hold(
             remedy="Start it in PVE, then shut it down.",
         )
     slots = disks_to_move(guest)
-    if power.is_ha_managed(guest):
-        return ha_hold(guest)
+    if power.is_in_unmanaged_ha(builder, guest):
+        return ha_hold(builder, guest)
     if not slots:
         return None
     return _successor_hold(guest, successor, slots, who) or _disks_hold(

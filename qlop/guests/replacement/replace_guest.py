@@ -286,7 +286,7 @@ def with_old_guest_running(
         return Proposal(held=held)
     if held.reason is Hold.DATA_LOSS:
         return Proposal(held=held)  # A disk is half moved, although the configuration has it.
-    steps = power.plan_power(want, guest, config_of(guest)).steps
+    steps = power.plan_power(builder, want, guest, config_of(guest)).steps
     if successor is not None:
         steps = tuple(relying_on(successor, step) for step in steps)
     return Proposal(steps=steps, held=held)
@@ -303,7 +303,7 @@ def _shutdown(
     if guest.power is Power.STOPPED:
         return Proposal()
     stopped = replace(want, power=Power.STOPPED, kind=guest.kind)
-    shutdown = power.plan_power(stopped, guest, have)
+    shutdown = power.plan_power(builder, stopped, guest, have)
     if not shutdown.steps:
         return shutdown
     successor = builder.ownership.successors.get(want.replica)

@@ -62,7 +62,7 @@ def plan_undo(
             f" exists. Guest {guest.vmid} stays in use.",
             remedy=f"`qlop revoke {order.id}`",
         )
-    held = availability.hold(builder, want.name, previous) or blockers.ha_hold(guest)
+    held = availability.hold(builder, want.name, previous) or blockers.ha_hold(builder, guest)
     if held is not None:
         return Proposal(held=held)
     reason = f"{order.by} ordered to return to guest {previous.vmid}"
@@ -74,7 +74,7 @@ def plan_undo(
         return Proposal(
             steps=(handover.marking(want.name, guest, mark, reason, Impact.DATA_LOSS),)
         )
-    shutdown = power.plan_power(replace(want, power=Power.STOPPED), guest, have)
+    shutdown = power.plan_power(builder, replace(want, power=Power.STOPPED), guest, have)
     if shutdown.held is not None:
         return shutdown
     turn = Turn(generation=found.next_generation, vmid=previous.vmid)

@@ -45,7 +45,7 @@ def plan_trial(
         return None
     service = builder.source.desired.services[want.service]
     if trial.bad is not None:
-        return _undo(builder, want, guest, have, trial)
+        return _undo(builder, want, guest, trial)
     if trial.applied_at is None:
         if not bad_revision.is_bad(builder, want.service, trial.fingerprint):
             return None
@@ -92,16 +92,12 @@ def watch(
 
 
 def _undo(
-    builder: PlanBuilder,
-    want: DesiredGuest,
-    guest: ObservedGuest,
-    have: GuestConfig,
-    trial: Trial,
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial: Trial
 ) -> Proposal:
     """Return the actions that undo a bad change. After them, judge whether the guest recovered."""
     assert trial.bad is not None
     service = builder.source.desired.services[want.service]
-    undoing = undo.undo_actions(want, guest, have, trial, service)
+    undoing = undo.undo_actions(builder, want, guest, trial, service)
     if undoing.steps or undoing.held is not None:
         return undoing
     return await_recovery(builder, want, trial, service)

@@ -2,9 +2,11 @@
 
 from dataclasses import replace
 
+from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import power
 from qlop.guests.config import previous_values
+from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import (
     ConfigureGuest,
     GuestAction,
@@ -26,9 +28,9 @@ from qlop.model.plan.verdict import Hold
 
 
 def undo_actions(
+    builder: PlanBuilder,
     want: DesiredGuest,
     guest: ObservedGuest,
-    have: GuestConfig,
     trial: Trial,
     service: DesiredService,
 ) -> Proposal:
@@ -44,12 +46,13 @@ def undo_actions(
             message=f"The change has to be undone, but the guest is {guest.power.value}.",
             remedy="Wait for the node's statistics, or check the guest by hand.",
         )
-    if power.is_ha_managed(guest):
+    if power.is_in_unmanaged_ha(builder, guest):
         return Proposal.hold(
             Hold.HA_MANAGED,
             message="The change has to be undone, but PVE HA controls the power of the guest.",
             remedy="Remove the guest from HA, or undo the change by hand.",
         )
+    have = config_of(guest)
     if service.rollback.disks and trial.applied_at is not None and not trial.rolled_back:
         rollback = _rollback(want, guest, have, trial)
         if rollback is not None:

@@ -1,11 +1,13 @@
 """Find the guests that leave a node or return to it, and record their homes in the journal."""
 
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import timedelta
 
 from qlop.features.drain.plan import runner
 from qlop.features.drain.plan.move import Move, moves_of
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.ownership import ha
 from qlop.guests.placement import choose_node
 from qlop.model.action.action import Verb
 from qlop.model.history.drain import NO_SERVICE, Home
@@ -32,8 +34,9 @@ def open_moves(builder: PlanBuilder) -> list[Move]:
         if one.vmid in homes or one.node in drained
         if one.node not in drained or not runner.stays(builder, one)
     )
-    moves = []
-    for move in moves_of(builder, guests):
+    moves, found = [], moves_of(builder, guests)
+    _mark_single_moves(builder, found, homes)
+    for move in found:
         home = homes.get(move.guest.vmid)
         if move.guest.node in drained:
             _leave(builder, move, home)
@@ -49,6 +52,31 @@ def open_moves(builder: PlanBuilder) -> list[Move]:
         if home.node not in busy and vmid not in away:
             builder.journal_notes.append(replace(home, at=source.now, node=None))
     return moves
+
+
+def _mark_single_moves(
+    builder: PlanBuilder, moves: Sequence[Move], homes: Mapping[VmId, Home]
+) -> None:
+    """Let qlop move the guests of its own HA resources, unless their node uses the maintenance mode.
+
+    That mode moves all guests of PVE HA. Only the resources of other people require it.
+    """
+    source = builder.source
+    nodes = {
+        move: home.node
+        if move.guest.node not in builder.capacity.drained and (home := homes.get(move.guest.vmid))
+        else move.guest.node
+        for move in moves
+        if move.is_moved_by_ha
+    }
+    own = [move for move in nodes if ha.is_own(builder, move.guest)]
+    in_mode = {
+        *(node for move, node in nodes.items() if move not in own),
+        *(name for name, node in source.observed.nodes.items() if node.maintenance),
+        *(name.partition("/")[2] for name in source.history.drains.ha_modes),
+    }
+    for move in own:
+        move.is_single = nodes[move] not in in_mode
 
 
 def is_migrating(builder: PlanBuilder, move: Move) -> bool:
@@ -107,7 +135,11 @@ def _returns(builder: PlanBuilder, move: Move, home: Home) -> bool:
     if move.guest.node == move.drain:
         return False
     if move.is_moved_by_ha:
-        return _awaits_ha(builder, move, home)
+        if _awaits_ha(builder, move, home):
+            return True
+        if not ha.is_own(builder, move.guest):
+            return False
+        move.is_single = True  # PVE HA returns only the guests that the mode has moved.
     if any(
         order.node == home.node and home.at <= order.at
         for order in builder.orders.cancelled_returns

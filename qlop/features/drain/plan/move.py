@@ -44,6 +44,8 @@ class Move:
     """PVE HA keeps trying a migration that fails."""
     is_last: bool = False
     """The guest only waits for all the others."""
+    is_single: bool = False
+    """qlop asks PVE HA to move this guest alone, without the maintenance mode."""
     is_planned: bool = False
     """The actions and the verdict of the guest in the plan are those of this move."""
 
@@ -60,10 +62,8 @@ class Move:
     @property
     def is_moved_by_ha(self) -> bool:
         """Return whether the maintenance mode moves the guest. It ignores stopped guests."""
-        return power.is_ha_managed(self.guest) and self.guest.ha_state not in {
-            "stopped",
-            "disabled",
-        }
+        is_active = self.guest.ha_state not in {"stopped", "disabled"}
+        return power.is_ha_managed(self.guest) and is_active and not self.is_single
 
     @property
     def mode(self) -> MigrationMode:

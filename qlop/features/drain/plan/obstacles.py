@@ -10,7 +10,7 @@ from qlop.guests.changes import migration, power, replication_targets
 from qlop.guests.config import device_check
 from qlop.guests.ownership import first_boot_mark, ownership
 from qlop.guests.ownership.marks import config_of
-from qlop.guests.preconditions import availability
+from qlop.guests.preconditions import availability, ha_state
 from qlop.model.action.action import MigrationMode, StartGuest, Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.guest.guest import GuestKind, Power
@@ -97,7 +97,7 @@ def _state_hold(builder: PlanBuilder, move: Move) -> Held | None:
     if guest.power is Power.SUSPENDED:
         return blocked("The guest is hibernated, so PVE can't move it.", "Start it in PVE.")
     if guest.ha_state in {"error", "freeze"}:
-        return blocked(
+        return ha_state.stuck_hold(builder, guest) or blocked(
             f"PVE HA does not move a guest in the state {guest.ha_state}.",
             "Find the cause with `ha-manager status`.",
         )

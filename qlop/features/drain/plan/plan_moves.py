@@ -10,12 +10,13 @@ from qlop.guests.builder import approvals
 from qlop.guests.builder.approvals import approval_hold
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, in_sequence, precondition_of
-from qlop.guests.changes import migration, power
+from qlop.guests.changes import ha_move, migration, power
 from qlop.guests.config import allowed_changes
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import search
 from qlop.guests.preconditions import suspend
 from qlop.model.action.action import MigrateGuest, MigrationMode, Verb
+from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import PLACEMENT, POWER, ChangeMode
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
@@ -125,6 +126,10 @@ def _plan(builder: PlanBuilder, move: Move, target: NodeName) -> None:
         proposal = replace(proposal, warnings=verdict.warnings)
     builder.add_actions(move.name, move.guest.vmid, move.replica, proposal)
     move.is_planned = True
+    if move.name not in builder.actions and (
+        failed := builder.backoff_hold(action_id(step.action))
+    ):
+        builder.reword_hold(move.name, ha_move.with_leftover(builder, move.guest, target, failed))
     if start and verdict is not None and move.name not in builder.actions:
         builder.actions[move.name], builder.verdicts[move.name] = (
             start,
@@ -143,6 +148,8 @@ def migration_to(
     observed = builder.source.observed
     grace = move.want.shutdown_timeout if move.want is not None else SHUTDOWN_TIMEOUT
     guest = replace(move.guest, power=Power.STOPPED) if move.not_live else move.guest
+    if not move.not_live:
+        reason += ha_move.note(builder, move.guest, grace)
     step = migration.migration_step(
         move.name, guest, grace, observed=observed, target=target, reason=reason
     )

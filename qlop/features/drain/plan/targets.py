@@ -3,11 +3,12 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from qlop.features.drain.plan.move import Move, blocked
+from qlop.features.drain.plan.move import Move, blocked, waiting
 from qlop.guests.builder.capacity import promised_bytes, storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import migration, replication_targets
+from qlop.guests.changes import ha_move, migration, replication_targets
 from qlop.guests.config import device_check, node_check
+from qlop.guests.ownership import ha
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node
 from qlop.guests.placement.search import Demand, Room
@@ -92,15 +93,11 @@ def no_place(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName], left: 
                 why = f"lacks {rounded_size(size)} of {what}"
                 lacking.append((size, node, what))
         refusals[node] = why or "is needed for other guests"
-    remedy = "Remove one of these reasons."
-    without_job = [node for node, why in refusals.items() if why == replication_targets.NO_TARGET]
-    if without_job:
-        remedy = replication_targets.remedy(move.guest, observed, without_job[0])
-    elif (rule := move.check.rule) is not None:
-        change = "Remove a node from" if rule.is_negative else "Add a node to"
-        remedy = f"{change} the HA {rule.kind} {rule.name}, or remove another reason."
-    elif move.want is not None and move.want.placement.allowed is not None:
-        remedy = "Add a node to spec.placement.nodes, or remove another reason."
+    stale = [node for node, why in refusals.items() if why == ha_move.NO_FRESH_COPY]
+    if soon := [node for node in stale if ha_move.is_copy_due(builder, move.guest, node)]:
+        return waiting(f"The guest moves when {soon[0]} has a fresh copy of its disks.")
+    is_own = ha.is_own(builder, move.guest)
+    remedy = _own_ha_remedy(builder, move, stale) if is_own else _remedy(builder, move, refusals)
     if lacking:
         size, node, what = min(lacking)
         remedy = f"Free {rounded_size(size)} of {what} on {node}."
@@ -111,6 +108,30 @@ def no_place(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName], left: 
     detail = choose_node.refusals_text(refusals) or "the cluster has no other node"
     head = "The guest can't return" if move.is_return else "No node can run the guest"
     return blocked(f"{head}: {detail}.", remedy)
+
+
+def _remedy(builder: PlanBuilder, move: Move, refusals: Mapping[NodeName, str]) -> str:
+    without_job = [node for node, why in refusals.items() if why == replication_targets.NO_TARGET]
+    if without_job:
+        return replication_targets.remedy(move.guest, builder.source.observed, without_job[0])
+    if (rule := move.check.rule) is not None:
+        change = "Remove a node from" if rule.is_negative else "Add a node to"
+        return f"{change} the HA {rule.kind} {rule.name}, or remove another reason."
+    if move.want is not None and move.want.placement.allowed is not None:
+        return "Add a node to spec.placement.nodes, or remove another reason."
+    return "Remove one of these reasons."
+
+
+def _own_ha_remedy(builder: PlanBuilder, move: Move, stale: Sequence[NodeName]) -> str:
+    """Return how a guest gets a node. qlop would undo a change of its rules or jobs by hand."""
+    if stale:
+        return f"Repair the replication to {stale[0]}. `pvesr status` on {move.guest.node} shows the error."
+    copies = replication_targets.nodes_with_copy(move.guest, builder.source.observed)
+    if drained := sorted({*copies} & builder.capacity.drained):
+        return f"Node {drained[0]} has a copy of the guest. End its drain: `qlop undrain {drained[0]}`."
+    return (
+        "Remove one of these reasons. The HA rules and the replication jobs follow the manifest."
+    )
 
 
 def _lack(builder: PlanBuilder, move: Move, node: NodeName, left: Room) -> tuple[int, str]:
@@ -126,7 +147,7 @@ def _rule_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
     """Return which rule of a manifest or of PVE excludes a node, as a text after its name."""
     want, rule = move.want, move.check.rule
     if rule is not None and not rule.allows(node):
-        return f"is excluded by the {rule.title}"
+        return _awaited_copy(builder, move, node) or f"is excluded by the {rule.title}"
     if want is not None and not choose_node.is_allowed(want, node):
         return "is excluded by spec.placement"
     if (
@@ -136,6 +157,15 @@ def _rule_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
     ):
         return f"runs {', '.join(clashing)} (apartFrom)"
     return move.check.refused.get(node, "") or device_refusal(builder, move, node)
+
+
+def _awaited_copy(builder: PlanBuilder, move: Move, node: NodeName) -> str:
+    """Return a refusal if qlop adds a node to the rule of a guest after its first copy."""
+    guest = move.guest
+    has_job = node in replication_targets.jobs_of(guest, builder.source.observed)
+    if move.is_recovery or not (has_job and ha.is_own(builder, guest)):
+        return ""
+    return ha_move.copy_refusal(builder, guest, node)
 
 
 def device_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
@@ -152,9 +182,11 @@ def device_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
 
 def job_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
     """Return why the replication of a guest excludes a node, as a text after its name."""
-    is_bound = move.is_recovery or move.mode is MigrationMode.ONLINE
-    return replication_targets.refusal(
-        move.guest, builder.source.observed, node, is_bound=is_bound
+    guest, is_own = move.guest, ha.is_own(builder, move.guest)
+    is_bound = move.is_recovery or is_own or move.mode is MigrationMode.ONLINE
+    why = replication_targets.refusal(guest, builder.source.observed, node, is_bound=is_bound)
+    return why or (
+        ha_move.copy_refusal(builder, guest, node) if is_own and not move.is_recovery else ""
     )
 
 

@@ -17,6 +17,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.changes import power
 from qlop.guests.ownership.marks import config_of
+from qlop.guests.preconditions import ha_state
 from qlop.model.action.traits import TRAITS, Downtime
 from qlop.model.desired import maintenance_times
 from qlop.model.desired.features.healing import HealingMode, HealingRule, StepKind
@@ -165,6 +166,8 @@ def _hold(
     being_healed: GuestName | None,
 ) -> Held | NextStep:
     """Return the next step for a guest if it may be taken now, else the reason against it."""
+    if held := ha_state.stuck_hold(builder, unhealthy.guest):
+        return replace(held, message=f"{_failure(unhealthy)} {held.message}")
     reason = _reason_to_wait(builder, unhealthy, failures)
     if reason:
         return _waiting(unhealthy, reason)
@@ -201,7 +204,7 @@ def _reason_to_wait(
     source, want = builder.source, unhealthy.want
     if source.machine.is_guest(unhealthy.guest, source.history.last_known):
         return "qlop runs in this guest, and does not interrupt it"
-    if power.is_ha_managed(unhealthy.guest):
+    if power.is_in_unmanaged_ha(builder, unhealthy.guest):
         return "PVE HA controls this guest"
     ready_at = _ready_at(builder, unhealthy)
     if ready_at is not None:

@@ -95,7 +95,7 @@ def _undo(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) ->
         undoing = Proposal()
     elif bool(updates and updates.rolls_back) if is_update else service.rollback.disks:
         with_disks = replace(service, rollback=replace(service.rollback, disks=True))
-        undoing = undo.undo_actions(one.want, one.guest, config_of(one.guest), trial, with_disks)
+        undoing = undo.undo_actions(builder, one.want, one.guest, trial, with_disks)
     elif is_update:
         undoing = Proposal()
     elif one.unread and builder.source.now < trial.bad.at + service.rollback.watch:

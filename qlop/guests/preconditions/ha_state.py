@@ -1,0 +1,56 @@
+"""Do not change a guest while PVE HA works on it, or has given it up.
+
+This applies to the HA resources that qlop manages. The states are those of ``PVE/HA/Manager.pm``.
+"""
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.changes import power
+from qlop.model.guest.guest import Power
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.verdict import Held, Hold
+
+_RESTING = frozenset({"started", "stopped", "disabled", "error", "freeze"})
+
+_WORK = {
+    "started": "starting",
+    "request_start": "starting",
+    "request_start_balance": "starting",
+    "request_stop": "stopping",
+    "migrate": "moving",
+    "relocate": "moving",
+    "fence": "recovering",
+    "recovery": "recovering",
+}
+
+
+def busy_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
+    """Return the hold while PVE HA starts, stops, moves or recovers a guest."""
+    state = guest.ha_state
+    is_restarted = state == "started" and guest.power is Power.STOPPED
+    if (state in _RESTING and not is_restarted) or not power.is_in_own_ha(builder, guest):
+        return None
+    return Held(
+        reason=Hold.TASK_RUNNING,
+        message=f"PVE HA is {_WORK.get(state, 'changing')} the guest. `ha-manager status` shows"
+        " the progress.",
+    )
+
+
+def stuck_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
+    """Return the hold of a start, restart, shutdown or move that PVE HA would not carry out."""
+    if guest.ha_state not in {"error", "freeze"} or not power.is_in_own_ha(builder, guest):
+        return None
+    if guest.ha_state == "freeze":
+        return Held(
+            reason=Hold.LOCKED,
+            message="PVE HA has frozen the guest. Its node restarts or is updated, or HA is"
+            " disarmed.",
+            remedy="qlop continues when `ha-manager status` no longer shows freeze.",
+        )
+    return Held(
+        reason=Hold.LOCKED,
+        message="PVE HA could not start or stop the guest, and has given up (state: error).",
+        remedy="Find the cause in the failed tasks of the guest, and correct it. Then run on a"
+        f" node: `ha-manager set {power.ha_id(guest)} --state disabled`. This stops the guest, and"
+        " qlop continues.",
+    )

@@ -1,0 +1,9 @@
+apiVersion: qlop/v1
+kind: Cluster
+metadata: {name: clinic}
+spec:
+  nodes: [pve1, pve2, pve3]
+  storages: [local, local-lvm, nas, tank]
+  vmidRange: 10000-10999
+  interval: 30s
+  policy: {prune: {mode: destroy, grace: 5m, backup: notNeeded}}
