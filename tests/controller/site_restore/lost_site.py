@@ -35,6 +35,8 @@ from tests.virtual_time import BEGAN, VirtualClock, now_s
 from tests.whole_daemon import WholeDaemon
 
 CALLER = setup_token.TOKEN.partition("=")[0]
+APPROVED = ("access/", "ha")
+"""The subjects whose changes a person approves."""
 LIMIT_S = 48 * 3600
 _NUMBERS = itertools.count(1)
 
@@ -152,7 +154,7 @@ class Site:
             runner.also_read = runner.also_read.joined(plan.questions)
 
     async def run_until(self, is_over, *, after_kill=None):
-        """Run the daemon until ``is_over`` is true for a cycle. A person approves changes of objects."""
+        """Run the daemon until ``is_over`` is true for a cycle."""
         while await self._dies_before(is_over):
             self.deaths += 1
             await asyncio.sleep(5)
@@ -167,7 +169,10 @@ class Site:
             assert len(self.names()) == len(set(self.names())), self.names()
             for ask in result.plan.awaiting_approval:
                 key = approval_key(ask.action)
-                if "/" in ask.action.subject and key not in result.source.orders.approvals:
+                if (
+                    ask.action.subject.startswith(APPROVED)
+                    and key not in result.source.orders.approvals
+                ):
                     self.book.append(Approve(**self.signer()(), action=key))
             if is_over(result):
                 daemon.loop.stop()
