@@ -66,6 +66,20 @@ async def test_two_nodes_without_a_third_vote_get_no_ha(site):
     assert (site.state(), site.last.plan.awaiting_approval) == (None, ())
 
 
+@on_site()
+async def test_copy_without_a_common_snapshot_is_made_again_after_an_approval(site):
+    await site.protected()
+    await site.until(lambda: not site.cluster.world.replications["10000-0"].pid)
+    job = site.cluster.world.replications["10000-0"]
+    job.error, job.fail_count = "No common base snapshot on volume(s)", 4
+    job.last_try = job.last_sync
+    await site.until(lambda: site.allowed() == "pve1,pve3", limit=200)
+    assert site.targets() == ["pve2", "pve3"]
+    await site.approve()
+    await site.until(lambda: site.allowed() == ALL)
+    assert site.removed() == ["replication"]
+
+
 @on_site(db=DB.replace("5m", "1m"))
 async def test_too_short_promise_is_reported_and_the_guest_is_protected(site):
     await site.approve()
