@@ -57,6 +57,7 @@ from qlop.guests.gates import (
     budgets,
     dependency,
     fuse,
+    ha_manager,
     pending_rename,
     restore_order,
     rollout,
@@ -105,6 +106,7 @@ def plan(source: PlanInput) -> Plan:
     tests = _test_and_heal(builder)
     predecessor.hold_unhealthy(builder)
     software.plan_routine()
+    ha_manager.hold_stuck(builder)
     suspend.hold_suspended(builder)
     wrong_clock.hold_destructive(builder)
     guest_running_qlop.hold_own_guest(builder)
@@ -132,6 +134,7 @@ def plan(source: PlanInput) -> Plan:
         template.set_verdict()
     guest_files.set_verdicts(builder, differing_files)
     plan_survive(builder)
+    ha_manager.release_guests(builder)
     duties.hold_unprotected(builder)
     failed_start.recommend_undo(builder)
     own_backups.ask_for_proofs(builder)

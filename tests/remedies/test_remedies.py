@@ -87,6 +87,29 @@ SHORT_NAME: Step = (
 )
 
 CASES = {
+    "survive/obstacles: pveum role": Case(
+        "replicated-guest",
+        ((10, "replace", {"web.yaml": ["cpu:", "replication: {nodes: [pve1, pve2]}\n  cpu:"]}),),
+    ),
+    "survive/protect: ha-manager set": Case(
+        "survive-a-dead-node", ((300, "hand", "PUT /cluster/ha/resources/vm:10000 state=ignored"),)
+    ),
+    "survive/rules: commands": Case(
+        "survive-a-dead-node",
+        (
+            (300, "hand", "POST /nodes/pve1/qemu vmid=500"),
+            (310, "hand", "DELETE /cluster/ha/rules/qlop-10000"),
+            (310, "hand", "POST /cluster/ha/resources sid=vm:500"),
+            (
+                310,
+                "hand",
+                (
+                    "POST /cluster/ha/rules rule=mine type=node-affinity resources=vm:500,vm:10000"
+                    " nodes=pve1 strict=1"
+                ),
+            ),
+        ),
+    ),
     "creation/source_images: pvesm set": Case(
         "files-by-url", ((60, "hand", "PUT /storage/local content=iso,backup"), SHORT_NAME)
     ),

@@ -14,6 +14,7 @@ from datetime import timedelta
 from qlop.features.survive.plan import jobs, obstacles, removal, rules, writes
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.gates.ha_manager import RELEASED
 from qlop.model.desired.features.survive import MINUTE, Ha, Survival
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
@@ -162,6 +163,12 @@ class GuestProtection:
         options, reason = {**limits, COMMENT: notes}, "the resource differs from the manifest"
         if rules.has_groups(self._builder) and self._have.rules == [self._rule] and self._rule:
             options["group"] = self._rule.subject.name
+        if notes.endswith(RELEASED):
+            if held := self._unsettled():
+                return held
+            options[COMMENT], reason = notes.removesuffix(RELEASED).strip(), "the change has ended"
+            if state == survive.IGNORED:
+                options["state"] = "stopped" if self._guest.power is Power.STOPPED else "started"
         if notes == WAITS:
             if held := self._first_copy() or self._unsettled():
                 return held
