@@ -108,7 +108,7 @@ TRAPS = (
     ),
     Trap(
         name="a redirection is followed, with the token",
-        guards=(_client("allow_redirects=False", "allow_redirects=True"),),
+        guards=(_client('"allow_redirects": False', '"allow_redirects": True'),),
         test=f"{TRAPS_FILE}::test_redirection_is_not_followed",
     ),
     Trap(

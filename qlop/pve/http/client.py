@@ -23,6 +23,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from functools import partial
 from http.client import HTTPException
+from typing import Any
 
 import structlog
 import tenacity
@@ -307,6 +308,10 @@ def _lists(arrays: Mapping[str, tuple[str, ...]]) -> dict[str, list[str]]:
     return {name: [*values] for name, values in arrays.items()}
 
 
+_AS_SENT: dict[str, Any] = {"allow_redirects": False, "stream": True}
+"""A redirection would carry the token to another server."""
+
+
 class _Session(ProxmoxHttpSession):  # type: ignore[misc] # proxmoxer has no types
     """The connections of one thread to one endpoint."""
 
@@ -340,8 +345,7 @@ class _Session(ProxmoxHttpSession):  # type: ignore[misc] # proxmoxer has no typ
             params=params,
             data=data,
             timeout=(min(CONNECT_TIMEOUT_S, left_s), left_s),
-            allow_redirects=False,
-            stream=True,
+            **_AS_SENT,
         )
         return _Received(_answer(response))
 
@@ -354,8 +358,7 @@ class _Session(ProxmoxHttpSession):  # type: ignore[misc] # proxmoxer has no typ
             data=form,
             headers=form.headers,
             timeout=(CONNECT_TIMEOUT_S, timeout_s),
-            allow_redirects=False,
-            stream=True,
+            **_AS_SENT,
         )
         return _answer(response)
 
