@@ -215,6 +215,8 @@ class Sender:
                 have accepted the request.
         """
         answer = await self.api.call(call)
+        if answer == "" and call.route.endswith("/schedule_now"):
+            return None  # PVE/API2/Replication.pm declares a string, and has none to return.
         upid = parse_dispatched(answer)
         if upid is None and answer is not None:
             raise PortError(

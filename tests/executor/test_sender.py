@@ -2,11 +2,15 @@
 
 import pytest
 
-from qlop.model.action.action import Verb
+from qlop.model.action.action import EditObject, Verb
 from qlop.model.history.records import Outcome
+from qlop.model.observed.survive import RUN_ON
+from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import ErrorKind, PortError
 from tests.executor.executor_harness import SUCCEEDED, Harness, result_of
+from tests.executor.fake_cluster import FakeCluster
 from tests.executor.planned import cluster_for, planned
+from tests.safety.one_action import on_object
 
 
 @pytest.mark.parametrize(
@@ -55,3 +59,17 @@ async def test_nothing_is_sent_after_a_change_during_the_last_check(verb, change
     end = await harness.carry_out(planned(verb))
 
     assert (end.outcome, end.message, cluster.mutations) == (Outcome.SUPERSEDED, message, [])
+
+
+async def test_empty_answer_to_a_run_of_a_replication_job_is_a_success():
+    class Cluster(FakeCluster):
+        async def call(self, call):
+            if call.route.endswith("/schedule_now"):
+                return ""
+            return [] if call.route == "/cluster/replication" else await super().call(call)
+
+    job = Subject(SubjectKind.REPLICATION, "110-0")
+
+    end = await Harness(Cluster()).carry_out(on_object(EditObject, job, None, {RUN_ON: "pve1"}))
+
+    assert result_of(end) == SUCCEEDED

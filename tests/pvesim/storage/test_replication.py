@@ -170,7 +170,7 @@ def test_replication_job_can_be_changed_disabled_and_run_now() -> None:
         "unable to delete required option 'target'"
     )
 
-    lab.must("POST", "/nodes/pve1/replication/101-0/schedule_now")
+    assert lab.call("POST", "/nodes/pve1/replication/101-0/schedule_now").data == ""
     lab.later(ROUND_S)
     second = status(lab)["last_sync"]
     lab.must("PUT", "/cluster/replication/101-0", disable=1)

@@ -195,13 +195,14 @@ def log(call: Call) -> Json:
     return [{"n": start + number + 1, "t": text} for number, text in enumerate(lines)]
 
 
-def schedule_now(call: Call) -> None:
+def schedule_now(call: Call) -> str:
     """Answer ``POST /nodes/{node}/replication/{id}/schedule_now``."""
     _demand(call)
     job = _job(call, "no such replication job")
     guest = call.world.guests.get(job.vmid)
     if guest is not None and guest.node == call.node and not job.pid:
         job.last_try = 0
+    return ""
 
 
 _INDEX = ("schedule_now", "log", "status")
