@@ -96,7 +96,7 @@ def ha_recovery(guest: ObservedGuest) -> str:
         return ""
     return (
         "No action needed: PVE HA fences the node and starts this guest on"
-        " another one, which takes about two minutes. To follow the recovery:"
+        " another one, which takes two to four minutes. To follow the recovery:"
         " `ha-manager status`."
     )
 
