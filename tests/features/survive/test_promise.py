@@ -78,8 +78,16 @@ def test_healthy_guest_has_no_alert_and_needs_no_new_plans():
     )  # A heartbeat changes the history.
 
 
-def test_planned_move_is_no_failover_and_has_no_alert():
-    run = Run((900, "hand", "POST /cluster/ha/resources/vm:10000/migrate node=pve2"), until=1700)
+@pytest.mark.parametrize(
+    "steps",
+    [
+        [(900, "hand", "POST /cluster/ha/resources/vm:10000/migrate node=pve2")],
+        [(900, "order", "drain pve1 1m"), (1200, "order", "undrain pve1 1m")],
+    ],
+    ids=["by-hand", "drain"],
+)
+def test_planned_move_is_no_failover_and_has_no_alert(steps):
+    run = Run(*steps, until=1700)
 
     assert len({one.status.survive[0].node for one in run.after(READY_AT)}) == 2
     assert (run.alerts(), run.failovers()) == ([], [])
