@@ -25,6 +25,9 @@ MENDED_S = 2400.0
 _LOOK_S = 5.0
 _RESTART_S = 20.0
 
+_HARMLESS = frozenset({Hold.ORPHANED, Hold.DRAIN, Hold.BACKOFF, Hold.HALF_MADE, Hold.REVISION_BAD})
+"""A replaced guest is kept, or a return after a drain, a swap or a rollout has failed."""
+
 
 @dataclass(slots=True)
 class Outcome:
@@ -40,7 +43,7 @@ class _FailedError(Exception):
 
 
 class PowerCuts(stage.StoryRun):
-    """A site whose people only give the approvals that qlop asks for."""
+    """A site whose people only give the approvals and remove the locks that qlop asks for."""
 
     cuts: Sequence[Cut]
     outcome: Outcome
@@ -67,14 +70,14 @@ class PowerCuts(stage.StoryRun):
         return not self.outcome.failures and super()._is_converged()
 
     def _work_left(self) -> list[str]:
-        """Return what qlop has not finished. Replaced guests are kept."""
+        """Return what qlop has not finished. Some holds leave the promise whole."""
         if not self._daemons or self._last is None:
             return ["qlop is off"]
         return [
             f"{one.name}: {held.message if held else 'under way'}"
             for one in self._last.status.everything
             if not one.is_ready
-            if (held := held_in(one.verdict)) is None or held.reason is not Hold.ORPHANED
+            if (held := held_in(one.verdict)) is None or held.reason not in _HARMLESS
         ]
 
     @override
@@ -143,7 +146,19 @@ class PowerCuts(stage.StoryRun):
             if self._drained and self._last and self._last.status.drains:
                 await self._order(f"undrain {self._last.status.drains[0].node} 1m")
                 self._drained.clear()
+            await self._unlock()
             await self.wait(2 * _LOOK_S)
+        for one in self._last.status.subjects if self._last else ():
+            if (held := held_in(one.verdict)) and held.reason is not Hold.ORPHANED:
+                self.outcome.reached[f"ended with the hold {held.reason.value}"] += 1
+
+    async def _unlock(self) -> None:
+        """Remove a lock that a dead task has left, if qlop asks for it. Only root can do that."""
+        for one in self._last.status.subjects if self._last and self._daemons else ():
+            held, guest = held_in(one.verdict), self.world.guests.get(one.vmid or 0)
+            if held and guest and guest.lock and f" unlock {guest.vmid}`" in held.remedy:
+                self.outcome.reached["unlocked by root"] += 1
+                await self._sim(f"unlock {guest.vmid}")
 
     def _gaps(self) -> list[str]:
         return list(oracles.gaps(self.world, self._edited.protected))

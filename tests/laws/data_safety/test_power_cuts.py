@@ -7,6 +7,7 @@ a thousand cuts.
 import pytest
 
 from tests.faults.power_cuts import cuts, run
+from tests.faults.power_cuts.cuts import Cut
 
 
 @pytest.mark.slow
@@ -16,3 +17,11 @@ def test_promise_holds_in_random_power_cuts(seed):
 
     assert outcome.failures == []
     assert outcome.reached["failovers"] >= 3
+
+
+@pytest.mark.slow
+def test_copy_that_a_failover_has_cut_off_is_made_again():
+    outcome = run.play([Cut("db", 100, (("full pve3", 0),), next_after_s=400)])
+
+    assert outcome.failures == []
+    assert "remove replication/10000-1: PVE can't update the copy on pve3" in outcome.transcript
