@@ -50,6 +50,7 @@ def test_replaced_guest_that_runs_is_found():
 @pytest.mark.parametrize("is_muted", [True, False])
 def test_large_loss_is_found_only_without_a_notification(is_muted):
     async def mute(site, _):
+        site.world.storages["tank"].fill_bytes.clear()
         if is_muted:
             site.outbox.reported.clear()
 
