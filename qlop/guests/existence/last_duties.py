@@ -2,6 +2,7 @@
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes.power import ha_id
+from qlop.guests.ownership import ha
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, ReplicaId
 from qlop.model.observed.last_known import KnownGuest
@@ -25,7 +26,13 @@ def replications(
     jobs = listed.value.get(guest.vmid, ()) if isinstance(listed, Known) else ()
     before = _still_valid(builder, guest, replica, is_read=isinstance(listed, Known))
     found = dict(before.replications if before else ())
+    own = ha.own_jobs(builder)
     found |= {job.target: job.schedule for job in jobs if job.is_enabled}
+    found = {
+        target: when
+        for target, when in found.items()
+        if all(job.target != target or job.id not in own for job in jobs)
+    }
     return tuple(sorted(found.items()))
 
 

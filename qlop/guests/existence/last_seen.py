@@ -10,7 +10,7 @@ from dataclasses import replace
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import removed_guest_name
 from qlop.guests.existence import last_duties
-from qlop.guests.ownership import ownership
+from qlop.guests.ownership import ha, ownership
 from qlop.guests.ownership.line import Generations
 from qlop.guests.ownership.marks import mark_of
 from qlop.model import guest_addresses
@@ -184,7 +184,7 @@ def _known(
         is_removed=replica is not None and _is_removed(builder, replica, before),
         generation=generation,
         line=mark_of(guest).line if replica is not None else (),
-        is_in_ha=replica is not None and (bool(guest.ha_state) or _was_in_ha(builder, replica)),
+        is_in_ha=replica is not None and _is_in_other_ha(builder, guest, replica),
         ha_rules=last_duties.ha_rules(builder, guest, replica) if replica else (),
         replications=last_duties.replications(builder, guest, replica) if replica else (),
     )
@@ -201,6 +201,13 @@ def _is_removed(builder: PlanBuilder, replica: ReplicaId, before: KnownGuest | N
     if replica[0] in builder.source.desired.services:
         return False
     return not builder.renamed or (before is not None and before.is_removed)
+
+
+def _is_in_other_ha(builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId) -> bool:
+    """Return whether a person must add a restored guest to PVE HA. qlop's own follows the manifest."""
+    if ha.is_own(builder, guest):
+        return False
+    return bool(guest.ha_state) or _was_in_ha(builder, replica)
 
 
 def _was_in_ha(builder: PlanBuilder, replica: ReplicaId) -> bool:

@@ -3,9 +3,11 @@
 from typing import Protocol
 
 from qlop.model.ids import ClusterName
+from qlop.model.observed.cluster_object import is_ours
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.observed.survive import has_own_resource
+from qlop.model.observed.survive import has_own_resource, objects_of
 from qlop.model.plan.plan import PlanInput
+from qlop.model.subject import SubjectKind
 
 
 class _Builder(Protocol):
@@ -21,3 +23,9 @@ class _Builder(Protocol):
 def is_own(builder: _Builder, guest: ObservedGuest) -> bool:
     """Return whether the HA resource of a guest has qlop's mark. False if that is unknown."""
     return has_own_resource(builder.source.observed, builder.cluster_names, guest)
+
+
+def own_jobs(builder: _Builder) -> frozenset[str]:
+    """Return the ids of the replication jobs that have qlop's mark."""
+    listed = objects_of(builder.source.observed, SubjectKind.REPLICATION).values()
+    return frozenset(job.subject.name for job in listed if is_ours(job, builder.cluster_names))

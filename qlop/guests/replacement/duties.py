@@ -13,14 +13,11 @@ from qlop.guests.ownership import ha
 from qlop.model.desired.features.survive import Survival
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
-from qlop.model.observed.cluster_object import is_ours
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.observed.survive import objects_of
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Converged, Held, Hold
-from qlop.model.subject import SubjectKind
 
 
 def hold_unprotected(builder: PlanBuilder) -> None:
@@ -107,8 +104,7 @@ def _replication(
     found = builder.source.observed.replication
     if not isinstance(found, Known):
         return
-    listed = objects_of(builder.source.observed, SubjectKind.REPLICATION).values()
-    managed = {job.subject.name for job in listed if is_ours(job, builder.cluster_names)}
+    managed = ha.own_jobs(builder)
     own = found.value.get(guest.vmid, ())
     wanted = [
         (

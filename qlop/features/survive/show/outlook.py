@@ -25,12 +25,12 @@ TONES = {
 
 def outlook_text(one: SurviveStatus, now: datetime) -> str:
     """Return what would happen, and why."""
+    if one.state is SurviveState.UNKNOWN:
+        return f"It is unknown whether {one.guest} would survive {one.node}. {one.reason}".rstrip()
     return f"If {one.node} dies now, {_result(one, now)}. {one.reason}".rstrip()
 
 
 def _result(one: SurviveStatus, now: datetime) -> str:
-    if one.state is SurviveState.UNKNOWN:
-        return f"the result for {one.guest} is unknown"
     if one.state is SurviveState.BROKEN and one.has_ha and one.targets:
         return f"{one.guest} may stay down"
     if one.state in {SurviveState.BROKEN, SurviveState.PREPARING}:
