@@ -113,6 +113,12 @@ def missing(want: DesiredGuest, have: GuestConfig | None) -> tuple[str, ...]:
     return tuple(found)
 
 
+def refused_at_creation(want: DesiredGuest) -> tuple[str, ...]:
+    """Return the options that a token must not send for a new guest, even with their defaults."""
+    reserved = (key for key, value in want.options.items() if _is_reserved(want, key, value, None))
+    return (*missing(want, None), *reserved)
+
+
 def _is_reserved(
     want: DesiredGuest, key: str, value: OptionValue, have: GuestConfig | None
 ) -> bool:

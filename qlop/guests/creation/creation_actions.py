@@ -361,7 +361,7 @@ def _create_params(request: CreationRequest) -> Mapping[str, str]:
             params[slot] = f"{volume},media=cdrom"
         case CloneSource() | ImageSource() | BackupSource() | EmptySource() | ExistingSource():
             pass
-    for key in (*root_only.missing(guest, None), PASSWORD_OPTION):
+    for key in (*root_only.refused_at_creation(guest), PASSWORD_OPTION):
         params.pop(key, None)
     return params
 

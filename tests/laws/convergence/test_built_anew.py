@@ -4,6 +4,7 @@ With any template as its source, the clone is right, or it is held before it is 
 """
 
 import asyncio
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from random import Random
@@ -38,6 +39,8 @@ spec:
 """
 GUESTS = 45
 LIMIT_S = 400
+OF_A_NODE = re.compile(r"(hostpci|usb|virtiofs|dev)\d+")
+"""Devices serve few guests, and these guests all run. Stories test them."""
 TEMPLATES_AFTER = 999
 """A template has the VMID of its clone plus this. It is then on the node of that clone."""
 
@@ -64,6 +67,8 @@ def _generated(seed: int, share: float, first: int = 20_000) -> list[NewGuest]:
     random, found = Random(seed), []
     for number, guest in enumerate(Generator(seed, share).guests(GUESTS, first=first)):
         params = _ordinary(guest, random) if random.random() < 0.7 else dict(guest.params)
+        params = {key: value for key, value in params.items() if not OF_A_NODE.fullmatch(key)}
+        params |= {"numa": "1"} if "hugepages" in params else {}
         for key, value in params.items() if number % 2 else ():
             if value.startswith(f"{any_guest.STORAGE}:"):
                 is_disk = guest.kind == any_guest.VM and "format" not in value
@@ -214,6 +219,9 @@ def test_guest_is_built_anew_or_the_import_names_the_difference(seed: int) -> No
             and not _filled_in(fact, imported[vmid], now)
         ]
     assert not wrong, "\n".join(map(str, wrong))
+    assert not [
+        one for one in verdicts.values() if isinstance(one, Held) and "PVE refused" in one.message
+    ]
     assert len(world.guests) > GUESTS * 0.6, len(world.guests)
 
 

@@ -23,11 +23,13 @@ _IDENTITY = {"meta", "vmgenid", "smbios1.uuid", "template"}
 DEFAULTS = {
     "agent.enabled": "0",
     "cpu.hidden": "0",
+    "keephugepages": "0",
     "memory": "512",
     "net.host-managed": "0",
     "net.type": "veth",
     "mp.keepattrs": "0",
     "rootfs.shared": "0",
+    "spice_enhancements.videostreaming": "0",
     **{
         f"{bus}.{key}": value
         for bus in ("ide", "sata", "scsi", "virtio")
