@@ -22,6 +22,7 @@ from qlop.model.ids import ReplicaId, VmId
 from qlop.model.observed.last_known import Deletion, KnownGuest, VanishedGuest
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest, ObservedTask
+from qlop.model.observed.survive import resource_of
 
 _DESTROY_TASKS = frozenset({"qmdestroy", "vzdestroy"})
 _TASKS_ON_EXISTING_GUESTS = frozenset(
@@ -205,7 +206,10 @@ def _is_removed(builder: PlanBuilder, replica: ReplicaId, before: KnownGuest | N
 
 def _is_in_other_ha(builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId) -> bool:
     """Return whether a person must add a restored guest to PVE HA. qlop's own follows the manifest."""
-    if ha.is_own(builder, guest):
+    history, resource = builder.source.history, resource_of(guest).object_id
+    # The list of guests shows the state for some seconds after qlop has removed the resource.
+    is_changed = resource in history.objects_ended or resource in history.objects_in_flight
+    if is_changed or ha.is_own(builder, guest):
         return False
     return bool(guest.ha_state) or _was_in_ha(builder, replica)
 

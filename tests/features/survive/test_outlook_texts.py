@@ -46,13 +46,18 @@ def status(*guests):
             "db may start from an old copy, or stay down.",
         ),
         ({"state": SurviveState.PREPARING}, "db stays down."),
-        ({"state": SurviveState.UNKNOWN}, "the result for db is unknown."),
     ],
 )
 def test_each_state_has_a_sentence(changes, text):
     document = outlook.outlook_document(replace(DB, **changes), NOW)
 
     assert document["message"] == f"If pve2 dies now, {text}"
+
+
+def test_unknown_result_promises_nothing():
+    document = outlook.outlook_document(replace(DB, state=SurviveState.UNKNOWN), NOW)
+
+    assert document["message"] == "It is unknown whether db would survive pve2."
 
 
 def test_status_lists_all_problems_first_and_few_other_guests():

@@ -25,3 +25,12 @@ def test_copy_that_a_failover_has_cut_off_is_made_again():
 
     assert outcome.failures == []
     assert "remove replication/10000-1: PVE can't update the copy on pve3" in outcome.transcript
+
+
+@pytest.mark.slow
+def test_swapped_guest_needs_no_ha_after_survive_is_removed():
+    outcome = run.play(cuts.chosen(12, 10)[:4], seed=12, is_pve_8=True)
+
+    assert outcome.failures == []
+    assert outcome.reached["swap"] > 0
+    assert outcome.reached["unprotect"] > 0
