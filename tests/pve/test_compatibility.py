@@ -93,9 +93,7 @@ def test_every_call_is_checked() -> None:
         and function.__module__ == module.__name__
         and name != action_calls.call_for.__name__
     }
-    source = "".join(
-        map(inspect.getsource, (compatibility.every_call, compatibility.optional_calls))
-    )
+    source = inspect.getsource(compatibility)
 
     assert {name for name in reads if f"calls.{name}(" not in source} == set()
     assert len(routes) > 30

@@ -64,15 +64,13 @@ def _renamed(record: JournalRecord, rename: Rename) -> JournalRecord:
         case CommitActive(services=services):
             names = dict.fromkeys(new_service(rename, one) for one in services)
             return replace(record, services=tuple(names))
-        case GuestsSeen(failover=Failover(service=rename.old) as failover):
-            name = new_guest(rename, failover.name)
-            return replace(record, failover=replace(failover, service=rename.new, name=name))
         case GuestsSeen():
             return replace(
                 record,
                 guests=tuple(_guest(one, rename) for one in record.guests),
                 vanished=tuple(_guest(one, rename) for one in record.vanished),
                 returned=tuple(new_replica(rename, one) for one in record.returned),
+                failover=_failover(record.failover, rename),
             )
         case _:
             return record
@@ -97,6 +95,12 @@ def _of_copy(record: Intended | CopyChecked, rename: Rename) -> JournalRecord:
     if isinstance(record, Intended):
         return replace(record, service=new, subject=new_guest(rename, record.subject))
     return replace(record, service=new, name=new_guest(rename, record.name))
+
+
+def _failover(failover: Failover | None, rename: Rename) -> Failover | None:
+    if failover is None or failover.service != rename.old:
+        return failover
+    return replace(failover, service=rename.new, name=new_guest(rename, failover.name))
 
 
 def _guest(guest: KnownGuest, rename: Rename) -> KnownGuest:
