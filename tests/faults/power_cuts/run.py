@@ -10,6 +10,7 @@ from typing_extensions import override
 
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
+from qlop.model.orders import Drain
 from qlop.model.plan.verdict import Hold, held_in
 from qlop.notify.outbox import Outbox
 from qlop.notify.tracker import Tracker
@@ -143,8 +144,9 @@ class PowerCuts(stage.StoryRun):
                 self._judge(
                     [f"not mended: {self._gaps()}; {self._work_left()}; notified: {titles}"]
                 )
-            if self._drained and self._last and self._last.status.drains:
-                await self._order(f"undrain {self._last.status.drains[0].node} 1m")
+            orders = self._last.status.orders if self._last and self._drained else ()
+            if drains := [one for one in orders if isinstance(one, Drain)]:
+                await self._order(f"undrain {drains[0].node} 1m")
                 self._drained.clear()
             await self._unlock()
             await self.wait(2 * _LOOK_S)
