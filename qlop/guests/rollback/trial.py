@@ -58,8 +58,8 @@ def plan_trial(
         return None
     if trial.fingerprint != service.fingerprint:
         return None  # The manifest has changed: its next change becomes a trial of its own.
-    if trial.failed and guest.power is Power.RUNNING and config_diff.managed_pending(want, have):
-        return None  # The change never took effect. It is repeated like any failed action.
+    if guest.power is Power.RUNNING and config_diff.managed_pending(want, have):
+        return None  # Not in effect yet: the reboot failed, or it was written during the watch.
     return watch(builder, want, trial, service)
 
 

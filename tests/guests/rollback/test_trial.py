@@ -270,6 +270,22 @@ def test_new_change_keeps_the_values_from_before_the_trial() -> None:
     assert plan.on_guests[1].role is TrialRole.APPLY
 
 
+@pytest.mark.parametrize("condition", [Condition.HEALTHY, UNHEALTHY])
+def test_revision_is_not_judged_before_it_takes_effect(condition: Condition) -> None:
+    wants = three_replicas.desired(three_replicas.want(1), rollback=AUTO, fingerprint=NEW_REVISION)
+    written = three_replicas.ended(
+        Verb.CONFIGURE, role=TrialRole.WRITE, before={"cores": "2"}, fingerprint=NEW_REVISION
+    )
+    pending = guest(1, "4", pending=("cores",), snapshots=(snapshot(),))
+
+    plan = three_replicas.plan(
+        wants, observed(pending, web1=condition), (*tried(), *written), three_replicas.LATER
+    )
+
+    assert (answer(plan), results(plan)) == (("reboot",), [])
+    assert plan.on_guests[0].role is TrialRole.APPLY
+
+
 def test_trial_continues_if_the_new_manifest_requires_no_change() -> None:
     wants = three_replicas.desired(three_replicas.want(1), rollback=AUTO, fingerprint=NEW_REVISION)
 
