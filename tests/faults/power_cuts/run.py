@@ -148,19 +148,23 @@ class PowerCuts(stage.StoryRun):
             if drains := [one for one in orders if isinstance(one, Drain)]:
                 await self._order(f"undrain {drains[0].node} 1m")
                 self._drained.clear()
-            await self._unlock()
+            await self._help_as_root()
             await self.wait(2 * _LOOK_S)
         for one in self._last.status.subjects if self._last else ():
             if (held := held_in(one.verdict)) and held.reason is not Hold.ORPHANED:
                 self.outcome.reached[f"ended with the hold {held.reason.value}"] += 1
 
-    async def _unlock(self) -> None:
-        """Remove a lock that a dead task has left, if qlop asks for it. Only root can do that."""
+    async def _help_as_root(self) -> None:
+        """Run the command of a hold after a dead task: remove its lock, or end HA's error."""
         for one in self._last.status.subjects if self._last and self._daemons else ():
             held, guest = held_in(one.verdict), self.world.guests.get(one.vmid or 0)
             if held and guest and guest.lock and f" unlock {guest.vmid}`" in held.remedy:
                 self.outcome.reached["unlocked by root"] += 1
                 await self._sim(f"unlock {guest.vmid}")
+            for sid, service in self.world.ha.services.items():
+                if held and f"`ha-manager set {sid} --state disabled`" in held.remedy:
+                    self.outcome.reached["disabled by root"] += service.request != "disabled"
+                    service.options["state"] = "disabled"
 
     def _gaps(self) -> list[str]:
         return list(oracles.gaps(self.world, self._edited.protected))
