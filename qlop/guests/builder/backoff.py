@@ -62,6 +62,9 @@ def hold(
     if repetition is None:
         return None
     at, times = repeat_at(repetition, policy), times_text(repetition.count)
+    if repetition.count < FREE_REPEATS:  # It only waits if it ended during the observation.
+        message = f"{verb} has just ended. qlop is reading the result."
+        return Held(reason=Hold.IN_FLIGHT, message=message), at
     message = f"{verb} succeeded {times}, but something undid it each time."
     return _held(message, f"Find out what undoes it. Next attempt: {utc_seconds_text(at)}."), at
 

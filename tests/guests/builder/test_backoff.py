@@ -11,7 +11,8 @@ from qlop.model.action.action import Verb
 from qlop.model.desired.site_policy import Policy
 from qlop.model.guest.guest import Power
 from qlop.model.history.folds.fold import fold
-from qlop.model.history.records import Failure, JournalRecord, Outcome, Repetition
+from qlop.model.history.records import Failure, History, JournalRecord, Outcome, Repetition
+from qlop.model.ids import ActionId
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.planner import planner
@@ -296,3 +297,13 @@ def test_refused_action_is_retried_every_five_minutes() -> None:
 )
 def test_number_of_times_is_given_in_words(count: int, text: str) -> None:
     assert backoff.times_text(count) == text
+
+
+def test_action_that_ended_during_the_observation_was_not_undone() -> None:
+    action = ActionId("image/pve1/a.qcow2/add/f00d")
+    history = History(repetitions={action: Repetition(count=1, at=b.NOW)})
+
+    held, until = backoff.hold(action, history, Policy())
+
+    assert (held.reason, until) == (Hold.IN_FLIGHT, b.NOW)
+    assert held.message == "add has just ended. qlop is reading the result."
