@@ -10,6 +10,11 @@ _NO_QEMU = "start failed: QEMU exited with code 1"
 
 _DUMP_210 = "UPID:pve1:00003E9F:0009FC9D:6B050C53:vzdump:210:root@pam!test:"
 
+_GUEST_401 = (
+    "name=ha401 memory=192 serial0=socket kvm=0 boot=order=scsi0"
+    " scsi0=shared:401/vm-401-disk-0.raw,size=64M"
+)
+"""The recording does not show this disk. It is shared, because the VM starts after a recovery."""
 _GUEST_420 = "hostname=ct420 memory=128 arch=amd64 rootfs=shared:420/vm-420-disk-0.raw,size=1G"
 
 _GUEST_404 = (
@@ -111,7 +116,7 @@ ACTS: Mapping[str, Mapping[int, tuple[str, ...]]] = {
     "ha": {
         31_000: (
             "guest 420 destroy",
-            "guest 401 set serial0=socket kvm=0",
+            f"make qemu 401 cl1 {_GUEST_401}",
             "guest 302 set scsi0=local:302/vm-302-disk-0.qcow2,size=1G",
         ),
         31_057: ("guest 400 crash",),
