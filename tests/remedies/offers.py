@@ -15,7 +15,8 @@ _COMMAND = re.compile(
     rf"`((?:qlop|qm|pct|pve(?:sm|sh|um|am)|ha-manager) [a-z-]+)|`{_VALUE}+ ([a-z]+)|`{_VALUE}`| `$"
 )
 _ONLY_SHOW = re.compile(
-    r"qlop (access|backups|doctor|explain|output|plan|status|waf)|ha-manager (status|config)|pvesm path"
+    r"qlop (access|backups|doctor|dumps|explain|output|plan|status|waf)"
+    r"|ha-manager (status|config)|pvesm path"
 )
 
 

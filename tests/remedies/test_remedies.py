@@ -198,6 +198,7 @@ CASES = {
     "drain/ha_mode: ha-manager migrate": Case(
         "drain-with-a-replicated-ha-guest",
         ((100, "order", "drain pve1 1m"), (110, "sim", "node pve1 maintenance on")),
+        after_s=10,  # PVE HA forgets a command that comes during one of its attempts.
     ),
     "drain/obstacles: ha-manager migrate": Case(
         "drain-with-ha-rules",
@@ -257,6 +258,24 @@ CASES = {
     "changes/snapshots: qlop approve": web(
         add("snapshots: {schedule: '1,2 8 * * *', retain: {last: 5}, prune: true}"),
         (300, "replace", {"web.yaml": ["schedule: '1,2 8 * * *', retain: {last: 5}, ", ""]}),
+    ),
+    "preconditions/ha_state: ha-manager set": Case("own-ha-power", first=("sim", "faults clear")),
+    "changes/ha_move: pvesm free": Case(
+        "survive-a-dead-node",
+        (
+            (0, "replace", {"db.yaml": ["cpu:", "cloudInit: {user: admin}\n  cpu:"]}),
+            (150, "order", "approve ha/vm:10000 1h"),
+            (300, "sim", "node pve1 down"),
+            (600, "sim", "node pve1 up"),
+            (890, "order", "drain pve3 1m"),
+            (900, "order", "drain pve2 1m"),
+        ),
+    ),
+    "gates/restore_order: qlop revoke": web(
+        BACKUP,
+        (60, "sim", "guest 10000 delete"),
+        (120, "order", ("restore web 1h", {"dump": "web", "dump_at": BEGIN})),
+        (121, "write", {"files.yaml": NEW + "  dependsOn: [web]"}),
     ),
     "gates/fuse: qlop acknowledge": Case("fuse-acknowledged"),
     "restore_tests/restore_proof: qlop restore-test": Case(
@@ -363,6 +382,8 @@ CASES = {
 }
 
 NOT_HOLDS = (
+    "dumps/ordered_dump: qlop restore-dump",
+    "dumps/ordered_dump: qlop revoke",
     "images/plan_images: pvesm free",
     "restore_tests/restore_warnings: commands",
     "restore_tests/restore_warnings: qlop restore",

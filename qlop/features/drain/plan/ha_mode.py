@@ -54,7 +54,8 @@ def _replication_hold(builder: PlanBuilder, move: Move) -> Held | None:
     return blocked(
         "PVE HA has failed to move the guest. It may have chosen a node that is not a replication"
         f" target ({', '.join(refused)}).",
-        f"Run on any node: `ha-manager migrate {ha_id(guest)} {move.target}`.",
+        f"Run on any node: `ha-manager migrate {ha_id(guest)} {move.target}`. If the guest stays,"
+        " run it again.",
     )
 
 
