@@ -32,7 +32,7 @@ spec:
     - {name: wards, addresses: [10.10.60.0/24]}
     # qlop tries connections from this VM, to prove that the office can't reach the patient records.
     - {name: office, addresses: [10.10.40.0/24], probe: {guest: assets}}
-    # The same proof for the internet needs an SSH server outside: docs/firewall.md.
+    # The same proof for the internet needs an SSH server outside: docs/firewall.md#firewall.
     # - {name: internet, probe: {ssh: 198.51.100.7}}
 
   policy:

@@ -1,4 +1,4 @@
-# Staff reach SIMRS from home through WireGuard. Replace all keys with your own: docs/vpn.md.
+# Staff reach SIMRS from home through WireGuard. Replace all keys with your own: docs/firewall.md#vpn.
 apiVersion: qlop/v1
 kind: Vpn
 metadata:

@@ -83,7 +83,7 @@ def find(source: PlanInput, name: ServiceName) -> NewGuest:
     service = source.desired.services.get(name)
     if service is None or len(service.guests) != 1:
         raise CopyError(
-            f"The manifests have no service {name} with exactly one guest. See docs/moving-in.md."
+            f"The manifests have no service {name} with exactly one guest. See docs/adopting.md#move-servers-in."
         )
     want = source.desired.guests[service.guests[0]]
     guest = reachable_guest.owned_guest(source, want.name)

@@ -111,7 +111,7 @@ def obstacles(record: ServerRecord, old: Facts, new: Facts) -> Iterator[str]:
         yield f"{request.host} is guest {name} itself."
     for title, facts in ((request.host, old), (name, new)):
         if facts.copy_id not in {"", record.id}:
-            yield f"{title} is part of another copy: it has /var/lib/qlop-copy. See docs/moving-in.md."
+            yield f"{title} is part of another copy: it has /var/lib/qlop-copy. See docs/adopting.md#move-servers-in."
         yield from _missing_programs(record, title, facts)
     if request.is_whole and old.system != new.system:
         yield (

@@ -70,7 +70,7 @@ class ServerRun:
         if record is None and self.undo:
             raise CopyError(
                 f"There is no record of a copy into service {self.service}.\n"
-                "Check the name. docs/moving-in.md shows how to go back without the record."
+                "Check the name. docs/adopting.md#move-servers-in shows how to go back without the record."
             )
         if record is None or record.step is not Step.COPY_FILES or record.is_used:
             return record

@@ -38,7 +38,7 @@ def send(url: str, message: Mapping[str, str] | None) -> str:
     )
     service = apprise.Apprise.instantiate(url, asset=asset)
     if service is None:
-        return "the URL is not valid; see the examples in docs/notifications.md"
+        return "the URL is not valid; see the examples in docs/monitoring.md#notifications"
     if not service.verify_certificate:
         return "certificates are always verified; remove verify=no, and install the CA instead"
     if len(service) > 1:  # If one of them failed, the others would get the message many times.

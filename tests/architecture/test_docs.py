@@ -9,7 +9,7 @@ from qlop.model.plan.verdict import Hold
 
 ROOT = Path(__file__).parents[2]
 HOLDS = (ROOT / "docs" / "holds.md").read_text()
-LAWS = (ROOT / "docs" / "laws.md").read_text()
+LAWS = (ROOT / "docs" / "testing.md").read_text()
 ROW = re.compile(r"^\| `([a-z-]+)` \| (.+) \| (.+) \| (.+) \|$", re.MULTILINE)
 NO_STORY = {
     "| A higher impact never needs fewer approvals.",  # covered by a law for all manifests
@@ -65,7 +65,7 @@ def test_laws_page_lists_every_test() -> None:
 
 
 def test_proofs_of_safety_claims_exist() -> None:
-    safety = (ROOT / "docs" / "safety.md").read_text()
+    safety = (ROOT / "docs" / "guarantees.md").read_text()
     rows = [row for row in safety.splitlines() if row.startswith("| ") and "`tests/" in row]
 
     assert rows
@@ -78,7 +78,7 @@ def test_proofs_of_safety_claims_exist() -> None:
 
 
 def test_every_safety_claim_has_a_test_and_a_story() -> None:
-    safety = (ROOT / "docs" / "safety.md").read_text()
+    safety = (ROOT / "docs" / "guarantees.md").read_text()
     claims = [
         row.split(" | ")
         for table in safety.split("| claim | how | proven by |\n")[1:]

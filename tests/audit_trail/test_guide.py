@@ -71,7 +71,7 @@ def approve(site: served.Site, daemon: served.Daemon) -> bool:
     return bool(asked) and site.qlop("approve", asked[0], "--reason", "ticket 7").returncode == 0
 
 
-@pytest.mark.guide("audit-trail.md")
+@pytest.mark.guide("monitoring.md#audit-trail")
 def test_trail_leads_from_commit_and_person_to_the_call(guide: Guide, home: Path) -> None:
     port, clone = free_port(), git_server.clone(home / "people")
     examples = {"YOUR-SIEM": "127.0.0.1", "/usr/share/qlop": str(served.ROOT)}

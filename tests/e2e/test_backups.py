@@ -36,7 +36,7 @@ spec:
 BACKUP = 'backup: {schedule: "02:30", storage: nas, keep: {last: 1}}'
 
 
-@pytest.mark.guide("backups.md", "Before backups are deleted", "Check the backups")
+@pytest.mark.guide("backups.md#backups", "Before backups are deleted", "Check the backups")
 def test_backups_of_a_guest_from_the_manifest_to_the_report(
     guide: Guide,
     tmp_path: Path,

@@ -50,7 +50,7 @@ def run_demo(tmp_path: Path, *options: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-@pytest.mark.guide("monitoring.md", "Try it")
+@pytest.mark.guide("monitoring.md#prometheus", "Try it")
 def test_demo_creates_all_guests_and_checks_them_in_the_simulator(
     tmp_path: Path, guide: Guide
 ) -> None:

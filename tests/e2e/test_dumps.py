@@ -127,7 +127,7 @@ def status_of(daemon: Daemon) -> dict[str, Any]:
     return found[0] if found else {}
 
 
-@pytest.mark.guide("dumps.md", "5. Check it", "Restore a dump")
+@pytest.mark.guide("backups.md#database-dumps", "5. Check it", "Restore a dump")
 def test_dumps_are_taken_verified_shown_and_restored(guide: Guide, hospital: Hospital) -> None:
     place = hospital.place
     place.confirm_missing()

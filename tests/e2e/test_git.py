@@ -250,7 +250,9 @@ def test_commands_read_the_repository(site: Site, clone: Clone) -> None:
     assert f"{clone.origin} can't be used" in site.qlop("doctor").stdout
 
 
-@pytest.mark.guide("git.md", "See the impact before a merge", "Comments on pull requests")
+@pytest.mark.guide(
+    "git.md#manifests-from-git", "See the impact before a merge", "Comments on pull requests"
+)
 def test_commands_for_pull_requests_work(guide: Guide, site: Site, clone: Clone) -> None:
     merged = clone.git("rev-parse", "HEAD")
     clone.git("switch", "--quiet", "-c", "more-memory")

@@ -1,4 +1,4 @@
-"""Every command in ``docs/recovery.md`` works in the disaster that its section describes."""
+"""Every command in ``docs/emergencies.md#lost-guests-and-data`` works in the disaster that its section describes."""
 
 import time
 from collections.abc import Callable
@@ -43,14 +43,30 @@ def keep(*_: object) -> None:
 @pytest.mark.parametrize(
     "disaster",
     [
-        pytest.param(delete, marks=pytest.mark.guide("recovery.md", "Somebody deleted a guest")),
         pytest.param(
-            keep, marks=pytest.mark.guide("recovery.md", "The data in a guest is damaged")
+            delete,
+            marks=pytest.mark.guide(
+                "emergencies.md#lost-guests-and-data", "Somebody deleted a guest"
+            ),
         ),
         pytest.param(
-            keep, marks=pytest.mark.guide("recovery.md", "A change to the manifests was wrong")
+            keep,
+            marks=pytest.mark.guide(
+                "emergencies.md#lost-guests-and-data", "The data in a guest is damaged"
+            ),
         ),
-        pytest.param(lose_qlop, marks=pytest.mark.guide("recovery.md", "The VM of qlop is lost")),
+        pytest.param(
+            keep,
+            marks=pytest.mark.guide(
+                "emergencies.md#lost-guests-and-data", "A change to the manifests was wrong"
+            ),
+        ),
+        pytest.param(
+            lose_qlop,
+            marks=pytest.mark.guide(
+                "emergencies.md#lost-guests-and-data", "The VM of qlop is lost"
+            ),
+        ),
     ],
 )
 def test_commands_of_a_section_work(

@@ -21,6 +21,8 @@ class Block:
     page: str
     heading: str
     """The last heading before the block, without its ``#``."""
+    sections: tuple[str, ...]
+    """The anchors of all headings that the block is under."""
     line: int
     language: str
     text: str
@@ -40,21 +42,37 @@ class Block:
 
 @functools.cache
 def of_page(page: str) -> tuple[Block, ...]:
-    """Return all blocks of code on a page in ``docs/``."""
-    return parse(page, (DOCS / page).read_text(encoding="utf-8"))
+    """Return all blocks of code on a page in ``docs/``, or in a section: ``nodes.md#drain``."""
+    file, _, section = page.partition("#")
+    found = parse(file, (DOCS / file).read_text(encoding="utf-8"))
+    found = tuple(block for block in found if not section or section in block.sections)
+    assert found or not section, f"docs/{page} has no code"
+    return found
+
+
+def anchor(heading: str) -> str:
+    return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
 
 
 def parse(page: str, text: str) -> tuple[Block, ...]:
     """Return all blocks of code in Markdown, also indented ones and those in lists."""
     tokens = MarkdownIt().disable("inline").parse(text)
-    heading, found = "", []
+    heading, sections, found = "", (), []
     for index, token in enumerate(tokens):
         if token.type == "heading_open":
             heading = tokens[index + 1].content
+            sections = (*sections[: int(token.tag[1]) - 1], anchor(heading))
         elif token.type in {"fence", "code_block"} and token.map:
             line, language = token.map[0] + 1, token.info.strip()
             found.append(
-                Block(page=page, heading=heading, line=line, language=language, text=token.content)
+                Block(
+                    page=page,
+                    heading=heading,
+                    sections=sections,
+                    line=line,
+                    language=language,
+                    text=token.content,
+                )
             )
     return tuple(found)
 

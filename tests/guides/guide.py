@@ -1,6 +1,6 @@
 """Give a test the commands of a page, and fail the test if it leaves one out.
 
-    @pytest.mark.guide("rename.md", "Rename a service")  # without headings: the whole page
+    @pytest.mark.guide("changes.md#renaming", "Rename a service")  # without headings: the whole page
     def test_service_is_renamed(guide: Guide, server: SimServer, tmp_path: Path) -> None:
         output = guide.run(Shell(directory=tmp_path))
 

@@ -1,4 +1,4 @@
-"""A real sshd with the key and the script of ``docs/drain.md``. Its programs act on the simulator."""
+"""A real sshd with the key and the script of ``docs/nodes.md#drain-a-node``. Its programs act on the simulator."""
 
 import contextlib
 import getpass

@@ -32,14 +32,16 @@ def as_root(machine: Machine, script: str) -> str:
     return machine.run(f"FAKEROOTDONTTRYCHOWN=1 fakeroot bash -ec {shlex.quote(lines)}")
 
 
-@pytest.mark.guide("ssh-key.md", "On each node")
+@pytest.mark.guide("install.md#ssh-key", "On each node")
 def test_user_on_a_node_does_not_own_its_keys(guide: Guide, machine: Machine) -> None:
     check = "id -Gn qlop-read; stat -c '%U %a' ~qlop-read/.ssh"
 
     assert as_root(machine, guide.take() + check).endswith("qlop-read www-data\nroot 750\n")
 
 
-@pytest.mark.guide("dumps.md", "1. The guest with the database", "2. The test guest")
+@pytest.mark.guide(
+    "backups.md#database-dumps", "1. The guest with the database", "2. The test guest"
+)
 def test_account_for_dumps_can_write_only_in_the_test_guest(
     guide: Guide, machine: Machine, tmp_path: Path
 ) -> None:

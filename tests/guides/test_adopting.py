@@ -1,4 +1,4 @@
-"""The commands in ``docs/adopting.md`` adopt guests and release them."""
+"""The commands in ``docs/adopting.md#adopt-guests`` adopt guests and release them."""
 
 from pathlib import Path
 
@@ -20,7 +20,7 @@ guests:
 PROFILE = "{apiVersion: qlop/v1, kind: Profile, metadata: {name: debian-vm}, spec: {memory: 3GiB}}"
 
 
-@pytest.mark.guide("adopting.md")
+@pytest.mark.guide("adopting.md#adopt-guests")
 def test_guest_is_imported_adopted_and_released(guide: Guide, tmp_path: Path) -> None:
     manifests = tmp_path / "desired-state"
     manifest = manifests / "imported" / "web01-example.yaml"

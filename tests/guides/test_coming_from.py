@@ -1,4 +1,4 @@
-"""The commands in ``docs/coming-from.md`` take over a guest of Terraform."""
+"""The commands in ``docs/adopting.md#from-terraform-ansible-or-vmware`` take over a guest of Terraform."""
 
 from pathlib import Path
 
@@ -19,7 +19,7 @@ guests:
 """
 
 
-@pytest.mark.guide("coming-from.md")
+@pytest.mark.guide("adopting.md#from-terraform-ansible-or-vmware")
 def test_only_the_last_step_changes_notes_and_tags(guide: Guide, tmp_path: Path) -> None:
     manifests = tmp_path / "etc" / "qlop" / "desired-state"
     with serve_site(tmp_path, cluster_spec.load(CLUSTER), speed=30) as site:

@@ -1,4 +1,4 @@
-"""The commands in ``docs/drain.md`` empty a node and fill it again, with a real daemon and sshd."""
+"""The commands in ``docs/nodes.md#drain-a-node`` empty a node and fill it again, with a real daemon and sshd."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -21,7 +21,7 @@ GUESTS = (
 )
 
 
-@pytest.mark.guide("drain.md")
+@pytest.mark.guide("nodes.md#drain-a-node")
 def test_node_is_drained_and_filled_again(guide: Guide, tmp_path: Path) -> None:
     with (
         served.serve_site(tmp_path, served.spec(*GUESTS), speed=100) as site,

@@ -81,7 +81,7 @@ def hospital(tmp_path: Path) -> Iterator[Hospital]:
             yield found
 
 
-@pytest.mark.guide("rename.md")
+@pytest.mark.guide("changes.md#renaming")
 def test_service_and_cluster_are_renamed_without_a_restart(
     guide: Guide, hospital: Hospital
 ) -> None:
@@ -101,7 +101,7 @@ def test_service_and_cluster_are_renamed_without_a_restart(
     assert {route.rpartition("/")[2] for route in cluster.routes()} == {"config"}
 
 
-@pytest.mark.guide("dead-node.md")
+@pytest.mark.guide("emergencies.md#a-dead-node")
 def test_guests_of_a_dead_node_run_again(guide: Guide, hospital: Hospital) -> None:
     shell = hospital.shell
     hospital.site.do("node pve3 down")
@@ -136,7 +136,7 @@ def test_guests_of_a_dead_node_run_again(guide: Guide, hospital: Hospital) -> No
     assert "nothing to do, 3 converged" in guide.run(shell, "qlop plan")
 
 
-@pytest.mark.guide("restore.md", "Go back to an earlier day")
+@pytest.mark.guide("backups.md#restore", "Go back to an earlier day")
 def test_backup_is_tried_as_a_copy_and_replaces_the_guest(
     guide: Guide, hospital: Hospital
 ) -> None:
@@ -157,8 +157,8 @@ def test_backup_is_tried_as_a_copy_and_replaces_the_guest(
     assert [day < yesterday for day in days] == [True]
 
 
-@pytest.mark.guide("healing.md", "The report", "Restart a guest yourself")
-@pytest.mark.guide("deletion.md")
+@pytest.mark.guide("health.md#healing", "The report", "Restart a guest yourself")
+@pytest.mark.guide("changes.md#removing-a-service")
 def test_guests_are_restarted_and_kept(guide: Guide, hospital: Hospital) -> None:
     shell = replace(hospital.shell, replace={"simrs-2": "web", "NAME": "lab"})
     guide.run(shell, "heal report")

@@ -35,11 +35,13 @@ def is_private(shell: Shell, *names: str) -> bool:
     return not any(shell.path(f"/etc/qlop/{name}").stat().st_mode & 0o077 for name in names)
 
 
-@pytest.mark.guide("ssh-key.md", "On qlop's machine", "Test it")
+@pytest.mark.guide("install.md#ssh-key", "On qlop's machine", "Test it")
 def test_key_for_the_nodes_only_prints_two_files(guide: Guide, shell: Shell) -> None:
     guide.run(shell, "ssh-keygen")
     guide.run(shell, "ssh-keyscan")
-    (line,) = (one.text for one in blocks.of_page("ssh-key.md") if one.text.startswith("command="))
+    (line,) = (
+        one.text for one in blocks.of_page("install.md#ssh-key") if one.text.startswith("command=")
+    )
     limits = line.partition("ssh-ed25519")[0].replace("192.0.2.10", "127.0.0.1")
     limits = limits.replace("/etc/", f"{shell.directory}/")
     public = shell.path("/etc/qlop/ssh-key.pub").read_text()
@@ -48,7 +50,7 @@ def test_key_for_the_nodes_only_prints_two_files(guide: Guide, shell: Shell) -> 
     assert sshd.VERSION + sshd.VMLIST in guide.run(shell, "qlop-read@pve1 reboot")
 
 
-@pytest.mark.guide("git.md", "Access", "Webhook")
+@pytest.mark.guide("git.md#manifests-from-git", "Access", "Webhook")
 def test_secrets_for_git_are_created(guide: Guide, shell: Shell) -> None:
     guide.run_all(shell)
 
@@ -57,7 +59,7 @@ def test_secrets_for_git_are_created(guide: Guide, shell: Shell) -> None:
     assert "ssh-ed25519" in shell.path("/etc/qlop/git-known-hosts").read_text()
 
 
-@pytest.mark.guide("dumps.md", "3. Two keys", "4. qlop's machine")
+@pytest.mark.guide("backups.md#database-dumps", "3. Two keys", "4. qlop's machine")
 def test_keys_for_dumps_are_created(guide: Guide, shell: Shell) -> None:
     shell.path("/root").mkdir()
 

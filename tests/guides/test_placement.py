@@ -1,4 +1,4 @@
-"""The commands in ``docs/placement.md`` rebalance, and a plan shows the room for a failure."""
+"""The commands in ``docs/nodes.md#room-and-rebalancing`` rebalance, and a plan shows the room for a failure."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -12,7 +12,7 @@ from tests.guides.shell import Shell
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # starts processes
 
 
-@pytest.mark.guide("placement.md")
+@pytest.mark.guide("nodes.md#room-and-rebalancing")
 def test_vm_moves_and_a_large_new_guest_gets_a_warning(guide: Guide, tmp_path: Path) -> None:
     vmids = {"db": 10000, "web": 10001}
     guests = [

@@ -16,9 +16,9 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]  # starts processes
 RUN_PROGRAMS = "VM.GuestAgent.Unrestricted"
 
 
-@pytest.mark.guide("restore.md", "The test network")
-@pytest.mark.guide("backups.md", "Without backup jobs")
-@pytest.mark.guide("healing.md", "The steps")
+@pytest.mark.guide("backups.md#restore", "The test network")
+@pytest.mark.guide("backups.md#backups", "Without backup jobs")
+@pytest.mark.guide("health.md#healing", "The steps")
 def test_privileges_are_added_to_those_of_the_installation(guide: Guide, tmp_path: Path) -> None:
     roles = {name: role for name, role in documented.ROLES.items() if name != documented.OPTIONAL}
     token = Identity(user=documented.QLOP, token="daemon")

@@ -68,7 +68,9 @@ def empty_queries(servers: Servers, guests: tuple[str, ...]) -> list[str]:
     ]
 
 
-@pytest.mark.guide("monitoring.md", "Is something down?", "Exporters in guests", "Uptime Kuma")
+@pytest.mark.guide(
+    "monitoring.md#prometheus", "Is something down?", "Exporters in guests", "Uptime Kuma"
+)
 def test_outage_reaches_probes_people_and_dashboards(hospital: Monitored, guide: Guide) -> None:
     """This is one test, because the servers need ten seconds to start."""
     site, daemon, servers = hospital.site, hospital.daemon, hospital.servers
@@ -121,7 +123,7 @@ def test_dashboard_files_are_up_to_date() -> None:
     assert files == DASHBOARDS, "run scripts/reference"
 
 
-@pytest.mark.guide("monitoring.md", "Prometheus and Alertmanager")
+@pytest.mark.guide("monitoring.md#prometheus", "Prometheus and Alertmanager")
 def test_copied_configuration_is_valid(guide: Guide, tmp_path: Path) -> None:
     shell = Shell(directory=tmp_path, replace={"/usr/share/qlop": str(ROOT)})
     shell.path("/etc/prometheus").mkdir(parents=True)

@@ -65,7 +65,7 @@ error: The switch was undone. Health check http :80/ fails at 10.10.20.5: / answ
 """
 
 
-@pytest.mark.guide("moving-in.md", "Copy a server", "Go back")
+@pytest.mark.guide("adopting.md#move-servers-in", "Copy a server", "Go back")
 def test_copied_server_fails_its_health_check_after_the_switch(
     guide: Guide, tmp_path: Path
 ) -> None:

@@ -219,7 +219,7 @@ async def test_obstacle_is_found_before_anything_changes(guest: GuestSpec, reaso
 
 @pytest.mark.real
 @pytest.mark.slow  # starts the daemon
-@pytest.mark.guide("moving-in.md", "Copy VMs of another PVE")
+@pytest.mark.guide("adopting.md#move-servers-in", "Copy VMs of another PVE")
 def test_command_copies_vms_and_goes_back(guide: Guide, tmp_path: Path) -> None:
     with (
         served.serve_site(tmp_path / "old", old_spec(old_vm(301), old_vm(302)), speed=100) as old,

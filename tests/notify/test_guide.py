@@ -27,7 +27,7 @@ pytestmark = [
     pytest.mark.timeout(300),
 ]
 
-PAGE = (served.ROOT / "docs/notifications.md").read_text()
+PAGE = (served.ROOT / "docs/monitoring.md").read_text().partition("\n## Prometheus")[0]
 URLS = dict(re.findall(r"(?m)^\| ([^|]+) \| `(\w+://.+)` \|$", PAGE))
 MESSAGE = {"title": "Down", "body": "a <b> c\n" * 1000, "kind": "failure"}
 
@@ -91,7 +91,7 @@ def test_telegram_gets_escaped_text_within_its_limit(
     assert len(body["text"]) <= 4096
 
 
-@pytest.mark.guide("notifications.md")
+@pytest.mark.guide("monitoring.md#notifications")
 @pytest.mark.cold_start
 def test_news_survives_a_hanging_mail_server_and_a_restart(
     guide: Guide, certificate: Certificate, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -45,7 +45,7 @@ def press_by_keyboard(page: Page, target: Locator) -> None:
     pytest.fail(f"the Tab key does not reach {target}")
 
 
-@pytest.mark.guide("page.md", "Sign in")
+@pytest.mark.guide("page.md#the-page", "Sign in")
 def test_token_gives_access_until_it_is_withdrawn(
     browser: Browser, hospital: Hospital, guide: Guide
 ) -> None:
@@ -160,7 +160,7 @@ def test_other_site_can_not_give_orders(ani: Visit, hospital: Hospital) -> None:
     assert "forged" not in hospital.site.qlop("history").stdout
 
 
-@pytest.mark.guide("page.md", "In a terminal")
+@pytest.mark.guide("page.md#the-page", "In a terminal")
 def test_watch_follows_the_daemon(hospital: Hospital, guide: Guide) -> None:
     _, *arguments = guide.take("--watch").split()
     (socket,) = (path for path in hospital.site.home.glob("state/*") if path.is_socket())

@@ -25,7 +25,7 @@ _TAIL = """
 ## Alerts
 
 [prometheus/alerts.yaml](../prometheus/alerts.yaml) has alerting rules for Prometheus. Each alert says
-what happened and which command to run. [Monitoring](monitoring.md) shows how to load them.
+what happened and which command to run. [Monitoring](monitoring.md#prometheus) shows how to load them.
 
 | alert | severity | after | summary |
 |---|---|---|---|

@@ -16,7 +16,7 @@ spec:
   profiles: [debian-vm, nightly-backup]
   description: SIMRS database. Never reboot it without asking the head of IT.
   source: {clone: {storage: local-zfs}}
-  # If its node dies, the database starts on another node from a recent copy: docs/survive.md.
+  # If its node dies, the database starts on another node from a recent copy: docs/nodes.md#survive-a-dead-node.
   survive: {maxDataLoss: 5m}
   cpu: {cores: 4}
   memory: 12GiB

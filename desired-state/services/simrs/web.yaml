@@ -16,7 +16,7 @@ spec:
   provision:
     playbooks: [provision/web/site.yml]
   osUpdates: {window: night, rollback: auto}
-  # For real patients, add a certificate with `tls`: docs/load-balancer.md. With your own
+  # For real patients, add a certificate with `tls`: docs/load-balancer.md#load-balancer. With your own
   # application, use `waf: report` and `mode: report` for the first weeks.
   publish: {port: 8080, host: simrs.queenlatifa.lan, waf: block}
   # Port 80 is the balancer's, so no client can avoid the web application firewall.

@@ -37,6 +37,7 @@ async def _probe(settings: Settings, name: str, network: Network) -> CheckResult
     answer = await firewall_probe.probe(settings.probe_ssh, server, itself, TIMEOUT_S)
     if answer.reply is Reply.NOT_SENT:
         return warning(
-            f"The probe of network {name} can't run: {answer.text}", "See docs/firewall.md."
+            f"The probe of network {name} can't run: {answer.text}",
+            "See docs/firewall.md#firewall.",
         )
     return passed(f"The probe of network {name} works.")

@@ -10,7 +10,7 @@ from qlop.remote.drain_node_shell import NodeShell
 from qlop.remote.login import CONNECT_TIMEOUT_S
 from qlop.settings.settings import Settings
 
-_GUIDE = "See docs/drain.md, 'The SSH key'."
+_GUIDE = "See docs/nodes.md#drain-a-node, 'The SSH key'."
 
 
 async def check(settings: Settings, observed: Observed | None) -> list[CheckResult]:

@@ -11,7 +11,11 @@ async def check(settings: Settings) -> list[CheckResult]:
     """Return whether each URL is valid."""
     found = destination.destinations(settings.notify)
     if not found:
-        return [skipped("No notifications are set up. They are optional: docs/notifications.md")]
+        return [
+            skipped(
+                "No notifications are set up. They are optional: docs/monitoring.md#notifications"
+            )
+        ]
     errors = await asyncio.gather(*map(destination.check, found))
     return [
         failure(f"Notifications to {one.name} can't be sent: {error}.")

@@ -35,4 +35,6 @@ def check(socket: Path, rsyslog: Path = RSYSLOG) -> Iterator[CheckResult]:
             else:
                 yield passed(f"{file} has a rule for the audit trail.")
             return
-    yield skipped("rsyslog has no rule that copies the audit trail: docs/audit-trail.md")
+    yield skipped(
+        "rsyslog has no rule that copies the audit trail: docs/monitoring.md#audit-trail"
+    )

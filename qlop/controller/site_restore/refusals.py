@@ -86,7 +86,7 @@ def _check_removed(source: PlanInput, node: NodeName) -> None:
     steps = [
         *([f"PVE HA recovers {', '.join(in_ha)} by itself. Wait for that."] if in_ha else []),
         f"If {node} does not come back, pull its power and network cables.",
-        "Then, as root on a working node (docs/dead-node.md):",
+        "Then, as root on a working node (docs/emergencies.md#a-dead-node):",
         f"  cp -r /etc/pve/nodes/{node} /root/{node}-saved",
         "  move the configurations of guests on shared storage, or with replication, to another node",
         f"  pvecm delnode {node}",

@@ -18,7 +18,7 @@ def unblock(guest: str) -> str:
     """Return how to allow all commands of the agent in a guest."""
     return (
         f"On RHEL, Rocky and Alma, run in {guest} and in its template: `{ALLOW_COMMANDS}`"
-        f" and `{ALLOW_IN_SELINUX}`. See docs/software.md."
+        f" and `{ALLOW_IN_SELINUX}`. See docs/software.md#software."
     )
 
 
@@ -27,5 +27,5 @@ def remedy(error: str, guest: str = "the guest") -> str:
     if "guest-" in error and "has been disabled" in error and "frozen" not in error:
         return f"The guest agent blocks this command. {unblock(guest)}"
     if "Agent error" in error and "Permission denied" in error:
-        return f"If {guest} has SELinux, run there: `{ALLOW_IN_SELINUX}`. See docs/software.md."
+        return f"If {guest} has SELinux, run there: `{ALLOW_IN_SELINUX}`. See docs/software.md#software."
     return ""

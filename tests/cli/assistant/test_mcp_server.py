@@ -28,7 +28,7 @@ def with_notes(name: str, vmid: int) -> GuestSpec:
     return managed_vm(name, vmid, description=f"{NOTES} me\n\n{mark}")
 
 
-@pytest.mark.guide("assistants.md")
+@pytest.mark.guide("page.md#ai-assistants")
 def test_assistant_learns_the_reasons_and_no_notes(guide: Guide, tmp_path: Path) -> None:
     guests = [
         *(with_notes(name, vmid) for name, vmid in MODES.items()),
@@ -55,7 +55,9 @@ def test_assistant_learns_the_reasons_and_no_notes(guide: Guide, tmp_path: Path)
 
 
 async def converse(daemon: Daemon, token_file: Path, operate: str) -> None:
-    (settings,) = (one.text for one in blocks.of_page("assistants.md") if one.language == "json")
+    (settings,) = (
+        one.text for one in blocks.of_page("page.md#ai-assistants") if one.language == "json"
+    )
     settings = settings.replace("/home/ani/qlop/.venv", sys.prefix).replace(
         ":9650", f":{daemon.port}"
     )

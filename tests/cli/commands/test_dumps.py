@@ -68,7 +68,10 @@ def test_without_a_daemon_the_page_on_restoring_by_hand_is_named(
     capsys: pytest.CaptureFixture[str], command: list[str]
 ) -> None:
     assert main.outcome(command) == 1
-    assert "docs/recovery.md shows how to restore a dump without qlop" in capsys.readouterr().err
+    assert (
+        "docs/emergencies.md#lost-guests-and-data shows how to restore a dump without qlop"
+        in capsys.readouterr().err
+    )
 
 
 def test_dumps_are_listed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -55,9 +55,9 @@ def written(site: Site, *options: str) -> dict[str, str]:
     return {path.name: path.read_text() for path in Path("handbook").iterdir()}
 
 
-@pytest.mark.guide("handbook.md")
+@pytest.mark.guide("page.md#handbook")
 def test_handbook_is_committed_and_stays_the_same(guide: Guide, site: Site) -> None:
-    (example,) = (one.text for one in blocks.of_page("handbook.md") if one.language == "yaml")
+    (example,) = (one.text for one in blocks.of_page("page.md#handbook") if one.language == "yaml")
     (site.desired / "all.yaml").write_text(example + DB + service("web", dependsOn="[db, lis]"))
     shell = Shell(directory=site.home, environment=site.environment)
     shell.run("git init -q; git config user.name Ani; git config user.email ani@example.org")

@@ -25,7 +25,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # r
 SHARED = "clusters/_shared/app.yaml"
 
 
-@pytest.mark.guide("fleet.md")
+@pytest.mark.guide("standby.md#many-clusters")
 def test_bad_commit_stays_in_the_first_ring(tmp_path: Path, guide: Guide) -> None:
     work, sites = repositories(tmp_path), []
     work.push({f"clusters/{name}/cluster.yaml": PREAMBLE for name in ("lab", "hospital")})

@@ -15,7 +15,7 @@ from tests.pvesim.documented import granted
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # real processes
 
 
-@pytest.mark.guide("high-availability.md")
+@pytest.mark.guide("standby.md#if-the-node-of-qlop-fails")
 def test_printed_steps_set_up_the_lease_and_ha(tmp_path: Path, guide: Guide) -> None:
     base = granted(spec(GuestSpec(vmid=100, node="pve1", config={"scsi0": "tank:1"})))
     tank = StorageSpec(name="tank", type="zfspool", content=("images",), total_gib=100)

@@ -1,4 +1,4 @@
-"""The stories behind the table "Who notices what" in docs/high-availability.md."""
+"""The stories behind the table "Who notices what" in docs/standby.md#if-the-node-of-qlop-fails."""
 
 from pathlib import Path
 

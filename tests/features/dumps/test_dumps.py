@@ -388,7 +388,9 @@ def test_accounts_are_restored_and_the_account_of_qlop_keeps_its_privileges(
     assert "nurse" in pair.test.server.sql(OWNERS[engine], "lis3")
 
 
-@pytest.mark.guide("recovery.md", "Only a dump and the offline key are left")
+@pytest.mark.guide(
+    "emergencies.md#lost-guests-and-data", "Only a dump and the offline key are left"
+)
 def test_page_shows_how_to_restore_a_dump_without_qlop(
     guide: Guide, pair: Pair, taken: tuple[Path, StoredDump], tmp_path: Path
 ) -> None:

@@ -1,4 +1,4 @@
-"""The steps of ``docs/firewall.md`` work with a real daemon, nftables, curl and sshd."""
+"""The steps of ``docs/firewall.md#firewall`` work with a real daemon, nftables, curl and sshd."""
 
 import asyncio
 from pathlib import Path
@@ -40,7 +40,7 @@ def reaches(machine: Machine, seconds: str = "30") -> bool:
     return machine.run(["curl", "-sm", seconds, SIMRS]).status == 0
 
 
-@pytest.mark.guide("firewall.md")
+@pytest.mark.guide("firewall.md#firewall")
 def test_service_is_reported_then_enforced_and_proved(guide: Guide, tmp_path: Path) -> None:
     with real_site(tmp_path, speed=20) as real:
         printer = real.network.add_machine("printer", "10.10.40.77/24")

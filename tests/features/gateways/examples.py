@@ -16,7 +16,7 @@ from tests.e2e import served
 from tests.guides import blocks
 from tests.virtual_time import BEGAN
 
-VPN = next(block.text for block in blocks.of_page("vpn.md") if block.language == "yaml")
+VPN = next(block.text for block in blocks.of_page("firewall.md#vpn") if block.language == "yaml")
 
 _ANI = SeenPeer(name="ani", public_key="a", has_access=True, seen_at=None, client="")
 UNREAD = GatewayStatus(kind=GatewayKind.VPN, guest=GuestName("vpn"))

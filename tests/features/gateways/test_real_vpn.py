@@ -33,7 +33,7 @@ class Devices:
     private_keys: list[str]
 
 
-@pytest.mark.guide("vpn.md")
+@pytest.mark.guide("firewall.md#vpn")
 def test_peers_have_access_only_while_the_manifest_says_so(guide: Guide, tmp_path: Path) -> None:
     with real_site(tmp_path, speed=20) as real, audit_trail(tmp_path / "log") as trail:
         real.site.environment["QLOP_LOG_AUDIT_SOCKET"] = str(tmp_path / "log")

@@ -97,7 +97,7 @@ def test_no_request_passes_unchecked_and_no_post_is_repeated() -> None:
         wait_until(lambda: ask(LB, "GET /") != ["503"])
 
 
-@pytest.mark.guide("waf.md")
+@pytest.mark.guide("load-balancer.md#web-application-firewall")
 def test_daemon_reports_attacks_and_rules_that_do_not_work(guide: Guide, tmp_path: Path) -> None:
     web = vm(
         "web",

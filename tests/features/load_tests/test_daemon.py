@@ -31,7 +31,7 @@ def web(files: str = "") -> str:
     )
 
 
-@pytest.mark.guide("load-tests.md")
+@pytest.mark.guide("load-balancer.md#load-tests")
 def test_change_that_fails_under_load_never_reaches_the_guest(
     guide: Guide, tmp_path: Path
 ) -> None:

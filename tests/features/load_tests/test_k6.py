@@ -23,7 +23,7 @@ from tests.features.load_tests.declared import BEGUN, TEST, install_k6
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # runs k6
 
-PAGE = Path(__file__).parents[3] / "docs" / "load-tests.md"
+PAGE = Path(__file__).parents[3] / "docs" / "load-balancer.md"
 LONG = replace(TEST, duration=timedelta(hours=1))
 
 

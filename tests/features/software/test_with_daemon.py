@@ -45,7 +45,7 @@ def command_lines() -> bytes:
     return found
 
 
-@pytest.mark.guide("software.md")
+@pytest.mark.guide("software.md#software")
 def test_playbook_survives_the_daemon_and_runs_once(guide: Guide, tmp_path: Path) -> None:
     key, secrets = tmp_path / "key", tmp_path / "secrets"
     subprocess.run(["ssh-keygen", "-qt", "ed25519", "-N", "", "-f", key], check=True)

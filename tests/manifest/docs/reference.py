@@ -53,7 +53,7 @@ two exceptions: `networks` lists all interfaces, and `tags` lists all tags. Disk
 not changed, because deleting a disk loses data.
 
 To remove a setting from the guest, write `none`: `vlan: none`, `gateway: none`, `watchdog: none`. The tables
-show which keys allow this. [Options](options.md) lists what PVE fixes, pins and refuses.
+show which keys allow this. [Options](changes.md#options) lists what PVE fixes, pins and refuses.
 
 You can use `{index}` (the number of the guest, from 1), `{name}` (its name) and `{service}` in descriptions,
 addresses, MAC addresses, snippets and host paths.

@@ -186,7 +186,7 @@ def test_fault_can_be_added_and_removed_by_command(lab: Lab) -> None:
 
 
 @pytest.mark.slow  # a new cluster for each example
-@pytest.mark.guide("simulator.md")
+@pytest.mark.guide("testing.md#simulated-accidents")
 def test_documented_examples_work_when_copied(guide: Guide) -> None:
     while guide.remaining:
         for line in guide.take().splitlines():

@@ -23,7 +23,9 @@ def send_test(*, config: options.Config = None, overrides: options.Overrides = N
     """Send a test message to each destination, and show the result."""
     found = destination.destinations(options.settings_of(config, overrides).notify)
     if not found:
-        remedy = "write one URL on each line of /etc/qlop/notify-urls: docs/notifications.md"
+        remedy = (
+            "write one URL on each line of /etc/qlop/notify-urls: docs/monitoring.md#notifications"
+        )
         raise CommandError("no destination for notifications is set", remedy)
     body = f"This is a test of qlop on {socket.gethostname()}. No action needed."
     message, code = Message(title="[qlop] Test message", body=body, kind="info"), 0

@@ -126,7 +126,9 @@ def copy_server(
         raise typer.BadParameter(str(error)) from None
     settings = options.settings_of(given.config, given.overrides)
     if (ssh := settings.guest_ssh) is None:
-        raise CommandError("This command needs the setting guest_ssh.", "See docs/moving-in.md.")
+        raise CommandError(
+            "This command needs the setting guest_ssh.", "See docs/adopting.md#move-servers-in."
+        )
     connections = Connections(ssh.model_copy(update={"key_file": chosen.key or ssh.key_file}))
     trail = Trail(settings.log.audit_socket)
     with records.locked(settings, f"server-{service}", ServerRecord, trail) as file:

@@ -56,7 +56,7 @@ def parse(path: Path, form: TypeAdapter[Record], text: bytes) -> Record:
     except ValidationError:
         raise CommandError(
             f"{path} is damaged, so the state of the copy is unknown.",
-            "docs/moving-in.md shows how to go back without this file.",
+            "docs/adopting.md#move-servers-in shows how to go back without this file.",
         ) from None
 
 

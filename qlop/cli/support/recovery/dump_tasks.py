@@ -15,7 +15,7 @@ from qlop.text.json_value import Plain
 
 POLL_S: Final = 0.5
 NO_DAEMON: Final = "No daemon is running. Dumps need the daemon."
-NO_DAEMON_REMEDY: Final = "Start it with `systemctl start qlop`. docs/recovery.md shows how to restore a dump without qlop"
+NO_DAEMON_REMEDY: Final = "Start it with `systemctl start qlop`. docs/emergencies.md#lost-guests-and-data shows how to restore a dump without qlop"
 
 
 def do(request: DumpRequest, socket: Path) -> None:

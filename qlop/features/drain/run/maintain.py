@@ -219,7 +219,7 @@ class Maintenance:
         try:
             return bool((await self.site.run_on(node, "upgraded")).strip())
         except PortError as error:
-            remedy = "Install the script of docs/drain.md again, or continue without --patch."
+            remedy = "Install the script of docs/nodes.md#drain-a-node again, or continue without --patch."
             raise DeviationError(f"The upgrade may still run ({error}). {remedy}") from None
 
     async def _follow(self, step: MaintenanceStep, order: OrderId, end: DrainState | None) -> None:
