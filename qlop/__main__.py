@@ -1,6 +1,6 @@
 """Run the command line: ``python -m qlop``."""
 
-from qlop.cli.main import main
+from qlop.cli.start import main
 
 if __name__ == "__main__":
     main()
