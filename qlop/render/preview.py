@@ -3,6 +3,7 @@
 from qlop.features.drain.show.node_failure import failure_warnings
 from qlop.model.finding import Severity
 from qlop.model.plan.preview import Preview
+from qlop.model.plan.refusal import refused
 from qlop.render.finding import finding_document, findings_lines
 from qlop.render.lookahead import lookahead_lines
 from qlop.render.plan import action_document, plan_document, plan_lines, summary_line
@@ -44,6 +45,7 @@ def preview_document(preview: Preview) -> Document:
         document["later_is_whole"] = preview.later_is_whole
     return {
         **document,
+        "refused": [one.subject for one in refused(preview.plan)] if preview.plan else [],
         "error": preview.problem,
         "errors": [*preview_errors(preview)],
         "findings": [finding_document(finding) for finding in preview.findings],

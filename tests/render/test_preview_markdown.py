@@ -3,10 +3,13 @@
 from dataclasses import replace
 from datetime import timedelta
 
+import pytest
+
 from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.ids import GuestName
 from qlop.model.plan.preview import Preview
-from qlop.render.preview import preview_lines
+from qlop.model.plan.verdict import Held, Hold
+from qlop.render.preview import preview_document, preview_lines
 from qlop.render.preview_markdown import preview_markdown
 from qlop.text.line import plain
 from qlop.text.markdown import escaped, folded
@@ -62,3 +65,25 @@ def test_manifests_with_errors_have_no_plan() -> None:
     assert "'12GB' is not valid" in text
     assert "Plan:" not in text
     assert "Plan:" in plain(preview_lines(PREVIEW))
+
+
+def held_for(reason):
+    verdict = worlds.verdict(worlds.DB, 10002, Held(reason=reason, message="It is held."))
+    return replace(PREVIEW, plan=replace(worlds.QUIET, verdicts={worlds.DB: verdict}))
+
+
+def test_refused_changes_are_named_also_beside_other_changes_of_the_guest() -> None:
+    assert preview_document(PREVIEW)["refused"] == ["apm", "db"]
+    assert preview_document(replace(PREVIEW, plan=None))["refused"] == []
+
+
+@pytest.mark.parametrize("reason", [Hold.NO_TEMPLATE, Hold.NO_BRIDGE, Hold.MISSING, Hold.FUSE])
+def test_change_that_needs_a_correction_is_refused(reason) -> None:
+    assert preview_document(held_for(reason))["refused"] == ["db"]
+
+
+@pytest.mark.parametrize(
+    "reason", [Hold.WINDOW, Hold.APPROVAL, Hold.DEPENDENCY, Hold.ROLLOUT, Hold.ORPHANED]
+)
+def test_change_that_only_waits_is_not_refused(reason) -> None:
+    assert preview_document(held_for(reason))["refused"] == []
