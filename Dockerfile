@@ -9,7 +9,7 @@ RUN python -m venv /opt/qlop \
     && /opt/qlop/bin/pip install --no-cache-dir --require-hashes -r requirements/base.txt \
     && python -m venv /tmp/build \
     && /tmp/build/bin/pip install --no-cache-dir --require-hashes -r requirements/build.txt
-COPY pyproject.toml README.md LICENSE ./
+COPY pyproject.toml hatch_build.py README.md LICENSE ./
 COPY qlop qlop
 COPY systemd systemd
 COPY prometheus prometheus

@@ -9,10 +9,11 @@ from mcp.server import MCPServer
 from mcp.server.mcpserver.exceptions import ToolError
 from mcp.types import ToolAnnotations
 
-from qlop import __version__, http_client
+from qlop import http_client
 from qlop.cli.assistant import daemon_access
 from qlop.cli.support.daemon_client import TIMEOUT_S
 from qlop.cli.support.terminal import CommandError
+from qlop.version import full_version
 
 HTTP = http_client.Client(timeout_s=TIMEOUT_S, bytes_max=16 * 1024**2)
 INSTRUCTIONS = (
@@ -72,7 +73,9 @@ class Tools:
 
 def serve(tools: Tools) -> None:
     """Answer an assistant on standard input and output, until it closes them."""
-    server = MCPServer("qlop", instructions=INSTRUCTIONS, version=__version__, log_level="WARNING")
+    server = MCPServer(
+        "qlop", instructions=INSTRUCTIONS, version=full_version(), log_level="WARNING"
+    )
     reads = ToolAnnotations(read_only_hint=True, open_world_hint=False)
     for tool in (tools.status, tools.plan, tools.explain, tools.history):
         server.add_tool(tool, annotations=reads, structured_output=False)
