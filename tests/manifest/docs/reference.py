@@ -7,9 +7,13 @@ from pydantic.alias_generators import to_camel
 
 from qlop.manifest.schema import jsonschema, suggestions
 from qlop.manifest.schema.base import ManifestModel
-from qlop.manifest.schema.documents import KINDS, Metadata
+from qlop.manifest.schema.documents import KINDS
 from qlop.manifest.schema.jsonschema import Json, JsonObject
-from qlop.manifest.schema.service import GuestSpec
+from qlop.manifest.schema.service import GuestSpec, ServiceSpec
+from tests.guides.blocks import anchor
+
+Titles = dict[type[ManifestModel], str]
+"""The heading of each mapping. A mapping is described where it first appears."""
 
 _INTRODUCTION = """\
 # Manifest reference
@@ -68,6 +72,11 @@ If a setting does not fit the type of the guest, this is an error in the service
 profile. In the `defaults` of the cluster it is ignored.
 """
 
+_ONLY_SERVICE = [key for key in ServiceSpec.model_fields if key not in GuestSpec.model_fields]
+_GUEST = "The keys are those of a [Service](#service-spec), without {}.\n".format(
+    ", ".join(f"`{to_camel(key)}`" for key in _ONLY_SERVICE)
+)
+
 _PATTERN_WORDS = (
     ("[Ii][Bb]", "size"),
     ("ms|s|m|h|d", "duration"),
@@ -81,22 +90,17 @@ def render_reference() -> str:
     definitions = jsonschema.json_schema()["definitions"]
     assert isinstance(definitions, dict), "the schema names its parts"
     sections = [_INTRODUCTION]
-    described: set[type[ManifestModel]] = set()
+    titles: Titles = {}
+    for kind, model in KINDS.items():
+        for path, part in _parts(model, ""):
+            titles.setdefault(part, f"{kind} {path}")
     for kind, model in KINDS.items():
         sections.append(f"## {kind}\n\n{_summary(model)}\n")
-        sections.append(_table(model, definitions))
-        for path, part in _parts(model, ""):
-            if part is Metadata and part in described:
-                continue
-            described.add(part)
-            if part is GuestSpec:
-                sections.append(
-                    f"### {path}\n\n{_summary(part)} The keys are those of a"
-                    " [Service](#service), but for `profiles`, `replicas` and `vmid`.\n"
-                )
-            else:
-                sections.append(f"### {path}\n\n{_summary(part)}\n")
-                sections.append(_table(part, definitions))
+        sections.append(_table(model, definitions, titles))
+        for part, title in titles.items():
+            if title.startswith(f"{kind} "):
+                sections.append(f"### {title}\n\n{_summary(part)}\n")
+                sections.append(_GUEST if part is GuestSpec else _table(part, definitions, titles))
     return "\n".join(sections)
 
 
@@ -117,7 +121,7 @@ def _parts(model: type[ManifestModel], above: str) -> Iterator[tuple[str, type[M
             yield from _parts(part, f"{path}.")
 
 
-def _table(model: type[ManifestModel], definitions: JsonObject) -> str:
+def _table(model: type[ManifestModel], definitions: JsonObject, titles: Titles) -> str:
     shape = definitions.get(model.__name__) or _inline(definitions, model)
     assert isinstance(shape, dict), "every part is an object"
     properties = shape["properties"]
@@ -125,12 +129,15 @@ def _table(model: type[ManifestModel], definitions: JsonObject) -> str:
     assert isinstance(properties, dict), "every part has keys"
     assert isinstance(needed, list), "required is a list of keys"
     lines = ["| key | value | meaning |", "|---|---|---|"]
+    parts = {one.alias: suggestions.part_in(one.annotation) for one in model.model_fields.values()}
     for key in _own_first(model):
         value = properties[key]
         assert isinstance(value, dict), "every key has a schema"
         mark = " *" if key in needed else ""
         words = str(value.get("description", "")).replace("|", "\\|")
-        lines.append(f"| `{key}`{mark} | {_value(value)} | {words} |")
+        part = parts[key]
+        allowed = f"[{_value(value)}](#{anchor(titles[part])})" if part else _value(value)
+        lines.append(f"| `{key}`{mark} | {allowed} | {words} |")
     note = "\n\\* required\n" if needed else ""
     return "\n".join(lines) + "\n" + note
 

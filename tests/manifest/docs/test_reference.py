@@ -14,6 +14,13 @@ def test_reference_is_up_to_date() -> None:
     assert written == render_reference(), "run scripts/reference"
 
 
+def test_keys_of_a_guest_are_listed_once() -> None:
+    text = render_reference()
+
+    assert text.count("\n| `guestName` |") == 1
+    assert "| `guest` * | [mapping](#service-spec) |" in text
+
+
 def test_every_key_has_a_description() -> None:
     text = render_reference()
 
