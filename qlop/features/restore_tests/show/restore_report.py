@@ -30,7 +30,7 @@ _TONES = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scenario:
-    """An incident whose recovery a study measured by hand and with automation, in minutes."""
+    """A kind of recovery. Its two fixed times, in minutes, only fill published keys of the JSON."""
 
     name: str
     by_hand: str
@@ -118,14 +118,9 @@ def _dump_tests(status: DumpStatus) -> list[DumpTested]:
 def report_lines(found: RecoveryReport) -> list[Line]:
     """Return the report as text."""
     lines = _tests_lines(found.tests)
-    rows = [_head("minutes", "by hand (study)", "automated (study)", "measured here")]
+    rows = [_head("recovery", "minutes")]
     rows += [
-        (
-            Span(one.name),
-            Span(one.by_hand),
-            Span(one.automated),
-            Span(_median_text(times), Tone.STRONG),
-        )
+        (Span(one.name), Span(_median_text(times), Tone.STRONG))
         for one, times in found.measured.items()
     ]
     notes = [line(Span(problem, Tone.WARN)) for problem in found.problems]

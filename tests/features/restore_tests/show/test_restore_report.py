@@ -1,4 +1,4 @@
-"""The report compares measured recovery times with objectives and with a study."""
+"""The report compares measured recovery times with objectives."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -66,7 +66,7 @@ RECORDS = (
 )
 
 
-def test_report_shows_results_objectives_and_the_study() -> None:
+def test_report_shows_results_objectives_and_median_times() -> None:
     text = plain(report_lines(report(RECORDS)))
 
     assert "16m (objective 30m)" in text
@@ -74,9 +74,15 @@ def test_report_shows_results_objectives_and_the_study() -> None:
     assert "db<1>: wrong checksum" in text
     assert "reboot of web: failed: no answer" in text
     lines = [" ".join(line.split()) for line in text.splitlines()]
-    assert "server reboot 3.63 1.8 1.50 (median of 1)" in lines
-    assert "misconfiguration 0.12 0.08 0.50 (median of 1)" in lines
-    assert "data recovery > 30 16 14.00 (median of 2)" in lines
+    assert "server reboot 1.50 (median of 1)" in lines
+    assert "misconfiguration 0.50 (median of 1)" in lines
+    assert "data recovery 14.00 (median of 2)" in lines
+
+
+def test_json_keeps_the_keys_of_each_scenario() -> None:
+    scenarios = report_document(report(RECORDS))["scenarios"]
+
+    assert {*scenarios[0]} == {"name", "by_hand_minutes", "automated_minutes", "measured_s"}
 
 
 def test_report_without_results_says_how_to_get_one() -> None:
