@@ -3,7 +3,7 @@
 The lease is a text in PVE or etcd, which is replaced only if nobody has changed it since it was
 read. The holder writes a new text every few seconds, and before each change. Another qlop takes
 over if the text stays the same for long, by its own steady clock. No times are compared between
-machines. See decision 27.
+machines. A host name or machine id can't identify the holder, because a copied VM has the same.
 """
 
 import asyncio

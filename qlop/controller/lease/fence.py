@@ -1,7 +1,8 @@
 """Let PVE refuse the daemon that does not hold the lease, by expiring its API token.
 
 A daemon can be paused between its last check of the lease and a change. Only PVE can stop that
-change. See decision 35.
+change. Tokens that expire every few seconds would depend on the clocks of the nodes, and qlop
+could not report a lost quorum.
 """
 
 from contextlib import suppress

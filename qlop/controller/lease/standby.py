@@ -2,7 +2,10 @@
 
 The active daemon sends its new records, and then writes into the lease how far they go. This
 happens before each change. So the standby knows whether its copy is complete, even if the active
-daemon is dead. With an incomplete copy it does not take over. See decision 35.
+daemon is dead. With an incomplete copy it does not take over.
+
+The active daemon never waits for the standby, whose failure would otherwise stop it. The two use
+their common secret instead of TLS, because certificates would expire.
 """
 
 import asyncio

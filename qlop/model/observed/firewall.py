@@ -1,7 +1,8 @@
 """Describe what PVE's firewall has for one service: its group, its IP sets, its guests.
 
 Each change of a group is a new version, with rules and sets of its own. The comment of the group
-names the valid version. See decision 31.
+names the valid version. PVE has no transaction for rules, and nodes load them in the middle of a
+change. So old rules are never edited: an undo deletes the other versions, and needs no journal.
 """
 
 import re
