@@ -12,7 +12,7 @@ import structlog
 from rich.console import Console
 from rich.table import Table
 
-from bench import idle, serve
+from bench import idle, serve, worlds
 from pvesim import cluster_spec
 
 SIZES = (30, 300, 3000, 10000)
@@ -25,6 +25,7 @@ PARTS = {
     "api": "the simulated API over HTTPS",
     "balancer": "requests through our HAProxy, against a configuration written by hand",
     "balancer_drain": "a server leaves and joins the load balancer",
+    "commands": "everyday commands, against proxctl and a bare Python",
     "dispatch": "save of a manifest to first mutation sent",
     "doctor": "`qlop doctor`, against one read of the cluster",
     "dumps": "dumping a database, against the bare pipe",
@@ -36,7 +37,6 @@ PARTS = {
     "manifests": "memory of the largest manifests that are accepted",
     "page": "the page in Chromium",
     "placement": "placement against OR-tools; 3,000 guests on 32 nodes",
-    "plan": "qlop plan beside a daemon, and by itself",
 }
 """The title of each part. Its module has a function ``measure``, which returns a row or rows."""
 
@@ -49,6 +49,12 @@ def main() -> None:
             serve.serve(int(guests), Path(directory))
         case ["fleet", nodes, guests, directory]:
             serve.serve_spec(cluster_spec.fleet(int(nodes), int(guests)), Path(directory))
+        case ["vms", guests, directory]:
+            serve.serve_spec(worlds.unmanaged_spec(int(guests)), Path(directory))
+        case ["commands" | "peers" as name, *sizes]:
+            rows = importlib.import_module(f"bench.{name}").measure(*map(int, sizes))
+            Console(width=WIDTH).print(_rows(PARTS[name], rows))
+            _print_json(rows)
         case ["idle", guests]:
             _print_json(idle.measure(int(guests)))
         case ["images", mib]:
@@ -58,9 +64,8 @@ def main() -> None:
         case []:
             _all()
         case _:
-            raise SystemExit(
-                f"usage: scripts/bench [idle GUESTS | images MIB | {' | '.join(PARTS)}]"
-            )
+            sized = "commands GUESTS ROUNDS | peers GUESTS... | idle GUESTS | images MIB"
+            raise SystemExit(f"usage: scripts/bench [{' | '.join(PARTS)} | {sized}]")
 
 
 def _all() -> None:

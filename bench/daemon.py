@@ -12,7 +12,8 @@ from datetime import datetime
 from pathlib import Path
 
 from bench import worlds
-from bench.serve import Served
+from bench.serve import STARTUP_S, Served
+from qlop.cli.support import daemon_client
 
 TIMEOUT_S = 60.0
 
@@ -33,22 +34,9 @@ def running(
 
     ``settings`` are more variables for it.
     """
-    root = served.directory / "desired-state"
     if settings is None:
-        write_manifests(root, guests)
-    api = served.api()
-    environment = {
-        **os.environ,
-        "QLOP_API_ENDPOINTS": served.url,
-        "QLOP_API_TOKEN_ID": api.token_id,
-        "QLOP_API_TOKEN_SECRET": api.token_secret.get_secret_value(),
-        "QLOP_API_CA_FILE": str(served.ca_file),
-        "QLOP_DESIRED_STATE": str(root),
-        "QLOP_JOURNAL": str(served.directory / "journal.sqlite3"),
-        "QLOP_WEB_LISTEN": "127.0.0.1:0",
-        "QLOP_LOG_FORMAT": "json",
-        **(settings or {}),
-    }
+        write_manifests(served.directory / "desired-state", guests)
+    environment = {**environment_for(served), **(settings or {})}
     log = served.directory / "daemon.log"
     with log.open("wb") as stream:
         command = [sys.executable, "-m", "qlop", "run"]
@@ -60,6 +48,37 @@ def running(
         finally:
             process.terminate()
             process.wait()
+
+
+def environment_for(served: Served) -> dict[str, str]:
+    """Return the environment in which qlop uses ``served``, and no files outside its directory."""
+    api = served.api()
+    settings = served.directory / "qlop.yaml"
+    settings.touch()
+    return {
+        **os.environ,
+        "QLOP_CONFIG": str(settings),
+        "QLOP_API_ENDPOINTS": served.url,
+        "QLOP_API_TOKEN_ID": api.token_id,
+        "QLOP_API_TOKEN_SECRET": api.token_secret.get_secret_value(),
+        "QLOP_API_CA_FILE": str(served.ca_file),
+        "QLOP_DESIRED_STATE": str(served.directory / "desired-state"),
+        "QLOP_JOURNAL": str(served.directory / "journal.sqlite3"),
+        "QLOP_WEB_LISTEN": "127.0.0.1:0",
+        "QLOP_LOG_FORMAT": "json",
+        "XDG_CACHE_HOME": str(served.directory / "cache"),
+    }
+
+
+def await_ready(served: Served, guests: int) -> None:
+    """Wait until the daemon has found all guests as their manifests describe them."""
+    deadline = time.monotonic() + STARTUP_S
+    while time.monotonic() < deadline:
+        match daemon_client.ask(served.directory / "qlop.sock", "status"):
+            case daemon_client.DaemonReply(document={"ready": int() as ready}) if ready == guests:
+                return
+        time.sleep(0.5)
+    raise RuntimeError("the daemon did not see its guests as wanted")
 
 
 def write_manifests(root: Path, guests: int) -> None:

@@ -5,15 +5,18 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+
+from typing_extensions import override
 
 from bench import worlds
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import DEFAULT_TOKEN, ClusterSpec
 from pvesim.http.server import SimServer
+from pvesim.messages import SimRequest, SimResponse
 from qlop.settings.connections import ApiSettings
 
 STARTUP_S = 300.0
@@ -27,6 +30,8 @@ class Served:
     url: str
     ca_file: Path
     directory: Path
+    calls: Callable[[], int]
+    """Returns the number of API calls that the server has answered."""
 
     def api(self) -> ApiSettings:
         """Return how to reach it."""
@@ -56,11 +61,19 @@ def fleet(nodes: int, guests: int) -> Iterator[Served]:
 
 
 @contextmanager
+def vms(guests: int) -> Iterator[Served]:
+    """Serve ``worlds.unmanaged_spec(guests)``, in another process."""
+    with _serving("vms", str(guests)) as served:
+        yield served
+
+
+@contextmanager
 def _serving(*arguments: str) -> Iterator[Served]:
     with tempfile.TemporaryDirectory(prefix="qlop-bench-") as name:
         directory = Path(name)
         command = [sys.executable, "-m", "bench", *arguments, name]
-        with subprocess.Popen(command, stdin=subprocess.PIPE) as process:  # noqa: S603 - ours
+        pipe = subprocess.PIPE
+        with subprocess.Popen(command, stdin=pipe, stdout=pipe) as process:  # noqa: S603 - ours
             try:
                 yield _announced(directory, process)
             finally:
@@ -73,15 +86,26 @@ def serve(guests: int, directory: Path) -> None:
 
 
 def serve_spec(spec: ClusterSpec, directory: Path) -> None:
-    """Serve a cluster until standard input ends."""
-    cluster = Cluster(spec, now=time.time() - 60)
+    """Serve a cluster until standard input ends. Answer each line with the number of calls."""
+    cluster = _CountingCluster(spec, now=time.time() - 60)
     cluster.advance(time.time())
     server = SimServer(cluster, directory=directory)
     with server.in_background():
         ready = directory / "ready.new"
         ready.write_text(json.dumps({"url": server.url, "ca_file": str(server.ca_file)}))
         ready.rename(directory / "ready.json")
-        sys.stdin.read()
+        for _ in sys.stdin:
+            sys.stdout.write(f"{cluster.calls}\n")
+            sys.stdout.flush()
+
+
+class _CountingCluster(Cluster):
+    calls = 0
+
+    @override
+    def handle(self, request: SimRequest, now: float) -> SimResponse:
+        self.calls += not request.waited_s  # A call that waits for a lock comes here again.
+        return super().handle(request, now)
 
 
 def _announced(directory: Path, process: subprocess.Popen[bytes]) -> Served:
@@ -92,4 +116,12 @@ def _announced(directory: Path, process: subprocess.Popen[bytes]) -> Served:
             raise RuntimeError("the simulated cluster did not come up")
         time.sleep(0.05)
     said = json.loads(ready.read_text())
-    return Served(url=said["url"], ca_file=Path(said["ca_file"]), directory=directory)
+
+    def calls() -> int:
+        assert process.stdin is not None
+        assert process.stdout is not None
+        process.stdin.write(b"\n")
+        process.stdin.flush()
+        return int(process.stdout.readline())
+
+    return Served(url=said["url"], ca_file=Path(said["ca_file"]), directory=directory, calls=calls)

@@ -23,6 +23,17 @@ from tests.simulated.api import InProcessApi
 REPLICAS = 3
 GUESTS_PER_NODE = 150
 """More than usual, so that 10,000 guests fit on 67 nodes."""
+FIRST_VMID = 10_000
+_VM = {
+    "cores": "2",
+    "memory": "2048",
+    "ostype": "l26",
+    "agent": "1",
+    "scsihw": "virtio-scsi-single",
+    "scsi0": "local-lvm:2",
+    "net0": "virtio,bridge=vmbr0",
+    "tags": "bench",
+}
 
 
 def node_count(guests: int) -> int:
@@ -76,6 +87,23 @@ def converged_spec(guests: int) -> ClusterSpec:
         storages=(LOCAL, LOCAL_LVM, NAS),
         guests=there,
         users=(root(),),
+    )
+
+
+def unmanaged_spec(guests: int) -> ClusterSpec:
+    """Return a cluster with ``guests`` running VMs that qlop does not know yet."""
+    nodes = _nodes(guests)
+    there = [
+        GuestSpec(
+            vmid=FIRST_VMID + number,
+            node=nodes[number % len(nodes)].name,
+            running=True,
+            config={"name": f"vm-{FIRST_VMID + number}", **_VM},
+        )
+        for number in range(guests)
+    ]
+    return ClusterSpec(
+        name="bench", nodes=nodes, storages=(LOCAL, LOCAL_LVM, NAS), guests=there, users=(root(),)
     )
 
 
