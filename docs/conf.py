@@ -22,11 +22,22 @@ html_show_copyright = False
 html_copy_source = False
 
 _LINK_UPWARDS = re.compile(r"\[([^\[\]]+)\]\((\.\./[^)#]+)[^)]*\)")
+_LISTED_PAGE = re.compile(r"^- \[.+?\]\(([\w-]+)\.md\)", re.MULTILINE)
 
 
 def setup(app: Sphinx) -> None:
-    """Add our step to the build."""
+    """Add our steps to the build."""
     app.connect("source-read", _link_downloads)
+    app.connect("source-read", _add_contents)
+
+
+def _add_contents(_app: Sphinx, page: str, source: list[str]) -> None:
+    """Make the sidebar from the lists of pages in ``index.md``."""
+    if page == "index":
+        for section in source[0].split("\n## ")[1:]:
+            caption = section.partition("\n")[0]
+            pages = "\n".join(_LISTED_PAGE.findall(section))
+            source[0] += f"\n```{{toctree}}\n:hidden:\n:caption: {caption}\n\n{pages}\n```\n"
 
 
 def _link_downloads(app: Sphinx, page: str, source: list[str]) -> None:

@@ -1,15 +1,24 @@
-"""Test that the documentation lists every hold, law and proof, and that its links work."""
+"""Test that the documentation is short, lists every hold, law and proof, and has working links."""
 
+import functools
 import re
 from pathlib import Path
 
 import pytest
 
 from qlop.model.plan.verdict import Hold
+from tests.guides.blocks import anchor
 
 ROOT = Path(__file__).parents[2]
 HOLDS = (ROOT / "docs" / "holds.md").read_text()
-LAWS = (ROOT / "docs" / "testing.md").read_text()
+LAWS = (ROOT / "tests" / "laws" / "README.md").read_text()
+CLAIMS = (ROOT / "tests" / "claims.md").read_text()
+PAGES = sorted((ROOT / "docs").rglob("*.md"))
+DOCUMENTS = [
+    *PAGES,
+    *(ROOT / one for one in ("README.md", "CONTRIBUTING.md", "CHANGELOG.md", "pvesim/README.md")),
+    *(ROOT / "tests" / one for one in ("claims.md", "laws/README.md")),
+]
 ROW = re.compile(r"^\| `([a-z-]+)` \| (.+) \| (.+) \| (.+) \|$", re.MULTILINE)
 NO_STORY = {
     "| A higher impact never needs fewer approvals.",  # covered by a law for all manifests
@@ -65,8 +74,7 @@ def test_laws_page_lists_every_test() -> None:
 
 
 def test_proofs_of_safety_claims_exist() -> None:
-    safety = (ROOT / "docs" / "guarantees.md").read_text()
-    rows = [row for row in safety.splitlines() if row.startswith("| ") and "`tests/" in row]
+    rows = [row for row in CLAIMS.splitlines() if row.startswith("| ") and "`tests/" in row]
 
     assert rows
     for row in rows:
@@ -78,10 +86,9 @@ def test_proofs_of_safety_claims_exist() -> None:
 
 
 def test_every_safety_claim_has_a_test_and_a_story() -> None:
-    safety = (ROOT / "docs" / "guarantees.md").read_text()
     claims = [
         row.split(" | ")
-        for table in safety.split("| claim | how | proven by |\n")[1:]
+        for table in CLAIMS.split("| claim | how | proven by |\n")[1:]
         for row in table.partition("\n\n")[0].splitlines()[1:]
     ]
 
@@ -102,19 +109,55 @@ def test_architecture_page_lists_every_feature() -> None:
     assert listed == sorted(path.parent.name for path in folders)
 
 
-def test_readme_links_every_page() -> None:
+def test_manual_is_short() -> None:
+    assert len(PAGES) <= 28
+    assert len((ROOT / "README.md").read_text().splitlines()) <= 160
+    assert len((ROOT / "CHANGELOG.md").read_text().split()) < 800
+
+
+def test_readme_and_contents_link_every_page() -> None:
     readme = (ROOT / "README.md").read_text()
+    listed = re.findall(r"\n- \[.+?\]\((.+?)\)", (ROOT / "docs" / "index.md").read_text())
 
-    for page in sorted((ROOT / "docs").glob("*.md")):
-        assert f"(docs/{page.name})" in readme, page.name
+    assert [page.name for page in PAGES if f"(docs/{page.name})" not in readme] == []
+    assert sorted(["index.md", *listed]) == sorted(page.name for page in PAGES)
 
 
-@pytest.mark.parametrize(
-    "page", sorted((ROOT / "docs").glob("**/*.md")), ids=lambda path: path.stem
-)
-def test_links_between_pages_work(page: Path) -> None:
-    for target in re.findall(r"\]\((?!https?:)([^)#]+)", page.read_text()):
-        assert (page.parent / target).exists(), target
+@functools.cache
+def prose(document: Path) -> str:
+    return re.sub(r"^ *```.*?^ *```", "", document.read_text(), flags=re.MULTILINE | re.DOTALL)
+
+
+def is_valid(link: str, source: Path) -> bool:
+    """Return whether the file of a link exists, and has its heading exactly once."""
+    name, _, section = link.partition("#")
+    target = source.parent / name if name else source
+    if not section or not target.is_file():
+        return target.exists()
+    headings = re.findall(r"^#{1,4} (.+)", prose(target), re.MULTILINE)
+    return [*map(anchor, headings)].count(section) == 1
+
+
+@pytest.mark.parametrize("document", DOCUMENTS, ids=lambda path: str(path.relative_to(ROOT)))
+def test_links_lead_to_one_heading(document: Path) -> None:
+    links = set(re.findall(r"\]\((?!https?:|mailto:)([^)\s]+)", prose(document)))
+
+    assert sorted(link for link in links if not is_valid(link, document)) == []
+
+
+@pytest.mark.slow  # reads all files of the product
+def test_pages_that_the_product_names_exist() -> None:
+    folders = "qlop pvesim/src desired-state systemd deb prometheus grafana scripts bench"
+    named = {
+        (link, str(file.relative_to(ROOT)))
+        for folder in folders.split()
+        for file in (ROOT / folder).rglob("*")
+        if file.is_file() and file.suffix != ".pyc"
+        for link in re.findall(r"docs/[\w/-]+\.md(?:#[\w-]+)?", file.read_text(errors="replace"))
+    }
+
+    assert len(named) > 20
+    assert sorted(one for one in named if not is_valid(one[0], ROOT / "README.md")) == []
 
 
 @pytest.mark.parametrize("page", ["docs/architecture.md", "CONTRIBUTING.md"])

@@ -91,7 +91,6 @@ def test_commands_and_options_in_sentences_exist() -> None:
     mentions = [
         (page, words)
         for page in blocks.PAGES
-        if not page.startswith("decisions/")  # They also name rejected commands.
         for words in re.findall(r"`qlop\s([a-z][^`|]*)`", (blocks.DOCS / page).read_text())
     ]
 

@@ -1,4 +1,4 @@
-"""A new user follows the tutorial, from the package to the first alert."""
+"""A new user follows the tutorial, from the package to the page. Then an alert fires."""
 
 import re
 from collections.abc import Callable
@@ -20,6 +20,12 @@ pytestmark = [
 ]
 CONFIGURATIONS = ["grep -v '^#' /etc/pve/*.conf"]
 """Prints all options of all guests, without their notes."""
+START_PROMETHEUS = """\
+cp /usr/share/qlop/prometheus/alerts.yaml /etc/prometheus/qlop-alerts.yaml
+cp --backup /usr/share/qlop/prometheus/prometheus.yml /etc/prometheus/prometheus.yml
+echo 'ARGS="--web.listen-address=127.0.0.1:9090"' > /etc/default/prometheus
+systemctl restart prometheus
+"""
 
 
 @pytest.mark.guide(
@@ -30,7 +36,6 @@ CONFIGURATIONS = ["grep -v '^#' /etc/pve/*.conf"]
     "5. Adopt the guests",
     "6. Make a change by a commit",
     "7. Open the page",
-    "8. See an alert",
 )
 @pytest.mark.guide("install.md", "2. Connect it to your cluster", "If something does not work")
 def test_first_hour(guide: Guide, machine: Machine, node: Callable[[list[str]], str]) -> None:
@@ -56,7 +61,7 @@ def test_first_hour(guide: Guide, machine: Machine, node: Callable[[list[str]], 
 
     assert "12/12" in machine.run(guide.take("qlop status"))
     open_page(machine)
-    see_alert(guide, machine)
+    see_alert(machine)
     assert node(CONFIGURATIONS) == before
 
 
@@ -90,17 +95,17 @@ def open_page(machine: Machine) -> None:
         machine.run(f"{fetch}{file} --output /dev/null")
 
 
-def see_alert(guide: Guide, machine: Machine) -> None:
-    """Let an alert fire and end. Only the waiting times are shorter than in the tutorial."""
+def see_alert(machine: Machine) -> None:
+    """Let an alert of the package fire and end, with shorter waiting times."""
     machine.run("sed -Ei 's/(for|_interval): .*/\\1: 1s/' /usr/share/qlop/prometheus/*")
-    machine.run(guide.take("apt install"))
-    machine.run(guide.take("prometheus.yml"))
-    firing = guide.take("promtool")
+    machine.run("apt install --no-install-recommends prometheus\n")
+    machine.run(START_PROMETHEUS)
+    firing = """promtool query instant http://127.0.0.1:9090 'ALERTS{alertstate="firing"}'"""
     leading = "promtool query instant http://127.0.0.1:9090 qlop_leading"
     wait_until(lambda: "=> 1" in machine.run(leading, code=None), why=machine.log)
     wait_until(lambda: "QlopNotRunning" not in machine.run(firing), why=machine.log)
 
-    machine.run(guide.take("systemctl stop"))
+    machine.run("systemctl stop qlop")
     wait_until(lambda: "QlopNotRunning" in machine.run(firing), why=machine.log)
-    machine.run(guide.take("systemctl start"))
+    machine.run("systemctl start qlop")
     wait_until(lambda: "QlopNotRunning" not in machine.run(firing), why=machine.log)
