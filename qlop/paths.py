@@ -22,6 +22,11 @@ def orders_of(journal: Path, orders: Path | None) -> Path:
     return orders or journal.with_name("orders.sqlite3")
 
 
+def maintenance_of(journal: Path) -> Path:
+    """Return the file with the progress of ``qlop maintain``."""
+    return journal.with_name("maintenance.json")
+
+
 def socket_of(journal: Path, socket: Path | None) -> Path:
     """Return the Unix socket of the daemon: ``socket``, or a default path.
 

@@ -2,116 +2,45 @@
 
 import gc
 import importlib
+import inspect
 import sys
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from types import TracebackType
-from typing import Annotated, Final
+from typing import Annotated
 
 import typer
 
 from qlop import __version__
+from qlop.cli.help import overview
+from qlop.cli.help.command_table import COMMANDS, GROUPS, OLD_COMMANDS
+from qlop.cli.help.command_text import PlainCommand, PlainGroup
 from qlop.cli.support import options, terminal
 from qlop.cli.support.find_zone import with_site_zone
 from qlop.cli.support.site_zone import SITE_ZONE
 from qlop.cli.support.terminal import CommandError
 
 DEBUG = "--debug"
-COMMANDS: Final[Mapping[str, str]] = {
-    "setup": "installation.setup.setup",
-    "doctor": "installation.doctor.doctor",
-    "run": "installation.run.run",
-    "token": "installation.token.token",
-    "notify": "installation.notify.application",
-    "secret": "installation.secret.application",
-    "new": "manifests.new.new",
-    "validate": "manifests.validate.validate",
-    "plan": "manifests.plan.plan",
-    "apply": "manifests.apply.apply",
-    "load-test": "manifests.load_test.load_test",
-    "report": "manifests.report.report",
-    "schema": "manifests.schema.schema",
-    "status": "state.status.status",
-    "explain": "state.explain.explain",
-    "history": "state.history.history",
-    "output": "state.software_output.output",
-    "heal": "state.healing.application",
-    "fleet": "state.fleet.application",
-    "docs": "state.docs.docs",
-    "mcp": "state.mcp.mcp",
-    "import": "ownership.import_.import_guests",
-    "adopt": "ownership.adopt.adopt",
-    "release": "ownership.adopt.release",
-    "claim": "ownership.claim.claim",
-    "not-ours": "ownership.claim.not_ours",
-    "rename": "ownership.rename.rename",
-    "rename-cluster": "ownership.rename.rename_cluster",
-    "copy-server": "moving_in.copy_server.copy_server",
-    "copy-vms": "moving_in.copy_vms.copy_vms",
-    "approve": "orders.approve.approve",
-    "acknowledge": "orders.approve.acknowledge",
-    "suspend": "orders.suspend.suspend",
-    "resume": "orders.suspend.resume",
-    "freeze": "orders.suspend.freeze",
-    "thaw": "orders.suspend.thaw",
-    "break-glass": "orders.suspend.break_glass",
-    "revoke": "orders.suspend.revoke",
-    "undelete": "orders.undelete.undelete",
-    "restart": "orders.restart.restart",
-    "drain": "nodes.drain.drain",
-    "undrain": "nodes.drain.undrain",
-    "maintain": "nodes.drain_maintain.maintain",
-    "rebalance": "nodes.drain_rebalance.rebalance",
-    "vpn": "traffic.gateway_vpn.application",
-    "access": "traffic.firewall.access",
-    "waf": "traffic.gateway_waf.waf",
-    "backup": "recovery.backup.backup",
-    "backups": "recovery.backups.backups",
-    "restore": "recovery.restore.restore",
-    "restore-test": "recovery.restore_test.restore_test",
-    "test-copy": "recovery.restore_test_copy.copy_guest",
-    "recreate": "recovery.recreate.recreate",
-    "confirm-missing": "recovery.confirm_missing.confirm_missing",
-    "take-over": "recovery.take_over.take_over",
-    "dump": "recovery.dump.dump",
-    "dumps": "recovery.dumps.dumps",
-    "restore-dump": "recovery.restore_dump.restore_dump",
-    "demo": "simulation.demo.demo",
-    "sim": "simulation.sim.application",
-}
-"""Each command and its function in ``qlop.cli.commands``, in the order of the help text.
-
-The folder of a command is its heading in the help text.
-Only the module of the command that runs is imported. To import all takes over a second."""
-_GROUPS: Final = frozenset({"fleet", "heal", "notify", "secret", "sim", "vpn"})
-"""Commands with subcommands. Their functions return a ``typer.Typer``."""
 
 
-def application(names: Collection[str] = COMMANDS.keys()) -> typer.Typer:
+def application(names: Collection[str] = (*COMMANDS, *OLD_COMMANDS)) -> typer.Typer:
     """Return the command line with the commands called ``names``."""
     app = typer.Typer(
-        name="qlop",
-        help="Keep the guests of a Proxmox VE cluster as manifests in git describe them.",
-        no_args_is_help=True,
-        pretty_exceptions_enable=False,
-        rich_markup_mode="rich",
-        epilog=(
-            "Exit codes: plan 0 nothing to do, 2 changes; apply 0 converged, 3 held; "
-            "1 error; 64 wrong usage. With --debug an error comes with its traceback."
-        ),
+        name="qlop", help=overview.PURPOSE, cls=PlainGroup, pretty_exceptions_enable=False
     )
     for name in names:
-        module, _, function = COMMANDS[name].rpartition(".")
-        heading = module.partition(".")[0].capitalize().replace("_", " ")
+        path, successor = OLD_COMMANDS.get(name) or (COMMANDS[name][0], "")
+        module, _, function = path.rpartition(".")
         command = getattr(importlib.import_module(f"qlop.cli.commands.{module}"), function)
-        if name in _GROUPS:
+        if function == "application":  # It has subcommands.
             group = command()
             for inner in group.registered_commands:
-                inner.callback = with_site_zone(inner.callback)
-            app.add_typer(group, name=name, rich_help_panel=heading)
+                inner.callback, inner.cls = with_site_zone(inner.callback), PlainCommand
+            app.add_typer(group, name=name, cls=PlainGroup, hidden=bool(successor))
         else:
-            app.command(name, rich_help_panel=heading)(
-                with_site_zone(options.with_grouped_options(command))
-            )
+            text = f"The old form of `{successor}`.\n\n{inspect.getdoc(command)}"
+            app.command(
+                name, cls=PlainCommand, help=text if successor else None, hidden=bool(successor)
+            )(with_site_zone(options.with_grouped_options(command)))
     app.callback()(_common_options)
     return app
 
@@ -147,21 +76,26 @@ def main() -> None:
 
 def outcome(arguments: Sequence[str]) -> int:
     """Run a command, print its errors, and return its exit code."""
+    if (code := overview.answer([*arguments])) is not None:
+        return code
     try:
-        return _outcome(arguments)
+        return _outcome(arguments[1:] if arguments and arguments[0] in GROUPS else arguments)
     finally:
         SITE_ZONE.use(None)
 
 
 def _outcome(arguments: Sequence[str]) -> int:
-    command = {*arguments[:1]} & COMMANDS.keys()
+    command = [word for word in arguments if word in COMMANDS or word in OLD_COMMANDS][:1]
+    if arguments and not arguments[0].startswith("-") and command != [arguments[0]]:
+        terminal.show_error(_unknown_text(arguments[0]), "see: qlop --help")
+        return options.USAGE
     try:
-        code = application(command or COMMANDS.keys())(
-            args=[*arguments], prog_name="qlop", standalone_mode=False
-        )
+        code = application(command)(args=[*arguments], prog_name="qlop", standalone_mode=False)
     except typer.TyperException as error:
-        if message := error.format_message():  # It is empty if only the help was shown.
-            terminal.show_error(message, "see: qlop --help")
+        if (message := error.format_message()).startswith("Usage: "):  # No subcommand was given.
+            terminal.show_text(f"{message}\n")
+        else:
+            terminal.show_error(message, " ".join(["see: qlop", *command, "--help"]))
         return options.USAGE
     except typer.Abort:
         return 130
@@ -176,6 +110,17 @@ def _outcome(arguments: Sequence[str]) -> int:
     else:
         return code if isinstance(code, int) else 0
     return options.ERROR
+
+
+def _unknown_text(typed: str) -> str:
+    """Return that a command does not exist, and the most similar one."""
+    from difflib import get_close_matches
+
+    meanings = {name: f"qlop {name}" for name in (*COMMANDS, *GROUPS)}
+    meanings |= {name: successor for name, (_, successor) in OLD_COMMANDS.items()}
+    similar = get_close_matches(typed.lower(), meanings, n=1)
+    hint = f" Did you mean `{meanings[similar[0]]}`?" if similar else ""
+    return f"No such command {typed!r}.{hint}"
 
 
 def _user_errors() -> tuple[type[Exception], ...]:

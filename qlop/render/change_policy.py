@@ -2,13 +2,13 @@
 
 from typing import assert_never
 
-from qlop.model.desired.change_policy import ChangePolicy
+from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.maintenance_window import WEEKDAYS, CalendarWindow, CronWindow, Window
 from qlop.model.units import format_span
 
 
 def change_policy_text(change_policy: ChangePolicy) -> str:
-    """Return the mode for each impact, then for each field: ``hot do, reboot ask; memory warn``."""
+    """Return the mode for each impact, then for each field: ``hot do, reboot ask; memory report``."""
     impacts = {
         "no impact": change_policy.none,
         "hot": change_policy.hot,
@@ -17,11 +17,15 @@ def change_policy_text(change_policy: ChangePolicy) -> str:
         "downtime": change_policy.downtime,
         "data loss": change_policy.data_loss,
     }
-    parts = ", ".join(f"{name} {mode.value}" for name, mode in impacts.items())
+    parts = ", ".join(f"{name} {_word(mode)}" for name, mode in impacts.items())
     fields = ", ".join(
-        f"{name} {mode.value}" for name, mode in sorted(change_policy.fields.items())
+        f"{name} {_word(mode)}" for name, mode in sorted(change_policy.fields.items())
     )
     return f"{parts}; {fields}" if fields else parts
+
+
+def _word(mode: ChangeMode) -> str:
+    return "report" if mode is ChangeMode.WARN else mode.value
 
 
 def window_text(window: Window) -> str:

@@ -126,7 +126,7 @@ class Settings(Section):
     @property
     def maintenance_file(self) -> Path:
         """Return the file with the progress of ``qlop maintain``."""
-        return self.journal.with_name("maintenance.json")
+        return paths.maintenance_of(self.journal)
 
     @property
     def git_directory(self) -> Path:

@@ -1,4 +1,4 @@
-"""Write the pages of the documentation that are made from the program.
+"""Write the pages of the documentation, and the words for completion, from the program.
 
 python -m tests.cli.pages
 """
@@ -6,6 +6,7 @@ python -m tests.cli.pages
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from qlop.cli.help import completion
 from tests.cli import install_page, reference
 from tests.telemetry.reference import metrics_page
 
@@ -19,6 +20,7 @@ PAGES: Mapping[str, Callable[[], str]] = {
 
 
 def main() -> None:
+    Path(completion.WORDS_FILE).write_text(reference.completion_words(), encoding="utf-8")
     for name, page in PAGES.items():
         (DOCS / name).write_text(page(), encoding="utf-8")
 

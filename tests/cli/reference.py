@@ -7,8 +7,12 @@ from typing import Final
 
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
+from typer.main import get_command
 
-from deb import command_help
+from qlop.cli import main
+from qlop.cli.help import overview
+from qlop.cli.help.command_table import COMMANDS, GROUPS, OLD_COMMANDS
+from qlop.cli.help.command_text import Command, described
 from qlop.cli.settings.setting_text import variable_of
 from qlop.cli.settings.settings_file import LEAF_PATHS
 from qlop.model.units import format_span
@@ -60,20 +64,33 @@ This page is generated: `scripts/reference`.
 """
 _COMMANDS_HEAD = """# Commands
 
+```text
+{overview}```
+
 - `--json` writes one JSON value to standard output. Everything else goes to standard error.
 - `plan`, `status`, `explain` and `history` ask the daemon. If no daemon is running, they read the
   cluster or the journal themselves.
+- A service stands for its guests. If a command works on one guest and the service has several, it lists them.
+- `--yes` skips the question of a command. `-r` is `--reason`, `-c` is `--config`, and `-o` is `--out`.
 - An error is one line. `--debug` adds the traceback.
-- `qlop --version` shows the version.
 
 | Exit code | Meaning |
 | --- | --- |
 | 0 | done; `plan`: nothing to do; `apply`: converged |
-| 1 | error; `validate`: the manifests have errors |
-| 2 | `plan`: there are changes; `docs --check`: a file is outdated |
-| 3 | changes are held and need a decision (`apply`, `adopt`); some guests were left out (`import`) |
+| 1 | error; `validate`: the manifests have errors; `doctor`, `load-test`: a check has failed |
+| 2 | `plan`, `restore --dry-run`: there are changes; `handbook --check`: a file is outdated |
+| 3 | something is held or left over: `apply`, `plan --strict`, `report`, `import`, `adopt`, `claim`, `drain`, `maintain`, `revoke NODE`, and commands with `--wait` |
 | 64 | wrong usage |
 | 130 | interrupted |
+
+These old forms still work. The help does not show them.
+
+| Old form | Successor |
+| --- | --- |
+{old_commands}| `approve --at` | `approve --from` |
+| `plan -r` | `plan --revision` |
+| `--yes-replace`, `--yes-build-empty`, `--confirm TEXT` | `--yes` |
+| `observe` and `warn` in manifests | `report` |
 
 This page is generated: `scripts/reference`.
 """
@@ -113,11 +130,46 @@ def _default_text(field: FieldInfo) -> str:
             return ""
 
 
+def all_commands() -> list[Command]:
+    """Return ``qlop`` itself, then all its commands in the order of the help text."""
+    return [*described("qlop", get_command(main.application())).with_subcommands()]
+
+
 def commands_page() -> str:
     """Return the page of all commands, their arguments and options."""
-    parts = [_COMMANDS_HEAD]
-    for command in command_help.all_commands()[1:]:
+    old = "".join(
+        f"| `{'heal report' if name == 'heal' else name}` | `{new.removeprefix('qlop ')}` |\n"
+        for name, (_, new) in OLD_COMMANDS.items()
+    )
+    parts = [_COMMANDS_HEAD.format(overview=overview.overview_text(), old_commands=old)]
+    for command in all_commands()[1:]:
         parts.append(f"\n## {command.name}\n\n{command.text}\n")
-        if rows := [f"| `{one.usage}` | {one.text} |\n" for one in command.parameters]:
+        usages = ((one.usage.replace("|", "\\|"), one.text) for one in command.parameters)
+        if rows := [f"| `{usage}` | {text} |\n" for usage, text in usages]:
             parts.append("\n| Parameter | Meaning |\n| --- | --- |\n" + "".join(rows))
     return "".join(parts)
+
+
+def completion_words() -> str:
+    """Return the file that ``qlop.cli.help.completion`` reads."""
+    rows = [
+        (f"qlop {group}", name, text)
+        for group, commands in GROUPS.items()
+        for name, (_, text) in commands.items()
+    ]
+    rows += [("qlop", name, text) for name, (_, text) in COMMANDS.items()]
+    rows += [("qlop", group, " ".join(commands)) for group, commands in GROUPS.items()]
+    root = get_command(main.application())
+    old = [described(f"qlop {name}", root.commands[name]) for name in OLD_COMMANDS]
+    for command in [*all_commands(), *(one for top in old for one in top.with_subcommands())]:
+        if command.name != "qlop":
+            rows += [(command.name, one.word, _first(one.summary)) for one in command.subcommands]
+        for one in command.parameters:
+            rows += [(command.name, option, _first(one.text)) for option in one.options]
+            rows += [(f"{command.name} {one.options[0]}", word, word) for word in one.choices]
+        rows.append((command.name, "--help", "Show the help"))
+    return "".join("\t".join(row) + "\n" for row in rows)
+
+
+def _first(text: str) -> str:
+    return text.partition(". ")[0].removesuffix(".")

@@ -44,8 +44,8 @@ def test_deleted_guest_is_created_again_after_an_order(
     assert qlop(capsys, "apply")[0] == 3
     code, _, err = qlop(capsys, "recreate", "app")
     assert (code, "Container 10000 (app)" in err) == (1, True), err
-    assert "in a script, add --yes-build-empty" in err
-    assert qlop(capsys, "recreate", "web", "--yes-build-empty")[0] == 1
+    assert "in a script, add --yes" in err
+    assert qlop(capsys, "recreate", "web", "-y")[0] == 1
     assert qlop(capsys, "recreate", "app", "--yes-build-empty")[0] == 0
     code, out, err = qlop(capsys, "apply")
     assert code == 0, out + err

@@ -81,9 +81,9 @@ def test_guest_is_replaced_by_its_backup_and_back(
     guests = app.cluster.world.guests
     code, _, err = qlop(capsys, "restore", "app", "--swap")
     assert (code, "app will lose all data from" in err) == (1, True), err
-    assert "add --yes-replace" in err
+    assert "add --yes" in err
 
-    assert qlop(capsys, "restore", "app", "--swap", "--yes-replace")[0] == 0
+    assert qlop(capsys, "restore", "app", "--swap", "--yes")[0] == 0
 
     code, out, err = qlop(capsys, "apply")
     assert code == 3, out + err  # The old guest is kept.

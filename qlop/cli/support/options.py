@@ -34,8 +34,9 @@ Config = Annotated[
     typer.Option(
         "--config",
         "-c",
+        metavar="FILE",
         envvar="QLOP_CONFIG",
-        help=f"The settings file. [default: {paths.SETTINGS}, if it exists]",
+        help=f"The settings file. [default: $QLOP_CONFIG, or {paths.SETTINGS}]",
         show_default=False,
     ),
 ]
@@ -58,6 +59,7 @@ Markdown = Annotated[
     bool, typer.Option("--markdown", help="Write Markdown, for a comment in a pull request.")
 ]
 Json = Annotated[bool, typer.Option("--json", help="Write JSON instead of text.")]
+Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask. For scripts.")]
 Fresh = Annotated[
     bool, typer.Option("--fresh", help="Read the cluster now, even if a daemon is running.")
 ]

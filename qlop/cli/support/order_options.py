@@ -22,13 +22,16 @@ from qlop.model import units
 from qlop.model.active_orders import Orders, in_force, orders_of
 from qlop.model.ids import OrderId
 from qlop.model.order_head import Head
-from qlop.model.orders import Order, with_proven_user
+from qlop.model.orders import BreakGlass, Drain, Freeze, Order, Suspend, with_proven_user
 from qlop.ports import ErrorKind, PortError
 from qlop.render.order import order_document, order_text
 from qlop.telemetry.clock import SystemIds
 from qlop.text.json_value import Plain, documents_in
 from qlop.text.line import Line, Span, Tone, line
 from qlop.web import local_socket
+
+NOTICED_WITHIN = timedelta(seconds=30)
+"""A status may lack an order that was given so shortly before it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,7 +57,7 @@ class OrderOptions:
     """The options of every command that gives orders."""
 
     reason: Annotated[
-        str, typer.Option("--reason", "-r", help="The reason, shown to everybody.")
+        str, typer.Option("--reason", "-r", metavar="TEXT", help="The reason, shown to everybody.")
     ] = ""
     config: options.Config = None
     overrides: options.Overrides = None
@@ -213,6 +216,37 @@ class State:
     """The cluster's named windows, and when they are open."""
     name_of: Callable[[str], str] = str
     """Returns the name in the manifests for a name that a person has typed."""
+    orders: frozenset[str] = frozenset()
+    """The ids of the orders that had work left at the time ``at``."""
+    at: datetime | None = None
+
+    def guests_of(self, service: str) -> list[str]:
+        """Return the guests that the manifests have for a service."""
+        service = service.removeprefix("service/")
+        guests = self.guests.items()
+        return sorted(name for name, of in guests if of == service and name not in self.orphans)
+
+    def one_guest(self, typed: str) -> str:
+        """Return the guest that a person names, also by the name of its service."""
+        name = self.name_of(typed)
+        return typed_name.only_guest(name, self.guests_of(name))
+
+    def has_finished(self, order: Order) -> bool:
+        """Return whether the daemon has seen an order, and has nothing left to do for it."""
+        if isinstance(order, Suspend | Freeze | BreakGlass | Drain):
+            return False
+        is_seen = self.at is not None and order.at + NOTICED_WITHIN < self.at
+        return is_seen and order.id not in self.orders
+
+
+def state_if_possible(given: OrderOptions) -> State:
+    """Return the state, for a command that also works without the cluster. Empty if unknown."""
+    from qlop.cli.settings.settings_file import SettingsError
+
+    try:
+        return read_state(given)
+    except (SettingsError, PortError):
+        return parse_state({})
 
 
 def read_state(given: OrderOptions) -> State:
@@ -258,4 +292,6 @@ def parse_state(document: Plain) -> State:
         awaiting_approval=documents_in(status.get("asks")),
         fuses=documents_in(status.get("fuses")),
         windows=documents_in(status.get("windows")),
+        orders=frozenset(str(order.get("id")) for order in documents_in(status.get("orders"))),
+        at=datetime.fromisoformat(str(status["at"])) if guests and status.get("at") else None,
     )

@@ -1,5 +1,6 @@
 """Find the guests that the arguments of commands name. ``model/guest_names.py`` has the rules."""
 
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -27,6 +28,26 @@ def found_in(seen: "CycleResult", text: str) -> "Named":
     if found.note:
         terminal.show_note(found.note)
     return found
+
+
+def only_guest(name: str, guests: Sequence[str]) -> str:
+    """Return the only one of the ``guests`` of service ``name``. Without any, return ``name``.
+
+    Raises:
+        CommandError: if the service has several guests.
+    """
+    if name in guests or not guests:
+        return name
+    if len(guests) > 1:
+        raise CommandError(f"Service {name} has several guests.", f"name one: {', '.join(guests)}")
+    return guests[0]
+
+
+def guest_in(seen: "CycleResult", text: str) -> str:
+    """Return the guest that ``text`` names in a cluster that was read, also by its service."""
+    name = found_in(seen, text).name
+    guests = seen.source.desired.guests.values() if seen.source is not None else ()
+    return only_guest(name, [want.name for want in guests if want.service == name])
 
 
 def by_daemon(socket: Path, text: str) -> str | None:

@@ -138,7 +138,7 @@ def test_nothing_is_restored_without_the_name_of_the_guest(
 ) -> None:
     assert restored(tmp_path, "lis") is None
     assert restored(tmp_path, "lis", "--confirm", "lis") is None
-    assert "in a script, add --confirm db" in capsys.readouterr().err
+    assert "in a script, add --yes" in capsys.readouterr().err
 
 
 def test_database_is_replaced_only_with_its_name(tmp_path: Path) -> None:

@@ -62,7 +62,7 @@ def run(tmp_path: Path, arguments: Iterable[str], *, status: Status = STATUS) ->
     """Run a command while a daemon has this ``status`` and records orders."""
     book = SqliteOrderBook(tmp_path / "orders.sqlite3")
     control = RecordingDaemon(book)
-    control.seen = replace(VIEW, status=status, orders=tuple)
+    control.seen = replace(VIEW, status=status, orders=book.records)
 
     async def with_daemon() -> int:
         async with served(tmp_path / "qlop.sock", control):

@@ -28,7 +28,9 @@ Name = Annotated[
 ]
 KeyFile = Annotated[
     Path | None,
-    typer.Option("--key", help="File with a private key. By default the key of the daemon."),
+    typer.Option(
+        "--key", metavar="FILE", help="File with a private key. By default the key of the daemon."
+    ),
 ]
 
 

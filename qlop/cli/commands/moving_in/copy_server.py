@@ -109,6 +109,7 @@ class CopyOptions:
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="Check both machines, and change nothing.")
     ] = False
+    yes: options.Yes = False
     confirm: Confirm = None
 
 
@@ -144,7 +145,7 @@ def copy_server(
             connections=connections,
             say=say,
             warn=terminal.show_note,
-            confirm=partial(permission.confirm, service, given=chosen.confirm),
+            confirm=partial(permission.confirm, service, given=chosen.confirm, yes=chosen.yes),
             read=partial(drain.read_with, [], given),
             is_off=partial(server_guest.is_off, settings),
             save=file.save,

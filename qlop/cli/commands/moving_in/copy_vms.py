@@ -64,7 +64,11 @@ class VmOptions:
     at_once: Annotated[
         int,
         typer.Option(
-            "--at-once", min=1, max=AT_ONCE, help="How many VMs may be down at the same time."
+            "--at-once",
+            metavar="NUMBER",
+            min=1,
+            max=AT_ONCE,
+            help="How many VMs may be down at the same time.",
         ),
     ] = AT_ONCE
     undo: Annotated[
@@ -73,6 +77,7 @@ class VmOptions:
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="Check both clusters, and change nothing.")
     ] = False
+    yes: options.Yes = False
     confirm: Confirm = None
 
 
@@ -160,9 +165,11 @@ async def _carry_out(
         return []
     run.check_allowed()
     if chosen.undo:
-        permission.confirm("undo", "go back to the old VMs, with their old data", chosen.confirm)
+        permission.confirm(
+            "undo", "go back to the old VMs, with their old data", chosen.confirm, yes=chosen.yes
+        )
         return await run.undo(work)
-    permission.confirm("copy", "shut these VMs down and copy them", chosen.confirm)
+    permission.confirm("copy", "shut these VMs down and copy them", chosen.confirm, yes=chosen.yes)
     return await run.copy(work)
 
 

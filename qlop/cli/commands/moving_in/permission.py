@@ -27,16 +27,18 @@ def check_daemon(given: OrderOptions) -> None:
 def check_no_freeze(given: OrderOptions) -> None:
     """Raise ``CopyError`` during a freeze."""
     for order in order_options.active_orders(given).freezes:
-        raise CopyError(f"{order.by} has frozen all changes. To end the freeze: `qlop thaw`.")
+        raise CopyError(
+            f"{order.by} has frozen all changes. To end the freeze: `qlop revoke freeze`."
+        )
 
 
-def confirm(word: str, purpose: str, given: str | None) -> None:
-    """Raise ``CommandError`` unless the person types ``word``, or has given it with ``--confirm``."""
-    if given == word:
+def confirm(word: str, purpose: str, given: str | None, *, yes: bool) -> None:
+    """Raise ``CommandError`` unless the person types ``word``, or has agreed with an option."""
+    if yes or given == word:
         return
     handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # asyncio delays Ctrl-C.
     try:
-        if not terminal.is_confirmed(word, f"To {purpose}, type {word}", flag=f"--confirm {word}"):
+        if not terminal.is_confirmed(word, f"To {purpose}, type {word}", flag="--yes"):
             raise terminal.CommandError("Nothing was changed.")
     finally:
         signal.signal(signal.SIGINT, handler)

@@ -1,6 +1,7 @@
-"""``qlop drain`` and ``qlop undrain``: move all guests away from a node, and back."""
+"""``qlop drain``: move all guests away from a node, and back."""
 
 import asyncio
+import contextlib
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import timedelta
@@ -8,10 +9,12 @@ from typing import Annotated
 
 import typer
 
+from qlop import paths
 from qlop.cli.commands.nodes.drain_progress import follow
 from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
+from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.drain.show.drain import drain_lines, guest_lines
 from qlop.model.active_orders import orders_of
 from qlop.model.ids import NodeName, VmId
@@ -34,14 +37,14 @@ Unmanaged = Annotated[
     bool,
     typer.Option("--include-unmanaged", help="Also move unmanaged guests, after a confirmation."),
 ]
-Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for the confirmation.")]
 NoWait = Annotated[
     bool, typer.Option("--no-wait", help="Give the order, and do not show the progress.")
 ]
 Stay = Annotated[
     bool,
     typer.Option(
-        "--stay", help="Leave the guests where they are. PVE HA still returns its guests."
+        "--stay",
+        help="For a node: leave the guests where they are. PVE HA still returns its guests.",
     ),
 ]
 
@@ -51,14 +54,14 @@ def drain(
     *,
     dry_run: DryRun = False,
     include_unmanaged: Unmanaged = False,
-    yes: Yes = False,
+    yes: options.Yes = False,
     no_wait: NoWait = False,
     given: OrderOptions,
     as_json: options.Json = False,
 ) -> int:
     """Move all guests away from a node, to patch, reboot or repair it.
 
-    The node gets no guests until `qlop undrain`. Ctrl-C does not stop the drain.
+    The node gets no guests until `qlop revoke NODE`. Ctrl-C does not stop the drain.
     Exit codes: 0 the node is empty, 3 guests are left, 1 error.
     """
     order = _new_drain(checked_node(node, given), given)
@@ -90,7 +93,7 @@ def drain(
     if last is None or last.state is DrainState.RETURNING:
         raise CommandError(f"somebody has ended the drain of {node}", "`qlop history` shows who.")
     if last.state is DrainState.DRAINED:
-        _show_end(last, f"When your work is done: `qlop undrain {node}`", as_json=as_json)
+        _show_end(last, f"When your work is done: `qlop revoke {node}`", as_json=as_json)
         return 0
     _show_end(
         last, f"These guests are still on {node}. The drain stays in force:", as_json=as_json
@@ -130,6 +133,19 @@ def undrain(
         raise CommandError(f"{node} is in {BY_MANIFEST}", "Remove it there to end the drain.")
     _show_end(last, f"These guests are not back on {node}. qlop keeps trying:", as_json=as_json)
     return options.HELD
+
+
+def end_maintenance(
+    node: str, *, stay: bool, no_wait: bool, given: OrderOptions, as_json: bool
+) -> int:
+    """Give up an interrupted ``qlop maintain`` that has stopped at a node, and end its drain."""
+    file = MaintenanceFile(paths.maintenance_of(options.journal_of(given.config, given.overrides)))
+    # If the file can't be used, the status says so, with its remedy.
+    with contextlib.suppress(OSError, CommandError), file.locked() as is_free:
+        if is_free and (run := file.read()) is not None and run.steps[0].node == node:
+            file.path.unlink()
+            terminal.show_note(f"The interrupted `{run.command}` is given up.")
+    return undrain(node, stay=stay, no_wait=no_wait, given=given, as_json=as_json)
 
 
 def _new_drain(node: NodeName, given: OrderOptions) -> Drain:

@@ -53,7 +53,7 @@ def maintain(
     cancel: Cancel = False,
     dry_run: drain.DryRun = False,
     include_unmanaged: drain.Unmanaged = False,
-    yes: drain.Yes = False,
+    yes: options.Yes = False,
     given: OrderOptions,
 ) -> int:
     """Drain, patch, reboot and refill nodes, one after the other.
@@ -69,7 +69,7 @@ def maintain(
     if cancel:
         file.path.unlink(missing_ok=True)
         terminal.say(
-            "No maintenance is left to continue. A drained node stays so until `qlop undrain`."
+            "No maintenance is left to continue. A drained node stays so until `qlop revoke NODE`."
         )
         return 0
     terminal.show_note("Reading the cluster.")

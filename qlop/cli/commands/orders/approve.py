@@ -1,36 +1,42 @@
-"""``qlop approve ID`` and ``qlop acknowledge FINGERPRINT``: allow held actions."""
+"""``qlop approve``: allow held actions."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Annotated
 
 import typer
 
+from qlop.cli.commands.orders import suspend
 from qlop.cli.support import options, order_options, typed_time
-from qlop.cli.support.order_options import EndOptions, OrderOptions
+from qlop.cli.support.order_options import EndOptions, OrderOptions, State
 from qlop.cli.support.terminal import CommandError
+from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId, ServiceName
 from qlop.model.order_head import APPROVED_FOR
-from qlop.model.orders import Acknowledge, Approve
-from qlop.text.json_value import Plain, texts_in
+from qlop.model.orders import EVERYTHING, Acknowledge, Approve, BreakGlass, Order
+from qlop.text.json_value import Plain, json_value, texts_in
 
-AT_FOR = timedelta(hours=1)
-"""How long an approval with ``--at`` lasts by default. Other guests may have to go first."""
+FROM_FOR = timedelta(hours=1)
+"""How long an approval with ``--from`` lasts by default. Other guests may have to go first."""
 ACKNOWLEDGED_FOR = timedelta(hours=24)
 LOSS_ACKNOWLEDGED_FOR = timedelta(days=90)
 """For services that were removed from the manifests: their guests may be kept for weeks."""
 ID_LENGTH_MIN = 4
 """Fewer digits of an id could be a typing error that matches another action."""
 
-At = Annotated[
+Request = Mapping[str, Plain]
+
+From = Annotated[
     str | None,
     typer.Option(
-        "--at",
+        "--from",
         metavar="TIME",
         help=f"Not before this time: 17:00, or {typed_time.HELP} The"
         " approval then lasts for an hour, unless you say otherwise.",
     ),
 ]
+OldFrom = Annotated[str | None, typer.Option("--at", help=typed_time.HELP, hidden=True)]
 InWindow = Annotated[
     str | None,
     typer.Option(
@@ -40,57 +46,149 @@ InWindow = Annotated[
         " or the next one.",
     ),
 ]
-Ids = Annotated[list[str], typer.Argument(help="Ids as `qlop status` lists them.")]
+Names = Annotated[
+    list[str] | None,
+    typer.Argument(
+        metavar="NAME",
+        help="The id of an action or the fingerprint of a fuse, as `qlop status` lists them. Or"
+        " the guest or service that waits.",
+    ),
+]
 Fingerprint = Annotated[
     str, typer.Argument(help="The fingerprint that the message of the fuse shows.")
 ]
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EmergencyOptions:
+    """The options for an emergency."""
+
+    emergency: Annotated[
+        bool,
+        typer.Option(
+            "--emergency",
+            help="Ignore windows, approvals and fuses for some time. Needs --reason, and --for or"
+            " --until.",
+        ),
+    ] = False
+    node: Annotated[
+        str | None,
+        typer.Option("--node", metavar="NAME", help="With --emergency: all guests on a node."),
+    ] = None
+    everything: Annotated[
+        bool, typer.Option("--all", help="With --emergency: the whole cluster.")
+    ] = False
+
+
 def approve(
-    ids: Ids,
+    names: Names = None,
     *,
-    at: At = None,
+    since: From = None,
+    at: OldFrom = None,
     window: InWindow = None,
     end: EndOptions,
+    urgent: EmergencyOptions,
     given: OrderOptions,
     as_json: options.Json = False,
 ) -> int:
-    """Approve waiting actions, each for one attempt within a day.
+    """Allow waiting actions, or exactly the changes that a fuse holds.
 
-    If the attempt fails or the change is different by then, a new approval is required.
+    An action is approved for one attempt within a day. If the attempt fails or the change is
+    different by then, a new approval is required. To take it back: `qlop revoke`.
     """
-    if window is not None and (at or end != EndOptions()):
+    option, since = ("--from", since) if at is None else ("--at", at)
+    if urgent.emergency:
+        if since is not None or window is not None:
+            raise typer.BadParameter("--emergency begins now: remove --from and --window")
+        return _emergency(names or [], urgent, end, given, as_json=as_json)
+    if urgent != EmergencyOptions():
+        raise typer.BadParameter("--all and --node need --emergency")
+    if not names:
+        raise typer.BadParameter("name what to approve: `qlop status` lists what waits")
+    if window is not None and (since or end != EndOptions()):
         raise typer.BadParameter("--window sets the beginning and the end: remove the other times")
     now = datetime.now(UTC)
-    since = None if at is None else start(at, now)
-    until = order_options.end_of(end, since or now, default=AT_FOR if at else APPROVED_FOR)
+    begin = None if since is None else _start(option, since, now)
+    until = order_options.end_of(end, begin or now, default=FROM_FOR if since else APPROVED_FOR)
     state = order_options.read_state(given)
     if window is not None:
-        since, until = _opening(state.windows, window)
-    approvals = []
-    for name in ids:
-        is_known = any(matches(request, name) for request in state.awaiting_approval)
-        action = _waiting_action(
-            state.awaiting_approval, name if is_known else state.name_of(name)
-        )
-        head = order_options.head(given, default=APPROVED_FOR)
-        head["at"], head["until"] = now, until
-        approvals.append(Approve(**head, action=action, since=since))
-    return order_options.give(approvals, given, as_json=as_json)
+        begin, until = _opening(state.windows, window)
+    orders: list[Order] = []
+    for name in names:
+        if fuse := _fuse(state, name, is_for_later=begin is not None):
+            orders.append(_acknowledgement(fuse, end, given))
+        for action in () if fuse else _waiting_actions(state, name):
+            head = order_options.head(given, default=APPROVED_FOR)
+            head["at"], head["until"] = now, until
+            orders.append(Approve(**head, action=action, since=begin))
+    return order_options.give(orders, given, as_json=as_json)
 
 
-def _waiting_action(requests: Sequence[Mapping[str, Plain]], name: str) -> ActionId:
-    """Return the id of the only action waiting for approval that ``name`` matches."""
-    found = [request for request in requests if matches(request, name)]
-    if len(found) == 1:
-        return ActionId(str(found[0]["action"]))
-    problem = (
-        "several actions waiting for approval match"
-        if found
-        else "no action waiting for approval matches"
+def _emergency(
+    names: list[str],
+    urgent: EmergencyOptions,
+    end: EndOptions,
+    given: OrderOptions,
+    *,
+    as_json: bool,
+) -> int:
+    node, everything = urgent.node, urgent.everything
+    if len(names) + (node is not None) + everything != 1:
+        raise typer.BadParameter("--emergency needs exactly one of NAME, --node and --all")
+    name = names[0] if names else None
+    return break_glass(
+        name, node=node, everything=everything, end=end, given=given, as_json=as_json
     )
-    waiting = ", ".join(f"{request['id']} ({request['summary']})" for request in requests)
-    raise CommandError(f"{problem} {name}", f"waiting: {waiting or 'nothing'}")
+
+
+def _fuse(state: State, name: str, *, is_for_later: bool) -> Request | None:
+    """Return the fuse with the fingerprint ``name``, unless this also means a waiting action."""
+    fuse = next((fuse for fuse in state.fuses if fuse["fingerprint"] == name), None)
+    if fuse is not None and any(matches(request, name) for request in state.awaiting_approval):
+        raise CommandError(f"{name} means a fuse and an action", _waiting_text(state))
+    if fuse is not None and is_for_later:
+        raise typer.BadParameter(f"{name} is a fuse: remove --from and --window")
+    return fuse
+
+
+def _waiting_actions(state: State, typed: str) -> list[ActionId]:
+    """Return the only waiting action that a name matches. For a service: that of each guest."""
+    requests = state.awaiting_approval
+    name = typed if any(matches(one, typed) for one in requests) else state.name_of(typed)
+    found = [one for one in requests if matches(one, name)]
+    if not found:
+        guests = state.guests_of(name)
+        found = [one for one in requests if one["subject"] in guests]
+        if len(guests) > 1 and any(one["impact"] == json_value(Impact.DATA_LOSS) for one in found):
+            problem = f"an action on a guest of {name} loses data: name its id or its guest"
+            raise CommandError(problem, _waiting_text(state))
+        is_clear = len(found) == len({str(one["subject"]) for one in found})
+    else:
+        is_clear = len(found) == 1
+    if not found:
+        raise CommandError(f"no action waiting for approval matches {name}", _waiting_text(state))
+    if not is_clear:
+        raise CommandError(
+            f"several actions waiting for approval match {name}", _waiting_text(state)
+        )
+    return [ActionId(str(one["action"])) for one in found]
+
+
+def _waiting_text(state: State) -> str:
+    waiting = [f"{one['id']} ({one['summary']})" for one in state.awaiting_approval]
+    waiting += (f"{fuse['fingerprint']} ({fuse['message']})" for fuse in state.fuses)
+    return f"waiting: {', '.join(waiting) or 'nothing'}"
+
+
+def _acknowledgement(fuse: Request, end: EndOptions, given: OrderOptions) -> Acknowledge:
+    services = frozenset(map(ServiceName, texts_in(fuse["services"])))
+    default = LOSS_ACKNOWLEDGED_FOR if services else ACKNOWLEDGED_FOR
+    return Acknowledge(
+        **order_options.head(given, end, default=default),
+        fuse=str(fuse["fingerprint"]),
+        actions=frozenset(map(ActionId, texts_in(fuse["actions"]))),
+        services=services,
+    )
 
 
 def acknowledge(
@@ -109,26 +207,44 @@ def acknowledge(
             f"no fuse with the fingerprint {fingerprint} holds a plan",
             f"fuses that hold a plan: {listed or 'none'}",
         )
-    services = frozenset(map(ServiceName, texts_in(fuse["services"])))
-    default = LOSS_ACKNOWLEDGED_FOR if services else ACKNOWLEDGED_FOR
-    order = Acknowledge(
-        **order_options.head(given, end, default=default),
-        fuse=fingerprint,
-        actions=frozenset(map(ActionId, texts_in(fuse["actions"]))),
-        services=services,
-    )
-    return order_options.give([order], given, as_json=as_json)
+    return order_options.give([_acknowledgement(fuse, end, given)], given, as_json=as_json)
 
 
-def start(at: str, now: datetime) -> datetime:
-    """Return the time that ``--at`` gives; for a time of day, the next one.
+def break_glass(
+    name: suspend.Name = None,
+    *,
+    service: suspend.Service = None,
+    node: suspend.Node = None,
+    everything: suspend.All = False,
+    end: EndOptions,
+    given: OrderOptions,
+    as_json: options.Json = False,
+) -> int:
+    """Emergency: ignore windows, approvals and fuses for some time.
+
+    A reason is required. It is recorded.
+    """
+    head = order_options.head(given, end)
+    if not given.reason.strip():
+        raise typer.BadParameter("--reason is missing: it is recorded")
+    if everything and (name or service or node):
+        raise typer.BadParameter(suspend.REMOVE_THE_NAME)
+    scope = EVERYTHING
+    if not everything:
+        state = order_options.read_state(given)
+        scope = suspend.scope_of(state, name=name, service=service, node=node)
+    return order_options.give([BreakGlass(**head, scope=scope)], given, as_json=as_json)
+
+
+def _start(option: str, at: str, now: datetime) -> datetime:
+    """Return the time that ``option`` gives; for a time of day, the next one.
 
     Raises:
         typer.BadParameter: if it is invalid or in the past.
     """
-    found = typed_time.parse("--at", at, next_after=now)
+    found = typed_time.parse(option, at, next_after=now)
     if found <= now:
-        raise typer.BadParameter(f"--at {at}: this time is in the past")
+        raise typer.BadParameter(f"{option} {at}: this time is in the past")
     return found
 
 

@@ -1,81 +1,33 @@
-"""``qlop suspend``, ``freeze`` and ``break-glass``, and the commands that end them."""
+"""``qlop suspend``: stop changes for some time."""
 
-from collections.abc import Iterable
 from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, order_options, typed_name
+from qlop.cli.support import options, order_options
 from qlop.cli.support.order_options import EndOptions, OrderOptions, State
-from qlop.cli.support.terminal import CommandError
-from qlop.model.order_head import REVOKED_FOR
 from qlop.model.orders import (
-    EVERYTHING,
-    BreakGlass,
     Freeze,
-    Order,
-    Revoke,
     Scope,
     ScopeKind,
     Suspend,
 )
 from qlop.model.subject import SubjectKind, parse_subject
-from qlop.render.order import what_text
+
+REMOVE_THE_NAME = "--all covers everything: remove the name"
 
 Name = Annotated[
     str | None, typer.Argument(help="A guest, a service, or `node/NAME`.", show_default=False)
 ]
-Service = Annotated[str | None, typer.Option("--service", help="A whole service.")]
-Node = Annotated[str | None, typer.Option("--node", help="All guests on a node, or moving to it.")]
-All = Annotated[bool, typer.Option("--all", help="Everything.")]
-Suspension = Annotated[
+Service = Annotated[str | None, typer.Option("--service", metavar="NAME", help="A whole service.")]
+Node = Annotated[
     str | None,
-    typer.Argument(help="The id of the order, or what it applies to.", show_default=False),
+    typer.Option("--node", metavar="NAME", help="All guests on a node, or moving to it."),
 ]
-OrderName = Annotated[str, typer.Argument(help="The id of the order, as `qlop status` lists it.")]
+All = Annotated[bool, typer.Option("--all", help="The whole cluster.")]
 
 
 def suspend(
-    name: Name = None,
-    *,
-    service: Service = None,
-    node: Node = None,
-    end: EndOptions,
-    given: OrderOptions,
-    as_json: options.Json = False,
-) -> int:
-    """Stop all changes to a guest, service or node for some time. Running actions continue."""
-    head = order_options.head(given, end)
-    scope = scope_of(order_options.read_state(given), name=name, service=service, node=node)
-    return order_options.give([Suspend(**head, scope=scope)], given, as_json=as_json)
-
-
-def resume(which: Suspension = None, *, given: OrderOptions, as_json: options.Json = False) -> int:
-    """End a suspension now. The name can be omitted if there is only one."""
-    active = order_options.active_orders(given).suspensions
-    if which and not any(which in {order.id, order.scope.name} for order in active):
-        which = typed_name.if_possible(which, given.config, given.overrides)
-    chosen = [order for order in active if which in {None, order.id, order.scope.name}]
-    if not chosen or (which is None and len(chosen) > 1):
-        raise CommandError(f"which suspension? {which or ''}".rstrip(), _in_force(active))
-    return _revoke(chosen, given, as_json=as_json)
-
-
-def freeze(*, end: EndOptions, given: OrderOptions, as_json: options.Json = False) -> int:
-    """Stop all changes for some time. Running actions and monitoring continue."""
-    order = Freeze(**order_options.head(given, end))
-    return order_options.give([order], given, as_json=as_json)
-
-
-def thaw(*, given: OrderOptions, as_json: options.Json = False) -> int:
-    """End all freezes now."""
-    freezes = order_options.active_orders(given).freezes
-    if not freezes:
-        raise CommandError("nothing is frozen")
-    return _revoke(freezes, given, as_json=as_json)
-
-
-def break_glass(
     name: Name = None,
     *,
     service: Service = None,
@@ -85,29 +37,23 @@ def break_glass(
     given: OrderOptions,
     as_json: options.Json = False,
 ) -> int:
-    """Emergency: ignore windows, approvals and fuses for some time.
+    """Stop all changes to a guest, a service, a node or the whole cluster for some time.
 
-    A reason is required. It is recorded.
+    Running actions and monitoring continue. `--all` is a freeze. To end it early: `qlop revoke`.
     """
+    if everything:
+        if name or service or node:
+            raise typer.BadParameter(REMOVE_THE_NAME)
+        return freeze(end=end, given=given, as_json=as_json)
     head = order_options.head(given, end)
-    if not given.reason.strip():
-        raise typer.BadParameter("--reason is missing: it is recorded")
-    if everything and (name or service or node):
-        raise typer.BadParameter("--all covers everything: remove the name")
-    scope = EVERYTHING
-    if not everything:
-        state = order_options.read_state(given)
-        scope = scope_of(state, name=name, service=service, node=node)
-    return order_options.give([BreakGlass(**head, scope=scope)], given, as_json=as_json)
+    scope = scope_of(order_options.read_state(given), name=name, service=service, node=node)
+    return order_options.give([Suspend(**head, scope=scope)], given, as_json=as_json)
 
 
-def revoke(order: OrderName, *, given: OrderOptions, as_json: options.Json = False) -> int:
-    """Cancel an order."""
-    active = [*order_options.active_orders(given)]
-    chosen = [known for known in active if known.id == order]
-    if not chosen:
-        raise CommandError(f"no order {order} is in force", _in_force(active))
-    return _revoke(chosen, given, as_json=as_json)
+def freeze(*, end: EndOptions, given: OrderOptions, as_json: options.Json = False) -> int:
+    """Stop all changes for some time. Running actions and monitoring continue."""
+    order = Freeze(**order_options.head(given, end))
+    return order_options.give([order], given, as_json=as_json)
 
 
 def scope_of(state: State, *, name: str | None, service: str | None, node: str | None) -> Scope:
@@ -147,17 +93,3 @@ def scope_of(state: State, *, name: str | None, service: str | None, node: str |
         listed = ", ".join(sorted(known))
         raise typer.BadParameter(f"there is no {scope.kind.value} {scope.name} (known: {listed})")
     return scope
-
-
-def _in_force(orders: Iterable[Order]) -> str:
-    listed = ", ".join(f"{order.id} ({what_text(order)})" for order in orders) or "none"
-    return f"in force: {listed}"
-
-
-def _revoke(orders: Iterable[Order], given: OrderOptions, *, as_json: bool) -> int:
-    """Cancel orders, print that, and return the exit code."""
-    revocations = [
-        Revoke(**order_options.head(given, default=REVOKED_FOR), order=order.id)
-        for order in orders
-    ]
-    return order_options.give(revocations, given, as_json=as_json)

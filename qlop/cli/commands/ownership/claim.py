@@ -25,7 +25,9 @@ from qlop.model.orders import NO_END, Claim, NotOurs, Order, Release
 CLAIMED_FOR = timedelta(days=1)
 """The owner mark may have to wait for a backup that locks the guest, or for an offline node."""
 
-Name = Annotated[str, typer.Argument(help="The name of the guest in the manifests: web-2.")]
+Name = Annotated[
+    str, typer.Argument(help="The name of the guest in the manifests (web-2), or its service.")
+]
 Vmid = Annotated[int, typer.Argument(help="The VMID of the existing guest.")]
 Vmids = Annotated[
     list[int] | None, typer.Argument(help="VMIDs of guests that qlop must not manage.")
@@ -47,7 +49,7 @@ def claim(name: Name, vmid: Vmid, *, given: OrderOptions) -> int:
     settings = options.settings_of(given.config, given.overrides)
     seen, cache = read_cluster.read(settings)
     source, _ = read_cluster.complete(seen, cache)
-    name = typed_name.found_in(seen, name).name
+    name = typed_name.guest_in(seen, name)
     builder = PlanBuilder(source)
     want = source.desired.guests.get(GuestName(name))
     if want is None:

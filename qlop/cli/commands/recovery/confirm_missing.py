@@ -6,9 +6,6 @@ never existed. A person can.
 
 from collections.abc import Iterator
 from datetime import timedelta
-from typing import Annotated
-
-import typer
 
 from qlop.cli.commands.recovery.recreate import missing_guests
 from qlop.cli.support import options, order_options, read_cluster, terminal
@@ -31,11 +28,9 @@ CONFIRMED_FOR = timedelta(hours=1)
 
 WORD = "confirmed"
 
-Yes = Annotated[bool, typer.Option("--yes", help="Do not ask. For scripts.")]
-
 
 def confirm_missing(
-    *, yes: Yes = False, given: OrderOptions, as_json: options.Json = False
+    *, yes: options.Yes = False, given: OrderOptions, as_json: options.Json = False
 ) -> int:
     """Show the guests that do not exist, and confirm the list.
 

@@ -24,20 +24,17 @@ from qlop.text.line import Span, Tone, line
 ORDERED_FOR = timedelta(hours=1)
 """If the creation fails for that long (no memory, no template), it needs a new order."""
 
-Name = Annotated[str, typer.Argument(help="A guest that `qlop status` shows as missing.")]
-BuildEmpty = Annotated[
-    bool,
-    typer.Option(
-        "--yes-build-empty",
-        help="Do not ask for the name again. For scripts. The new guest has no data.",
-    ),
+Name = Annotated[
+    str, typer.Argument(help="A guest that `qlop status` shows as missing, or its service.")
 ]
+OldYes = Annotated[bool, typer.Option("--yes-build-empty", hidden=True)]
 
 
 def recreate(
     name: Name,
     *,
-    build_empty: BuildEmpty = False,
+    yes: options.Yes = False,
+    build_empty: OldYes = False,
     end: EndOptions,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -54,7 +51,7 @@ def recreate(
             "qlop must read the whole cluster, with a quorum, to be sure that the"
             " guest is missing",
         )
-    name, missing = typed_name.found_in(result, name).name, missing_guests(result)
+    name, missing = typed_name.guest_in(result, name), missing_guests(result)
     held = missing.get(GuestName(name))
     if held is None:
         listed = ", ".join(sorted(missing)) or "none"
@@ -76,8 +73,8 @@ def recreate(
     terminal.show_on_stderr(
         [line(held.message), line(held.remedy), line(Span(warning, Tone.WARN))]
     )
-    if not build_empty and not terminal.is_confirmed(
-        name, f"Type {name} to {question}", flag="--yes-build-empty"
+    if not (yes or build_empty) and not terminal.is_confirmed(
+        name, f"Type {name} to {question}", flag="--yes"
     ):
         raise CommandError("Nothing was changed.")
     order = Recreate(

@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from qlop.cli.commands.recovery.restore_site import SiteOptions, restore_site
-from qlop.cli.support import options, order_options, read_cluster, terminal, typed_name
+from qlop.cli.support import options, order_options, read_cluster, terminal
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.recovery import chosen_backup, follow_order
 from qlop.cli.support.terminal import CommandError
@@ -25,11 +25,9 @@ from qlop.text.line import Span, Tone, line
 ORDERED_FOR = timedelta(days=1)
 """If the restore fails for that long (no space, no node), it needs a new order."""
 
-FLAG = "--yes-replace"
-
 Name = Annotated[
     str | None,
-    typer.Argument(help="The guest, as `qlop status` shows it.", show_default=False),
+    typer.Argument(help="A guest, or a service with one guest.", show_default=False),
 ]
 Storage = Annotated[
     str,
@@ -54,7 +52,7 @@ Undo = Annotated[
         help="Return to the guest from before the last `--swap`, or the last version of its template.",
     ),
 ]
-Confirmed = Annotated[bool, typer.Option(FLAG, help="Do not ask for the name again. For scripts.")]
+OldYes = Annotated[bool, typer.Option("--yes-replace", hidden=True)]
 
 
 def restore(
@@ -64,7 +62,7 @@ def restore(
     storage: Storage = "",
     swap: Swap = False,
     undo: Undo = False,
-    confirmed: Confirmed = False,
+    confirmed: OldYes = False,
     wait: follow_order.Wait = None,
     site: SiteOptions,
     given: OrderOptions,
@@ -83,17 +81,17 @@ def restore(
         raise typer.BadParameter("name a guest, or use either --all or --node")
     if name is None:
         if swap or undo or confirmed:
-            raise typer.BadParameter(f"--swap, --undo and {FLAG} need the name of a guest")
+            raise typer.BadParameter("--swap, --undo and --yes-replace need the name of a guest")
         waits = wait is not False
         return restore_site(site, given, at=at, storage=storage, wait=waits, as_json=as_json)
-    if site.empty or site.skip or site.dumps or site.dry_run or site.yes or site.is_off:
+    if site.empty or site.skip or site.dumps or site.dry_run or site.is_off:
         raise typer.BadParameter(
-            "--empty, --skip, --dumps, --dry-run, --yes and --old-servers-off need --all or --node"
+            "--empty, --skip, --dumps, --dry-run and --old-servers-off need --all or --node"
         )
     if swap and undo:
         raise typer.BadParameter("use --swap or --undo, not both")
     settings = options.settings_of(given.config, given.overrides)
-    name = typed_name.if_possible(name, given.config, given.overrides)
+    name, confirmed = order_options.state_if_possible(given).one_guest(name), confirmed or site.yes
     guest = GuestName(name)
     head = order_options.head(given, default=ORDERED_FOR)
     if undo:
@@ -144,5 +142,5 @@ def _confirm(name: str, warning: str, *, confirmed: bool) -> None:
         CommandError: if the person did not.
     """
     terminal.show_on_stderr([line(Span(warning, Tone.WARN))])
-    if not confirmed and not terminal.is_confirmed(name, f"Type {name} to continue", flag=FLAG):
+    if not confirmed and not terminal.is_confirmed(name, f"Type {name} to continue", flag="--yes"):
         raise CommandError("Nothing was changed.")

@@ -1,6 +1,5 @@
 """``qlop restore-dump NAME``: restore databases from a dump into a guest."""
 
-import shlex
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Annotated
@@ -8,7 +7,8 @@ from zoneinfo import ZoneInfo
 
 import typer
 
-from qlop.cli.support import options, terminal
+from qlop.cli.support import options, order_options, terminal
+from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.recovery import dump_tasks
 from qlop.cli.support.terminal import CommandError
 from qlop.model.dump_status import RestoreRequest
@@ -28,21 +28,28 @@ At = Annotated[
         show_default=False,
     ),
 ]
-Into = Annotated[str, typer.Option("--into", metavar="GUEST", help="Guest with the server.")]
+Into = Annotated[
+    str, typer.Option("--into", metavar="GUEST", help="Guest with the server, or its service.")
+]
 Database = Annotated[
     str | None,
-    typer.Option("--database", help="Only restore this one. [default: all]", show_default=False),
+    typer.Option(
+        "--database",
+        metavar="NAME",
+        help="Only restore this one. [default: all]",
+        show_default=False,
+    ),
 ]
 As = Annotated[
     str | None,
-    typer.Option("--as", help="New name of the database.", show_default=False),
+    typer.Option("--as", metavar="NAME", help="New name of the database.", show_default=False),
 ]
 Replace = Annotated[
     bool,
     typer.Option(
         "--replace",
         help="Delete databases that exist under these names, with their data. Needs a dump"
-        " that was restored in a test.",
+        " that was restored in a test. With --yes, it also needs --database.",
     ),
 ]
 Accounts = Annotated[
@@ -52,15 +59,8 @@ Accounts = Annotated[
         help="First create the accounts of the dump. Existing accounts get the passwords from the dump.",
     ),
 ]
-Confirm = Annotated[
-    str | None,
-    typer.Option(
-        "--confirm",
-        metavar="TEXT",
-        help="The text that this command asks for. For scripts.",
-        show_default=False,
-    ),
-]
+Confirm = Annotated[str | None, typer.Option("--confirm", hidden=True)]
+"""The old form of ``--yes``: the text that the command asks for."""
 
 
 def restore_dump(
@@ -72,6 +72,7 @@ def restore_dump(
     new_name: As = None,
     replace: Replace = False,
     accounts: Accounts = False,
+    yes: options.Yes = False,
     confirm: Confirm = None,
     config: options.Config = None,
     overrides: options.Overrides = None,
@@ -82,8 +83,13 @@ def restore_dump(
     """
     if new_name is not None and database is None:
         raise typer.BadParameter("--as needs --database")
+    if yes and replace and database is None:
+        raise typer.BadParameter("--yes --replace needs --database: name what may be deleted")
     socket = options.socket_of(config, overrides)
     dumps, zone = dump_tasks.dumps_of(name, socket)
+    into = order_options.state_if_possible(
+        OrderOptions(config=config, overrides=overrides)
+    ).one_guest(into)
     chosen = _chosen(dumps, None if at is None else _time(at, zone), zone)
     names = [database] if database is not None else texts_in(chosen.get("databases"))
     request = RestoreRequest(
@@ -98,7 +104,8 @@ def restore_dump(
     if at is None and chosen is not dumps[-1]:
         newest = local_text(_began_at(dumps[-1]), zone.key)
         _warn(f'A newer dump exists, but it is not verified. To use it: --at "{newest}"')
-    _confirm(request, confirm)
+    if not yes:
+        _confirm(request, confirm)
     dump_tasks.do(request, socket)
     text = f": {', '.join(new for _, new in request.databases)} in {into}, with all rows"
     text += " of this dump, which has flaws" if chosen.get("flaws") else ""
@@ -162,6 +169,6 @@ def _confirm(request: RestoreRequest, given: str | None) -> None:
     if request.replace:
         words = " ".join(new for _, new in request.databases)
         question = f"Existing databases are deleted with their data. To agree, type: {words}"
-    flag = f"--confirm {shlex.quote(words)}"
+    flag = "--yes and --database NAME" if request.replace else "--yes"
     if given != words and not terminal.is_confirmed(words, question, flag=flag):
         raise CommandError("Nothing was changed.")

@@ -66,9 +66,7 @@ class SiteOptions:
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="With --all or --node: only show the plan.")
     ] = False
-    yes: Annotated[
-        bool, typer.Option("--yes", help="With --all or --node: agree to the plan. For scripts.")
-    ] = False
+    yes: options.Yes = False
     is_off: Annotated[
         bool,
         typer.Option(

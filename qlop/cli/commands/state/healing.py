@@ -1,4 +1,4 @@
-"""``qlop heal report``: show how reliable the healing rules are."""
+"""``qlop healing``: show how reliable the healing rules are."""
 
 import typer
 
@@ -6,7 +6,7 @@ from qlop.cli.support import daemon_client, options, terminal
 
 
 def application() -> typer.Typer:
-    """Return ``qlop heal`` with its subcommands."""
+    """Return the old form, ``qlop heal report``."""
     app = typer.Typer(help="Show how qlop heals guests.", no_args_is_help=True)
     app.command("report")(report)
     return app
@@ -20,7 +20,7 @@ def report(
 ) -> int:
     """Show for each healing rule whether its steps were needed.
 
-    With `heal: {mode: observe}` qlop only records which step was due. This shows whether the guest
+    With `heal: {mode: report}` qlop only records which step was due. This shows whether the guest
     recovered by itself, which would have made the step a mistake.
     """
     reply = daemon_client.ask(options.socket_of(config, overrides), "healing")

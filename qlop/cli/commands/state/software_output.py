@@ -5,7 +5,8 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, stored_history, terminal, typed_name
+from qlop.cli.support import options, order_options, stored_history, terminal
+from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.journal import run_output
 from qlop.model.ids import GuestName
@@ -13,8 +14,12 @@ from qlop.model.local_time import utc_seconds_text
 from qlop.model.renames import former_guest_names
 from qlop.text.line import line, plain
 
-Guest = Annotated[str, typer.Argument(help="A guest.", show_default=False)]
-Number = Annotated[int, typer.Option("--run", min=1, help="Which run to show; 1 is the newest.")]
+Guest = Annotated[
+    str, typer.Argument(help="A guest, or a service with one guest.", show_default=False)
+]
+Number = Annotated[
+    int, typer.Option("--run", metavar="NUMBER", min=1, help="Which run to show; 1 is the newest.")
+]
 
 
 def output(
@@ -25,7 +30,9 @@ def output(
     overrides: options.Overrides = None,
 ) -> int:
     """Show the output of a playbook, script or update in a guest, and list its other runs."""
-    guest = typed_name.if_possible(guest, config, overrides)
+    guest = order_options.state_if_possible(
+        OrderOptions(config=config, overrides=overrides)
+    ).one_guest(guest)
     folder = run_output.folder_of(options.journal_of(config, overrides)) / Path(guest).name
     try:
         files = run_output.listed(folder)

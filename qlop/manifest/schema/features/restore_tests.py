@@ -62,11 +62,13 @@ class RestoreTestSpec(ManifestModel):
 class RestoreProofPart(ManifestModel):
     """Whether a change that could lose data needs a recent restore test of the guest."""
 
-    mode: Literal["off", "warn", "require"] | None = Field(
-        None,
-        description="`warn` (the default): the change is done, with a warning. `require`: the"
-        " change waits for a successful restore test. `off`: restore tests don't matter. Restores,"
-        " undoing a change and `qlop break-glass` never wait.",
+    mode: Annotated[Literal["off", "report", "require"], field_types.ReportWas("warn")] | None = (
+        Field(
+            None,
+            description="`report` (the default): the change is done, with a warning. `require`: the"
+            " change waits for a successful restore test. `off`: restore tests don't matter. Restores,"
+            " undoing a change and `qlop approve --emergency` never wait.",
+        )
     )
     within: field_types.Span | None = Field(
         None, description="How old the restore test may be; 30d by default."

@@ -76,10 +76,10 @@ class Heal(ManifestModel):
     The steps are taken in the order of the keys, each only if the one before has not helped.
     """
 
-    mode: Literal["observe", "act"] | None = Field(
+    mode: Annotated[Literal["report", "act"], field_types.ReportWas("observe")] | None = Field(
         None,
-        description="`observe` (the default): qlop only records what it would have done, see"
-        " `qlop heal report`. `act`: qlop does it.",
+        description="`report` (the default): qlop only records what it would have done, see"
+        " `qlop healing`. `act`: qlop does it.",
     )
     restart_unit: UnitName | None = Field(
         None,

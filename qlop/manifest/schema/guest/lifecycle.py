@@ -1,6 +1,6 @@
 """The schema of start order, placement, snapshots and allowed changes."""
 
-from typing import Literal
+from typing import Annotated, Literal
 
 from pydantic import Field
 
@@ -78,8 +78,9 @@ class Shutdown(ManifestModel):
     )
 
 
-Word = Literal["do", "window", "ask", "warn"]
-FieldWord = Literal["do", "window", "ask", "warn", "ignore"]
+_WARN = field_types.ReportWas("warn")
+Word = Annotated[Literal["do", "window", "ask", "report"], _WARN]
+FieldWord = Annotated[Literal["do", "window", "ask", "report", "ignore"], _WARN]
 
 
 class ImpactPolicy(ManifestModel):
@@ -108,7 +109,7 @@ class ImpactPolicy(ManifestModel):
     downtime: Word | None = Field(
         None, description="The guest is down during the change; `ask` by default."
     )
-    data_loss: Literal["ask", "warn"] | None = Field(
+    data_loss: Annotated[Literal["ask", "report"], _WARN] | None = Field(
         None, description="Stored data is lost; `ask` by default."
     )
 
@@ -117,7 +118,7 @@ class Changes(ManifestModel):
     """Which changes qlop makes, and when.
 
     `do`: at once. `window`: in a maintenance window. `ask`: after an approval of exactly this
-    action (`qlop approve`). `warn`: never, but the difference is reported. `ignore`: the value is
+    action (`qlop approve`). `report`: never, but the difference is reported. `ignore`: the value is
     not compared.
     """
 

@@ -219,6 +219,32 @@ class Shorthand:
         return {"anyOf": [short, long]}
 
 
+@dataclass(frozen=True, slots=True)
+class ReportWas:
+    """Accept the ``old`` word for the choice ``report``, and give both its value.
+
+    The value is part of revisions, so the new word must not change it.
+    """
+
+    old: str
+
+    def __get_pydantic_core_schema__(
+        self, source: object, handler: GetCoreSchemaHandler
+    ) -> CoreSchema:
+        return core_schema.no_info_wrap_validator_function(
+            self._read,
+            handler(source),
+            serialization=core_schema.simple_ser_schema("str"),
+            metadata={"pydantic_js_functions": [self._json]},
+        )
+
+    def _read(self, value: object, check: Callable[[object], object]) -> object:
+        return self.old if value in (self.old, "report") else check(value)
+
+    def _json(self, core: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:
+        return {"anyOf": [handler(core), {"const": self.old, "deprecated": True}]}
+
+
 ONE_OR_LIST = Shorthand()
 """A list with one value for each guest, or a single value for all of them."""
 

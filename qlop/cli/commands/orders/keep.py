@@ -1,4 +1,4 @@
-"""``qlop undelete NAME``: cancel the removal of a guest."""
+"""``qlop keep NAME``: cancel the removal of a guest."""
 
 from datetime import timedelta
 from typing import Annotated
@@ -6,7 +6,7 @@ from typing import Annotated
 import typer
 
 from qlop.cli.support import options, order_options
-from qlop.cli.support.order_options import EndOptions, OrderOptions
+from qlop.cli.support.order_options import EndOptions, OrderOptions, State
 from qlop.cli.support.terminal import CommandError
 from qlop.model.ids import ServiceName
 from qlop.model.orders import Undelete
@@ -15,11 +15,15 @@ UNDELETED_FOR = timedelta(days=7)
 """How long the guest is kept by default. Its manifest should be restored within this time."""
 
 Names = Annotated[
-    list[str], typer.Argument(help="Guests that `qlop status` lists as waiting for deletion.")
+    list[str],
+    typer.Argument(
+        metavar="NAME",
+        help="Guests that `qlop status` lists as waiting for deletion, or their service.",
+    ),
 ]
 
 
-def undelete(
+def keep(
     names: Names, *, end: EndOptions, given: OrderOptions, as_json: options.Json = False
 ) -> int:
     """Cancel the removal of guests and start them again.
@@ -29,7 +33,7 @@ def undelete(
     state = order_options.read_state(given)
     orphans = state.orphans
     orders: list[Undelete] = []
-    for name in map(state.name_of, names):
+    for name in (guest for typed in names for guest in _guests(state, typed)):
         if name not in orphans:
             listed = ", ".join(sorted(orphans)) or "none"
             raise CommandError(
@@ -41,3 +45,10 @@ def undelete(
         head = order_options.head(given, end, default=UNDELETED_FOR)
         orders.append(Undelete(**head, service=ServiceName(service), index=index))
     return order_options.give(orders, given, as_json=as_json)
+
+
+def _guests(state: State, typed: str) -> list[str]:
+    """Return a guest, or the removed guests of a service. Replaced ones (``web@101``) stay off."""
+    name = state.name_of(typed)
+    removed = [one for one, (of, _) in state.orphans.items() if of == name and "@" not in one]
+    return [name] if name in state.orphans else removed or [name]

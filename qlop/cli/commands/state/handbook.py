@@ -1,4 +1,4 @@
-"""``qlop docs``: write the handbook of the site."""
+"""``qlop handbook``: write the handbook of the site."""
 
 from pathlib import Path
 from typing import Annotated
@@ -18,7 +18,7 @@ Incomplete = Annotated[
 ]
 
 
-def docs(
+def handbook(
     *,
     out: Out = Path("handbook"),
     check: Check = False,

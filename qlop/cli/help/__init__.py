@@ -1,0 +1,1 @@
+"""The help texts, and completion in shells."""

@@ -1,0 +1,91 @@
+"""List all commands: each with its function in ``qlop.cli.commands``, and one line of help.
+
+Only the module of the command that runs is imported. To import all takes over a second.
+"""
+
+DAILY = {
+    "status": ("state.status.status", "Show what needs attention, the nodes and the guests"),
+    "explain": ("state.explain.explain", "Show why a guest is as it is, and what to do"),
+    "history": ("state.history.history", "Show past actions and orders"),
+    "new": ("manifests.new.new", "Write the manifest of a new VM or container"),
+    "plan": ("manifests.plan.plan", "Show the planned changes and their impact"),
+    "apply": ("manifests.apply.apply", "Apply the manifests once, without a daemon"),
+    "approve": ("orders.approve.approve", "Allow a change that waits"),
+    "suspend": ("orders.suspend.suspend", "Stop changes to a guest, a service, a node or all"),
+    "revoke": ("orders.revoke.revoke", "End an order: an approval, a suspension, a drain"),
+    "drain": ("nodes.drain.drain", "Move all guests away from a node"),
+    "backup": ("recovery.backup.backup", "Back up a guest or service now"),
+    "restore": ("recovery.restore.restore", "Restore a guest from its backup"),
+}
+GROUPS = {
+    "install": {
+        "setup": ("installation.setup.setup", "Connect qlop to a cluster"),
+        "doctor": ("installation.doctor.doctor", "Check everything that qlop needs"),
+        "run": ("installation.run.run", "Run the daemon"),
+        "token": ("installation.token.token", "Create a token for a person or program"),
+        "secret": ("installation.secret.application", "Encrypt and replace secrets"),
+        "notify": ("installation.notify.application", "Check the notifications"),
+        "fleet": ("state.fleet.application", "Work with clusters that share a repository"),
+    },
+    "ownership": {
+        "import": ("ownership.import_.import_guests", "Write manifests for existing guests"),
+        "adopt": ("ownership.adopt.adopt", "Manage existing guests that match their manifests"),
+        "release": ("ownership.adopt.release", "Stop managing guests"),
+        "claim": ("ownership.claim.claim", "Connect an existing guest to a missing one"),
+        "not-ours": ("ownership.claim.not_ours", "Say that guests are not the missing ones"),
+        "rename": ("ownership.rename.rename", "Keep the guests of a renamed service"),
+        "rename-cluster": ("ownership.rename.rename_cluster", "Keep the guests of a renamed cluster"),
+    },
+    "inspect": {
+        "report": ("manifests.report.report", "Show what a commit has changed"),
+        "output": ("state.software_output.output", "Show the output of a playbook or update"),
+        "backups": ("recovery.backups.backups", "List the backups of guests"),
+        "dumps": ("recovery.dumps.dumps", "List the dumps of databases"),
+        "healing": ("state.healing.report", "Show whether the steps of healing were needed"),
+        "handbook": ("state.handbook.handbook", "Write the handbook of the site"),
+        "mcp": ("state.mcp.mcp", "Let an AI assistant read the status"),
+    },
+    "testing": {
+        "validate": ("manifests.validate.validate", "Check manifests"),
+        "schema": ("manifests.schema.schema", "Print the JSON Schema of manifests, for editors"),
+        "load-test": ("manifests.load_test.load_test", "Run the load test of a service"),
+        "restore-test": ("recovery.restore_test.restore_test", "Test the restore of a guest"),
+        "test-copy": ("recovery.restore_test_copy.copy_guest", "Copy a guest to the test network"),
+        "demo": ("simulation.demo.demo", "Watch qlop at work on a simulated cluster"),
+        "sim": ("simulation.sim.application", "Run a simulated cluster"),
+    },
+    "moving": {
+        "maintain": ("nodes.drain_maintain.maintain", "Drain, patch and reboot nodes in turn"),
+        "rebalance": ("nodes.drain_rebalance.rebalance", "Move VMs from full nodes to emptier ones"),
+        "copy-server": ("moving_in.copy_server.copy_server", "Copy a Linux server into a new guest"),
+        "copy-vms": ("moving_in.copy_vms.copy_vms", "Copy VMs of another PVE into this cluster"),
+    },
+    "network": {
+        "access": ("traffic.firewall.access", "Show who may reach a service"),
+        "vpn": ("traffic.gateway_vpn.application", "Set up the peers of a VPN, and show them"),
+        "waf": ("traffic.gateway_waf.waf", "Show what the web application firewall blocks"),
+    },
+    "recovery": {
+        "restart": ("orders.restart.restart", "Restart a guest or service"),
+        "keep": ("orders.keep.keep", "Cancel the removal of guests"),
+        "recreate": ("recovery.recreate.recreate", "Create an empty guest for a missing one"),
+        "confirm-missing": ("recovery.confirm_missing.confirm_missing", "Confirm the list of missing guests"),
+        "dump": ("recovery.dump.dump", "Take a dump of databases now"),
+        "restore-dump": ("recovery.restore_dump.restore_dump", "Restore databases from a dump"),
+        "take-over": ("recovery.take_over.take_over", "Make an incomplete standby active"),
+    },
+}  # fmt: skip
+COMMANDS = DAILY | {name: one for group in GROUPS.values() for name, one in group.items()}
+
+OLD_COMMANDS = {
+    "acknowledge": ("orders.approve.acknowledge", "qlop approve FINGERPRINT"),
+    "break-glass": ("orders.approve.break_glass", "qlop approve --emergency"),
+    "freeze": ("orders.suspend.freeze", "qlop suspend --all"),
+    "resume": ("orders.revoke.resume", "qlop revoke NAME"),
+    "thaw": ("orders.revoke.thaw", "qlop revoke freeze"),
+    "undrain": ("nodes.drain.undrain", "qlop revoke NODE"),
+    "undelete": ("orders.keep.keep", "qlop keep"),
+    "docs": ("state.handbook.handbook", "qlop handbook"),
+    "heal": ("state.healing.application", "qlop healing"),
+}
+"""Commands that still work and that the help leaves out, each with its successor."""

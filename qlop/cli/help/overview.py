@@ -1,0 +1,44 @@
+"""Answer ``qlop --help``, ``qlop GROUP`` and completions, without importing any command."""
+
+import os
+import sys
+
+from qlop.cli.help.command_table import DAILY, GROUPS
+
+USAGE = 64
+"""The exit code for wrong usage."""
+PURPOSE = "Keep the guests of a Proxmox VE cluster as manifests in git describe them."
+
+
+def answer(arguments: list[str]) -> int | None:
+    """Print the answer and return the exit code. Return None if a command has to answer."""
+    instruction = os.environ.get("_QLOP_COMPLETE", "")
+    if instruction.startswith("complete_"):
+        from qlop.cli.help import completion
+
+        return completion.answer(instruction.removeprefix("complete_"))
+    match arguments:
+        case [] | ["--help", *_] if not instruction:
+            sys.stdout.write(overview_text())
+            return 0 if arguments else USAGE
+        case [group] | [group, "--help"] if group in GROUPS:
+            rows = _rows({name: text for name, (_, text) in GROUPS[group].items()})
+            sys.stdout.write(f"Usage: qlop [{group}] COMMAND [--help]\n\n{rows}")
+            return 0
+        case _:
+            return None
+
+
+def overview_text() -> str:
+    """Return the help of ``qlop`` itself. It fits on a screen of 24 lines, with the prompt."""
+    return (
+        f"{PURPOSE}\nUsage: qlop COMMAND [--help] | --version | --install-completion\n"
+        + _rows({name: text for name, (_, text) in DAILY.items()})
+        + "\nMore commands, in groups. `qlop GROUP` describes them.\n"
+        + _rows({f"{name}:": " ".join(group) for name, group in GROUPS.items()})
+    )
+
+
+def _rows(texts: dict[str, str]) -> str:
+    width = max(10, *map(len, texts))
+    return "".join(f"  {name:{width}}  {text}\n" for name, text in texts.items())

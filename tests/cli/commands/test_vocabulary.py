@@ -1,0 +1,232 @@
+"""``approve``, ``suspend`` and ``revoke`` do all that their old forms do, and never guess."""
+
+import json
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from qlop.cli import main
+from qlop.journal.orderbook import SqliteOrderBook
+from qlop.model import orders as kind
+from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
+from tests.cli.support.test_order_options import (
+    STATUS,
+    _no_settings,  # noqa: F401 - a fixture
+    active_orders,
+    recorded,
+    run,
+)
+from tests.render import worlds
+
+pytestmark = pytest.mark.real
+
+FIRE = "--for 1h --reason fire"
+GUEST = replace(STATUS.subjects[0], power=Power.RUNNING, orphan=False, service="web")
+WEB = tuple(replace(GUEST, name=f"web-{n}", index=n, vmid=100 + n) for n in (1, 2))
+REMOVED = replace(GUEST, name="old-1", service="old", index=1, orphan=True)
+ONLY = replace(GUEST, name="lab-1", service="lab", index=1)
+
+
+def waiting(name, impact=Impact.REBOOT):
+    action = replace(worlds.REBOOT.action, subject=name)
+    return replace(worlds.REBOOT, action=action, impact=impact)
+
+
+SITE = replace(
+    STATUS,
+    subjects=(*WEB, REMOVED, ONLY),
+    awaiting_approval=(waiting("web-1"), waiting("web-2"), waiting("lab-1")),
+)
+
+
+def qlop(tmp_path, words, status=SITE):
+    return run(tmp_path, words.split(), status=status)
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("acknowledge ab12cd34", "approve ab12cd34"),
+        (f"break-glass web {FIRE}", f"approve web --emergency {FIRE}"),
+        (f"break-glass --service web {FIRE}", f"approve service/web --emergency {FIRE}"),
+        (f"break-glass --all {FIRE}", f"approve --all --emergency {FIRE}"),
+        (f"break-glass --node pve1 {FIRE}", f"approve --node pve1 --emergency {FIRE}"),
+        ("approve web-1 --at 2100-01-01T08:00Z", "approve web-1 --from 2100-01-01T08:00Z"),
+        ("freeze --for 2h", "suspend --all --for 2h"),
+        ("undelete old-1", "keep old"),
+        ("undelete old-1", "recovery keep old-1"),
+    ],
+)
+def test_new_form_gives_the_order_of_the_old_one(tmp_path, old, new):
+    assert (qlop(tmp_path, old), qlop(tmp_path, new)) == (0, 0)
+
+    first, second = recorded(tmp_path)
+    assert replace(second, id=first.id, at=first.at, until=first.until) == first
+    assert abs(second.until - first.until) <= second.at - first.at
+
+
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [
+        ("approve", "name what to approve"),
+        ("approve --all", "need --emergency"),
+        ("approve web --emergency --for 1h", "--reason is missing"),
+        ("approve web --emergency --reason fire", "--for or --until is required"),
+        (f"approve --emergency {FIRE}", "exactly one of"),
+        (f"approve web --all --emergency {FIRE}", "exactly one of"),
+        (f"approve web --emergency --from 17:00 {FIRE}", "begins now"),
+        ("approve ab12cd34 --from 2100-01-01T08:00Z", "is a fuse"),
+        ("suspend web --all --for 1h", "remove the name"),
+    ],
+)
+def test_unclear_order_is_wrong_usage(tmp_path, capsys, words, message):
+    assert (qlop(tmp_path, words), recorded(tmp_path)) == (64, ())
+    assert message in capsys.readouterr().err
+
+
+def test_approval_of_a_service_is_one_for_each_of_its_guests(tmp_path):
+    assert qlop(tmp_path, "approve web") == 0
+    assert [order.action.partition("/")[0] for order in recorded(tmp_path)] == ["web-1", "web-2"]
+
+
+@pytest.mark.parametrize(
+    ("name", "requests"),
+    [
+        ("web", (waiting("web-1"), waiting("web-2", Impact.DATA_LOSS))),
+        (
+            "web",
+            (
+                waiting("web-1"),
+                replace(
+                    worlds.CONFIGURE, action=replace(worlds.CONFIGURE.action, subject="web-1")
+                ),
+            ),
+        ),
+        ("old", (waiting("old-1"),)),
+    ],
+    ids=["data-loss", "two-actions-of-a-guest", "removed-guest"],
+)
+def test_name_of_a_service_approves_nothing_unclear_or_destructive(
+    tmp_path, capsys, name, requests
+):
+    code = qlop(tmp_path, f"approve {name}", replace(SITE, awaiting_approval=requests))
+
+    assert (code, recorded(tmp_path)) == (1, ())
+    assert "waiting: " in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("given", "name"),
+    [
+        ("suspend web-1 --for 1h", "web-1"),
+        ("suspend web-1 --for 1h", "web"),
+        ("suspend web --for 1h", "service/web"),
+        ("suspend --node pve1 --for 1h", "pve1"),
+        ("suspend --all --for 1h", "freeze"),
+        ("approve web", "web"),
+        ("keep old", "old"),
+    ],
+)
+def test_revoke_ends_the_orders_of_a_name_and_no_others(tmp_path, given, name):
+    qlop(tmp_path, "suspend lab --for 1h")
+    assert qlop(tmp_path, given) == 0
+
+    assert qlop(tmp_path, f"revoke {name}") == 0
+    assert [order.scope.name for order in active_orders()] == ["lab"]
+
+
+def test_revoke_needs_neither_daemon_nor_cluster(tmp_path):
+    qlop(tmp_path, "suspend web-1 --for 1h")
+
+    assert main.outcome(["revoke", "web-1"]) == 0
+    assert [*active_orders()] == []
+
+
+def test_revoke_of_a_service_leaves_the_suspension_of_one_guest(tmp_path):
+    qlop(tmp_path, "suspend web --for 1h")
+    qlop(tmp_path, "suspend web-1 --for 1h")
+
+    assert qlop(tmp_path, "revoke web") == 0
+    assert [order.scope.name for order in active_orders()] == ["web-1"]
+
+
+def test_revoke_lists_orders_of_different_kinds(tmp_path, capsys):
+    qlop(tmp_path, "suspend web --for 1h")
+    qlop(tmp_path, "approve web-2")
+    orders = recorded(tmp_path)
+
+    assert qlop(tmp_path, "revoke web") == 1
+
+    shown = capsys.readouterr().err
+    assert recorded(tmp_path) == orders
+    assert all(f"qlop revoke {order.id}" in shown for order in orders)
+
+
+def test_name_means_no_finished_order_and_no_rename(tmp_path):
+    now = datetime.now(UTC)
+    head = {"at": now - timedelta(hours=1), "by": "ani", "reason": "", "until": kind.NO_END}
+    book = SqliteOrderBook(tmp_path / "orders.sqlite3")
+    book.extend(
+        [
+            kind.Rename(id="1", **head, old="www", new="web", guests={}),
+            kind.Restart(id="2", **head, service="web", index=1, vmid=101),
+            kind.Suspend(
+                id="3", **head, scope=kind.Scope(kind=kind.ScopeKind.SERVICE, name="web")
+            ),
+        ]
+    )
+    book.close()
+
+    assert qlop(tmp_path, "revoke web", replace(SITE, at=now, orders=())) == 0
+    assert {order.id for order in active_orders()} == {"1", "2"}
+
+
+def test_revoke_of_a_node_ends_its_drain_like_undrain(tmp_path, capsys):
+    kinds = []
+    for command in ("undrain", "revoke"):
+        qlop(tmp_path, "drain pve1 --no-wait")
+        capsys.readouterr()
+        assert qlop(tmp_path, f"{command} pve1 --stay --no-wait --json") == 0
+        kinds.append([order["kind"] for order in json.loads(capsys.readouterr().out)])
+
+    assert kinds == [["cancel-return", "revoke"]] * 2
+    assert active_orders().drains == ()
+
+
+def test_node_with_a_drain_and_a_suspension_needs_an_id(tmp_path):
+    qlop(tmp_path, "drain pve1 --no-wait")
+    qlop(tmp_path, "suspend --node pve1 --for 1h")
+
+    assert qlop(tmp_path, "revoke pve1 --no-wait") == 1
+    assert len([*active_orders()]) == 2
+
+
+@pytest.mark.parametrize("command", ["output web", "restore web"])
+def test_command_for_one_guest_lists_the_guests_of_a_service(
+    tmp_path, capsys, monkeypatch, command
+):
+    for name, value in {
+        "ENDPOINTS": "127.0.0.1:1",
+        "TOKEN_ID": "qlop@pve!daemon",
+        "TOKEN_SECRET": "c",
+    }.items():
+        monkeypatch.setenv(f"QLOP_API_{name}", value)
+
+    assert qlop(tmp_path, command) == 1
+    assert "name one: web-1, web-2" in capsys.readouterr().err
+
+
+def test_service_with_one_guest_means_this_guest(tmp_path, capsys):
+    qlop(tmp_path, "output lab")
+
+    assert "No output of a guest lab-1" in capsys.readouterr().err
+
+
+def test_healing_is_heal_report(tmp_path, capsys):
+    results = [
+        (qlop(tmp_path, words), capsys.readouterr()) for words in ("heal report", "healing")
+    ]
+
+    assert results[0] == results[1]
