@@ -96,10 +96,10 @@ def local_day_text(at: datetime, zone: str) -> str:
     return f"{at.astimezone(ZoneInfo(zone)):%Y-%m-%d}"
 
 
-def outside_times(text: str, position: int) -> tuple[int, int]:
-    """Return the nearest places before and after ``position`` at which a cut splits no time."""
+def before_time(text: str, position: int) -> int:
+    """Return the last place up to ``position`` at which a cut splits no time."""
     spans = (found.span() for found in _UTC_TIME.finditer(text))
-    return next((one for one in spans if one[0] < position < one[1]), (position, position))
+    return next((start for start, end in spans if start < position < end), position)
 
 
 def with_local_times(text: str, zone: str, now: datetime) -> str:

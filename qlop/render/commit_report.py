@@ -21,7 +21,7 @@ from qlop.model.status import Status, SubjectStatus
 from qlop.render import history
 from qlop.render.commit import commit_text
 from qlop.render.history import Attempt
-from qlop.render.status import power_text
+from qlop.render.status_tables import power_text
 from qlop.text.duration import duration_text
 from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line, plain, table

@@ -7,18 +7,14 @@ from typing import assert_never
 
 from qlop.features.survive.show.outlook import outlook_document, outlook_lines
 from qlop.model.desired.backup_job import declared_job
-from qlop.model.desired.features.healing import HealingRule
 from qlop.model.desired.state import (
-    DesiredDisk,
     DesiredGuest,
     DesiredService,
     DesiredTemplate,
     ImageSource,
-    Placement,
 )
-from qlop.model.guest.guest import OptionValue, Power, Properties
-from qlop.model.guest.health import Condition, Health, check_text
-from qlop.model.guest.option import base_of, render_properties
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.template_mark import template_in_name
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName, ObjectId, ServiceName, SubjectId
@@ -30,15 +26,16 @@ from qlop.model.plan.plan import Plan, PlanInput, Planned
 from qlop.model.plan.verdict import Act, Converged, Held, SubjectVerdict
 from qlop.model.subject import IN_GUEST_KINDS, OBJECT_KINDS, Subject, SubjectKind, parse_subject
 from qlop.model.survive_status import SurviveStatus
-from qlop.model.units import MIB, format_size, format_span
+from qlop.model.text import after_colon
+from qlop.model.units import format_size
 from qlop.render.action import action_text
-from qlop.render.change_policy import change_policy_text, window_text
+from qlop.render.explain_manifest import manifest_fields
 from qlop.render.history import Entry, entries, entry_lines, history_document
-from qlop.render.plan import action_lines, short, verdict_document
-from qlop.render.status import CONDITION_WORDS
-from qlop.render.template_version import built_from_text, follow_text
+from qlop.render.plan import action_lines, verdict_document
+from qlop.render.status_tables import CONDITION_WORDS
+from qlop.render.template_version import built_from_text
 from qlop.text.duration import age_text
-from qlop.text.json_value import MASK, SECRET_KEYS, Document, json_value
+from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line, table
 
 ENTRIES_SHOWN = 10
@@ -246,13 +243,14 @@ def _title(found: Explanation) -> Line:
 def _verdict_lines(found: Explanation, *, now: datetime) -> list[Line]:
     if found.verdict is None:
         return [line("  Unmanaged: qlop never changes this guest.")]
+    what = found.name if parse_subject(found.name) else "The guest"
     match found.verdict.verdict:
         case Converged(note=note):
             rest = f" ({note})" if note else ""
-            text = f"  Converged: the guest matches its manifest{rest}."
+            text = f"  {what} matches its manifest{rest}."
             return [*_unhealthy_lines(found), line(Span(text, Tone.GOOD))]
         case Act(held=held):
-            text = "  qlop is changing the guest to match its manifest."
+            text = f"  qlop is changing {after_colon(what)} to match its manifest."
             return [line(Span(text, Tone.CHANGE)), *(_held_lines(held, now=now) if held else [])]
         case Held() as held:
             return _held_lines(held, now=now)
@@ -293,99 +291,14 @@ def _manifest_lines(found: Explanation) -> list[Line]:
         return [] if is_file else [line("  It is not in the manifests.")]
     if want is None:
         return [line("  The guest is not in the manifests.")]
-    fields = {
-        "origin": str(want.origin),
-        "service": f"{want.service}, guest {want.index}",
-        "VMID": _vmid_text(want),
-        "power": want.power.value,
-        "memory": format_size(want.memory_bytes),
-        "pool": "none" if want.leaves_pool else want.pool or "",
-        **{disk.slot: _disk_text(disk) for disk in want.disks},
-        **{nic.slot: _option_text(nic.slot, nic.properties) for nic in want.nics},
-        **{key: _option_text(key, value) for key, value in sorted(want.options.items())},
-        **_device_fields(want),
-        "shutdown": _shutdown_text(want),
-        "changes": change_policy_text(want.change_policy),
-        "follows": follow_text(want),
-        "windows": ", ".join(map(window_text, want.windows)),
-        "placement": _placement_text(want.placement),
-        "depends on": ", ".join(sorted(service.depends_on)) if service else "",
-        "checks": ", ".join(map(check_text, service.checks)) if service else "",
-        "healing": "; ".join(map(_healing_text, service.healing)) if service else "",
-    }
     inherited = {
         path: f"from {source}" if " " in source else f"from profile {source}"
         for path, source in sorted(service.inherited.items() if service else ())
     }
     return [
-        *_field_section("In the manifests", fields),
+        *_field_section("In the manifests", manifest_fields(want, service)),
         *_field_section("Inherited", inherited),
     ]
-
-
-def _healing_text(rule: HealingRule) -> str:
-    """Return a rule as ``http :80/: restart, reset (observe)``."""
-    steps = ", ".join(step.text() for step in rule.steps)
-    return f"{rule.check}: {steps} ({rule.mode.value})"
-
-
-def _vmid_text(want: DesiredGuest) -> str:
-    low, high = want.vmid_range
-    return str(want.vmid) if want.vmid is not None else f"the lowest free of {low} to {high}"
-
-
-def _device_fields(want: DesiredGuest) -> dict[str, str]:
-    """Return the devices without the properties that they lack, and each raw line in full."""
-    found = {
-        key: render_properties({} if isinstance(value, str) else value)
-        for key, value in want.options.items()
-        if base_of(key) in want.declared_devices
-    }
-    empty = want.declared_devices - {*map(base_of, found)}
-    lines = str(want.options.get("lxc", "")).splitlines()
-    return (
-        found | dict.fromkeys(sorted(empty), "none") | ({"lxc": "; ".join(lines)} if lines else {})
-    )
-
-
-def _disk_text(disk: DesiredDisk) -> str:
-    parts = [
-        f"at least {format_size(disk.size_bytes)}" if disk.size_bytes else "",
-        "no limit" if disk.size_bytes == 0 else "",
-        f"on {disk.storage}" if disk.storage else "",
-        disk.volume or "",
-        disk.format or "",
-        render_properties(disk.properties),
-    ]
-    return " ".join(filter(None, parts))
-
-
-def _option_text(key: str, value: OptionValue | Properties) -> str:
-    if key in SECRET_KEYS and value:
-        return MASK
-    if isinstance(value, str):
-        return short(value or "none")
-    return short(render_properties({name: text or "none" for name, text in value.items()}))
-
-
-def _shutdown_text(want: DesiredGuest) -> str:
-    force = "then by force" if want.may_stop else "never by force"
-    return f"within {format_span(want.shutdown_timeout)}, {force}"
-
-
-def _placement_text(placement: Placement) -> str:
-    parts = []
-    if placement.allowed is not None:
-        parts.append(f"only on {', '.join(sorted(placement.allowed))}")
-    if placement.preferred:
-        parts.append(f"preferably on {', '.join(placement.preferred)}")
-    if placement.apart_from:
-        parts.append(f"apart from {', '.join(sorted(placement.apart_from))}")
-    if placement.together_with:
-        parts.append(f"together with {', '.join(sorted(placement.together_with))}")
-    if placement.spread:
-        parts.append("replicas spread over nodes")
-    return "; ".join(parts) or "on any node"
 
 
 def _observed_lines(have: ObservedGuest | None, built_from: str) -> list[Line]:
@@ -394,7 +307,7 @@ def _observed_lines(have: ObservedGuest | None, built_from: str) -> list[Line]:
     return _field_section(
         "In the cluster",
         {
-            "memory": f"{have.memory_bytes // MIB} MiB" if have.memory_bytes else "",
+            "memory": format_size(have.memory_bytes) if have.memory_bytes else "",
             "built from": built_from,
             "lock": have.lock,
             "HA": have.ha_state,
@@ -447,8 +360,7 @@ def _identity_fields(config: GuestConfig) -> Mapping[str, str]:
     return {
         "owner mark": owner,
         "hardware id": f"{config.hardware_id} ({comparison})" if mark else config.hardware_id,
-        "digest": config.digest,
-        "pending": ", ".join(sorted(config.pending)),
+        "needs a reboot": ", ".join(sorted(config.pending)),
     }
 
 

@@ -15,6 +15,8 @@ from qlop.model.history.firewall import AccessProbed
 from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.records import (
+    EXPECTS_OWNER,
+    OURS,
     AnyIntended,
     CommitRecord,
     Dispatched,
@@ -163,12 +165,20 @@ def entry_lines(entry: Entry, *, now: datetime) -> list[Line]:
     else:
         took = duration_text(finished.at - intended.at)
         result = Span(f"{finished.outcome.value} after {took}", _TONES[finished.outcome])
-    lines = [line(when, f"{intended.summary or intended.action}{attempt}: ", result)]
+    lines = [line(when, f"{_summary(intended)}{attempt}: ", result)]
     if intended.reason:
         lines.append(line(Span(f"    because {intended.reason}", Tone.DIM)))
     if finished is not None and finished.message:
         lines.append(line(f"    {finished.message}"))
     return lines
+
+
+def _summary(intended: AnyIntended) -> str:
+    """Return what an action does. For PVE, an adoption or a release only edits the notes."""
+    if isinstance(intended, Intended) and (owner := intended.expects.get(EXPECTS_OWNER)):
+        guest = f"{intended.subject} ({intended.vmid})"
+        return f"mark {guest} as managed by qlop" if owner == OURS else f"release {guest}"
+    return intended.summary or intended.action
 
 
 def commit_record_text(record: CommitRecord) -> str:

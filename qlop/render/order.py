@@ -11,7 +11,8 @@ from qlop.model.orders import NO_END, Order, ReplicaOrder, approval_id, kind_of
 from qlop.model.units import counted
 from qlop.text.duration import age_text
 from qlop.text.json_value import Document, json_value
-from qlop.text.line import Line, Span, Tone, table
+from qlop.text.line import Line, Span, Tone
+from qlop.text.wrap import narrow_table
 
 
 def subject_of(order: Order) -> str:
@@ -156,12 +157,11 @@ def order_lines(orders: Iterable[Order], *, now: datetime) -> list[Line]:
         (
             Span(order.id, Tone.DIM),
             Span(what_text(order), _tone(order)),
-            Span(f"{age_text(order.until - now)} left"),
-            Span(_author_text(order)),
+            Span(f"{age_text(order.until - now)} left, {_author_text(order)}"),
         )
         for order in orders
     ]
-    return table(rows, indent="  ")
+    return narrow_table(rows)
 
 
 def order_document(order: Order) -> Document:

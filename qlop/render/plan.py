@@ -3,6 +3,7 @@
 import hashlib
 import json
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import takewhile
 from typing import assert_never
 
 from qlop.features.drain.show.drain import drain_lines
@@ -19,8 +20,9 @@ from qlop.model.action.action import (
 )
 from qlop.model.action.action_id import approval_key, subject_and_verb
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.template_mark import template_in_name
 from qlop.model.ids import ActionId, SubjectId
-from qlop.model.local_time import outside_times
+from qlop.model.local_time import before_time
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Change, Plan, Planned, PlannedAction, TrippedFuse
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict, held_in
@@ -33,7 +35,9 @@ from qlop.text.line import Line, Span, Tone, line, table
 
 EMPTY = "(not set)"
 VALUE_LENGTH_MAX = 60
-"""Longer values, such as keys and notes, are shortened in the middle. JSON has the full value."""
+"""Longer values, such as keys and notes, lose their end. JSON has the full value."""
+MESSAGE_LENGTH_MAX = 2000
+"""Only text of other programs makes a message longer. It loses its end."""
 IMPACT_WORDS: Mapping[Impact, str] = {
     Impact.NONE: "no impact",
     Impact.HOT: "hot",
@@ -91,7 +95,7 @@ def plan_lines(plan: Plan) -> list[Line]:
 
 
 def summary_line(plan: Plan, later: Sequence[Planned] = ()) -> Line:
-    """Return the number of changed, held and converged guests, and the worst impact.
+    """Return how much is changed and held, and the worst impact.
 
     The impact includes the ``later`` actions: a plan may only prepare them, as a drain does.
     """
@@ -101,7 +105,7 @@ def summary_line(plan: Plan, later: Sequence[Planned] = ()) -> Line:
         "change": symbols.count("~") + symbols.count("±"),
         "destroy": symbols.count("-"),
     }
-    parts = [f"{count} to {verb}" for verb, count in counts.items() if count] or ["nothing to do"]
+    parts = [f"{count} to {verb}" for verb, count in counts.items() if count]
     if held := _held(plan):
         waiting = ""
         if plan.awaiting_approval:
@@ -109,10 +113,13 @@ def summary_line(plan: Plan, later: Sequence[Planned] = ()) -> Line:
             impact = IMPACT_WORDS[max(planned.impact for planned in plan.awaiting_approval)]
             waiting = f" ({len(subjects)} for an approval, impact: {impact})"
         parts.append(f"{len(held)} held{waiting}")
-    converged = sum(isinstance(verdict.verdict, Converged) for verdict in plan.all_verdicts)
-    summary = f"{', '.join(parts)}, {converged} converged."
+    elif plan.fuses or plan.awaiting_approval:
+        parts.append("changes are held")
+    summary = f"{', '.join(parts) or 'nothing to do'}."
     if not plan.actions:
-        return line(Span("Plan: ", Tone.STRONG), summary)
+        guests = [one for name, one in plan.verdicts.items() if not template_in_name(name)]
+        ready = sum(isinstance(one.verdict, Converged) for one in guests)
+        return line(Span("Plan: ", Tone.STRONG), f"{summary} {matching_text(ready, len(guests))}.")
     worst = max(planned.impact for planned in (*plan.actions, *later))
     return line(
         Span("Plan: ", Tone.STRONG),
@@ -120,6 +127,11 @@ def summary_line(plan: Plan, later: Sequence[Planned] = ()) -> Line:
         Span(IMPACT_WORDS[worst], IMPACT_TONES[worst]),
         ".",
     )
+
+
+def matching_text(ready: int, guests: int) -> str:
+    """Return how many guests match their manifests. Plan and status count the same guests."""
+    return f"{ready}/{guests} guests match their manifests" if guests else "No guests are managed"
 
 
 def _held_lines(held: Sequence[tuple[SubjectVerdict, Held]], plan: Plan) -> list[Line]:
@@ -224,7 +236,7 @@ def change_lines(changes: Sequence[Change], indent: str) -> list[Line]:
     rows = []
     for change in changes:
         symbol = "+" if not change.old else "-" if not change.new else "~"
-        old, new = short(change.old), short(change.new)
+        old, new = _differing(change.old, change.new)
         rows.append(
             (
                 Span(symbol, _SYMBOL_TONES[symbol]),
@@ -237,14 +249,21 @@ def change_lines(changes: Sequence[Change], indent: str) -> list[Line]:
 
 
 def short(value: str, length_max: int = VALUE_LENGTH_MAX) -> str:
-    """Return ``value`` on one line. A long value is shortened in the middle."""
+    """Return ``value`` on one line. A long value loses its end."""
     text = "\\n".join(value.splitlines())
     if len(text) <= length_max:
         return text
-    half = length_max // 2
     # A part of a time would stay in UTC, and not say so.
-    (end, _), (_, start) = outside_times(text, half), outside_times(text, len(text) - half)
-    return f"{text[:end]}…{text[start:]}"
+    return f"{text[: before_time(text, length_max)]}…"
+
+
+def _differing(old: str, new: str) -> tuple[str, str]:
+    """Return both values in short form. If they differ only late, leave out their beginning."""
+    same = sum(1 for _ in takewhile(bool, map(str.__eq__, old, new)))
+    if max(len(old), len(new)) <= VALUE_LENGTH_MAX or same < VALUE_LENGTH_MAX // 2:
+        return short(old), short(new)
+    start = same - VALUE_LENGTH_MAX // 4
+    return short(f"…{old[start:]}"), short(f"…{new[start:]}")
 
 
 def impact_span(planned: Planned) -> Span:

@@ -10,22 +10,26 @@ from qlop.model.local_time import with_local_times
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Plan, Planned
 from qlop.model.plan.preview import Preview
-from qlop.model.plan.verdict import held_in
+from qlop.model.plan.refusal import refuses
+from qlop.model.plan.verdict import Hold, held_in
+from qlop.model.text import names_text, sentence
 from qlop.render.action import action_text
 from qlop.render.lookahead import new_actions
-from qlop.render.plan import IMPACT_WORDS, plan_lines
+from qlop.render.plan import IMPACT_WORDS, plan_lines, short
 from qlop.text.duration import duration_text
 from qlop.text.line import plain
 from qlop.text.markdown import escaped, folded, table
 
 ROWS_MAX = 40
 """A comment with more rows is not read. The details have all actions."""
+HOLDS_MAX = 10
+REASON_LENGTH_MAX = 800
 DETAILS_LENGTH_MAX = 30_000
 """Git servers refuse comments with more than 64 KiB."""
 
 
 def preview_markdown(preview: Preview) -> str:
-    """Return the consequences of the manifests: interrupted guests first, then everything else."""
+    """Return the consequences of the manifests: what is held, who is interrupted, and the rest."""
     text = _markdown(preview)
     return with_local_times(text, preview.zone, preview.seen_at) if preview.seen_at else text
 
@@ -62,14 +66,16 @@ def _plan(preview: Preview, plan: Plan) -> list[str]:
     for one in planned:
         subject = one.action.subject
         worst[subject] = max(one.impact, worst.get(subject, Impact.NONE))
-    lines = [*_summary(worst), ""]
-    if worst:
-        lines += [*_table(planned, worst, preview), ""]
+    lines = []
     for fuse in plan.fuses:
         command = f"`qlop acknowledge {fuse.fingerprint}`"
         lines += [f"**Fuse:** {escaped(fuse.message)} Nothing is changed until: {command}", ""]
-    if held := _held(plan):
-        lines += ["**Held:**", "", *(f"- {escaped(text)}" for text in held[:ROWS_MAX]), ""]
+    lines += _held(plan)
+    if worst:
+        harmless = (
+            "The other changes interrupt no guest." if lines else "**No guest is interrupted.**"
+        )
+        lines += [*(_summary(worst) or [harmless]), "", *_table(planned, worst, preview), ""]
     details = plain(plan_lines(plan))[:DETAILS_LENGTH_MAX]
     return [*lines, *folded("All changes", details)]
 
@@ -79,10 +85,7 @@ def _summary(worst: Mapping[SubjectId, Impact]) -> list[str]:
     lost = sorted(name for name, impact in worst.items() if impact is Impact.DATA_LOSS)
     down = sorted(name for name in worst if Impact.REBOOT <= worst[name] < Impact.DATA_LOSS)
     texts = {"Data will be deleted": lost, "Users will be interrupted": down}
-    found = [
-        f"**{text}:** {escaped(', '.join(names))}  " for text, names in texts.items() if names
-    ]
-    return found or ["**No guest is interrupted.**"]
+    return [f"**{text}:** {escaped(', '.join(names))}  " for text, names in texts.items() if names]
 
 
 def _table(
@@ -108,9 +111,21 @@ def _table(
 
 
 def _held(plan: Plan) -> list[str]:
-    """Return what is held and why, except for approvals: the table has them."""
-    return [
-        f"{one.subject}: {held.message}"
-        for one in plan.all_verdicts
-        if (held := held_in(one.verdict)) is not None and not held.repeats_request
-    ]
+    """Return what is held and why, the refused changes first. Approvals and fuses have own lines."""
+    shared: dict[tuple[bool, str], list[str]] = {}
+    for one in plan.all_verdicts:
+        held = held_in(one.verdict)
+        if held is None or held.repeats_request or (held.reason is Hold.FUSE and plan.fuses):
+            continue
+        text = f"{sentence(held.message)} {held.remedy}".rstrip()
+        shared.setdefault((refuses(held.reason), text), []).append(one.subject)
+    lines = []
+    for is_refused, title in ((True, "Held, and needs a correction"), (False, "Held for now")):
+        rows = [
+            f"- {escaped(names_text(names))}: {escaped(short(text, REASON_LENGTH_MAX))}"
+            for (kind, text), names in shared.items()
+            if kind is is_refused
+        ]
+        more = [f"- and {len(rows) - HOLDS_MAX} more"] if len(rows) > HOLDS_MAX else []
+        lines += [f"**{title}:**", "", *rows[:HOLDS_MAX], *more, ""] if rows else []
+    return lines

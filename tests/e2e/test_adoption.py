@@ -56,7 +56,7 @@ def test_guests_are_imported_adopted_changed_and_released(
     assert guests[100].config["tags"] == "prod;qlop"
     assert "tags" not in guests[101].config
     code, out, _ = qlop(capsys, "plan")
-    assert (code, out) == (0, "Plan: nothing to do, 2 converged.\n")
+    assert (code, out) == (0, "Plan: nothing to do. 2/2 guests match their manifests.\n")
 
     file = desired / "web-example.yaml"
     file.write_text(file.read_text() + "  onBoot: true\n")

@@ -49,7 +49,7 @@ def test_plan_is_applied_and_shown_by_all_reading_commands(
     assert (code, out.splitlines()[-1]) == (0, "converged: 10/10 guests"), out + err
 
     code, out, _ = qlop(capsys, "plan")
-    assert (code, out) == (0, "Plan: nothing to do, 12 converged.\n"), out
+    assert (code, out) == (0, "Plan: nothing to do. 10/10 guests match their manifests.\n"), out
     code, out, err = qlop(capsys, "apply", "--plan", file)
     assert (code, out.splitlines()[0]) == (
         1,
@@ -57,13 +57,13 @@ def test_plan_is_applied_and_shown_by_all_reading_commands(
     ), err
 
     code, out, err = qlop(capsys, "status")
-    assert (code, "converged: 10/10 guests" in out) == (0, True)
+    assert (code, "10/10 guests match their manifests" in out) == (0, True)
     assert err == "no daemon answers, so the cluster was read now\n"
     code, out, _ = qlop(capsys, "status", "--fresh", "--json")
     assert json.loads(out)["ready"] == 10
 
     code, out, _ = qlop(capsys, "explain", "simrs")
-    assert out.count("Converged: the guest matches its manifest.") == 3
+    assert out.count("The guest matches its manifest.") == 3
     assert "from profile debian-vm" in out
     code, out, _ = qlop(capsys, "explain", "spk", "--json")
     assert json.loads(out)[0]["verdict"]["verdict"] == "converged"

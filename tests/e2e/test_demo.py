@@ -74,7 +74,7 @@ def test_demo_creates_all_guests_and_checks_them_in_the_simulator(
     assert done.returncode == 0, done.stdout[-4000:] + done.stderr
     lines = done.stdout.splitlines()
     assert lines[-1] == "converged: 3/3 guests"
-    assert any("action-started" in line for line in lines)
+    assert any("  started  " in line for line in lines)
     assert "scripts/demo --real" in done.stdout
     assert "open Prometheus" in done.stdout
     assert "http_sd" not in (home / "monitoring" / "prometheus.yml").read_text()

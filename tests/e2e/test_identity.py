@@ -86,7 +86,10 @@ def test_renamed_service_keeps_its_guest(server: SimServer, desired: Path, capsy
     assert (code, err.splitlines()[-1]) == (0, "renamed: 1 guest"), out + err
     assert "service=shop index=1" in server.cluster.world.guests[100].config["description"]
     code, out, _ = qlop(capsys, "plan")
-    assert (code, out.splitlines()[-1]) == (0, "Plan: nothing to do, 2 converged.")
+    assert (code, out.splitlines()[-1]) == (
+        0,
+        "Plan: nothing to do. 2/2 guests match their manifests.",
+    )
 
 
 def test_suspension_and_history_follow_a_rename(
@@ -136,4 +139,7 @@ def test_renamed_cluster_keeps_its_guests(
         notes = server.cluster.world.guests[vmid].config["description"]
         assert "cluster=hospital" in notes
     code, out, _ = qlop(capsys, "plan")
-    assert (code, out.splitlines()[-1]) == (0, "Plan: nothing to do, 2 converged.")
+    assert (code, out.splitlines()[-1]) == (
+        0,
+        "Plan: nothing to do. 2/2 guests match their manifests.",
+    )

@@ -46,7 +46,7 @@ def test_daemon_works_while_another_program_has_its_port(site: Site) -> None:
             wait_until(lambda: "guests" in site.qlop("status").stdout, why=daemon.log)
             site.declare(CHANGED)
             wait_until(lambda: len(site.cluster.changes) == 1, why=daemon.log)
-            output = site.qlop("status").stdout
+            output = " ".join(site.qlop("status").stdout.split())
             assert f"can't listen at web.listen 127.0.0.1:{port}: address already in use" in output
             assert daemon.log().count("can't listen") == 1
 

@@ -133,7 +133,7 @@ def test_guests_of_a_dead_node_run_again(guide: Guide, hospital: Hospital) -> No
     hospital.wait(lambda: {10000, 10001} <= hospital.running().keys())
     hospital.wait(hospital.daemon.is_converged)
 
-    assert "nothing to do, 3 converged" in guide.run(shell, "qlop plan")
+    assert "nothing to do. 3/3 guests match" in guide.run(shell, "qlop plan")
 
 
 @pytest.mark.guide("backups.md#restore", "Go back to an earlier day")

@@ -1,10 +1,13 @@
 """Every kind of event can be shown."""
 
+import re
+
 import pytest
 
 from qlop.model.event import Event, EventKind
 from qlop.model.ids import CycleId
-from qlop.render.event import event_line
+from qlop.render.event import event_document, event_line
+from qlop.text.line import plain
 from tests import builders as b
 
 
@@ -12,4 +15,8 @@ from tests import builders as b
 def test_every_kind_of_event_can_be_shown(kind: EventKind) -> None:
     event = Event(at=b.NOW, cycle=CycleId("c1"), kind=kind, subject="web", message="x")
 
-    assert event_line(event)
+    document = event_document(event)
+
+    assert document["kind"] == kind.value
+    assert f"  {document['title']} " in plain([event_line(event)])
+    assert not {"subject", "converged", "drift"} & {*re.split("[ -]", document["title"])}

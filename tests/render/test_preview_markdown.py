@@ -87,3 +87,24 @@ def test_change_that_needs_a_correction_is_refused(reason) -> None:
 )
 def test_change_that_only_waits_is_not_refused(reason) -> None:
     assert preview_document(held_for(reason))["refused"] == []
+
+
+@pytest.mark.parametrize(
+    ("reason", "title"),
+    [(Hold.DATA_LOSS, "**Held, and needs a correction:**"), (Hold.WINDOW, "**Held for now:**")],
+)
+def test_held_change_comes_first_and_does_not_look_harmless(reason, title) -> None:
+    preview = held_for(reason)
+    with_more = replace(preview, plan=replace(preview.plan, actions=(worlds.CLONE,)))
+
+    for shown in (preview, with_more):
+        text = preview_markdown(shown)
+        assert text.splitlines()[2:5] == [title, "", "- db: It is held."]
+        assert "No guest is interrupted" not in text
+        assert "nothing to do" not in text + plain(preview_lines(shown))
+
+
+def test_harmless_change_says_so() -> None:
+    preview = replace(PREVIEW, plan=replace(worlds.QUIET, actions=(worlds.CLONE,)))
+
+    assert "**No guest is interrupted.**" in preview_markdown(preview)

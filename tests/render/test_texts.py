@@ -17,6 +17,7 @@ from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.folds.fold import fold
+from qlop.model.history.records import EXPECTS_OWNER, OURS, UNMANAGED
 from qlop.model.ids import GuestName, PoolId, VmId
 from qlop.model.observed.cluster_object import DesiredObject
 from qlop.model.observed.reading import Absent, Known, Unknown
@@ -25,6 +26,7 @@ from qlop.model.plan.plan import PlannedObject
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict
 from qlop.model.subject import Subject, SubjectKind
 from qlop.render import event, explain, finding, history, plan, status
+from qlop.render.explain_manifest import manifest_fields
 from qlop.text import line, subject_names
 from qlop.text.json_value import json_value
 from tests import builders as b
@@ -40,7 +42,10 @@ def test_plan_as_text() -> None:
 
 
 def test_empty_plan_is_one_line() -> None:
-    assert line.plain(plan.plan_lines(worlds.QUIET)) == "Plan: nothing to do, 1 converged.\n"
+    assert (
+        line.plain(plan.plan_lines(worlds.QUIET))
+        == "Plan: nothing to do. 1/1 guests match their manifests.\n"
+    )
 
 
 def test_guests_with_the_same_hold_share_a_line() -> None:
@@ -106,7 +111,7 @@ def test_guest_and_node_that_were_not_seen_are_not_shown_as_absent() -> None:
     text = line.plain(status.status_lines(unseen, now=worlds.NOW, stale_after=STALE))
 
     assert "pve2  not seen" in text
-    assert "apm  -  -  not seen  held" in text
+    assert "apm - - not seen held" in " ".join(text.split())
     assert "OFFLINE" not in text
     assert "absent" not in text
 
@@ -122,7 +127,7 @@ def test_node_that_was_not_seen_is_not_shown_as_online() -> None:
 
 
 def test_missing_quorum_is_shown_once() -> None:
-    lost = replace(worlds.STATUS, quorate=False)
+    lost = replace(worlds.STATUS, quorate=False, has_lost_quorum=True)
     stalled = replace(lost, stalled="the cluster has no quorum")
 
     for shown in (lost, stalled):
@@ -173,7 +178,7 @@ def test_explanation_as_text() -> None:
         ("mail", "Unmanaged: qlop never changes this guest."),
         ("apm", "Remedy: lower spec.memory, or add a node"),
         ("db", "scsi1 would have to shrink"),
-        ("spk", "Converged: the guest matches its manifest (scsi3 is not in its manifest)."),
+        ("spk", "The guest matches its manifest (scsi3 is not in its manifest)."),
     ],
 )
 def test_guest_is_explained_by_vmid_or_name(name: str, expected: str) -> None:
@@ -212,18 +217,47 @@ def test_findings_are_listed_and_counted() -> None:
 
 def test_event_as_text_and_json() -> None:
     assert line.plain([event.event_line(worlds.EVENTS[0])]) == (
-        "07:58:45 UTC  node-lost          pve2  node pve2 is offline\n"
+        "07:58:45 UTC  node offline       pve2  node pve2 is offline\n"
     )
     assert event.event_document(worlds.EVENTS[0])["kind"] == "node-lost"
 
 
-def test_long_message_is_shortened_except_for_failures() -> None:
-    long = replace(worlds.EVENTS[0], message="begin " + "x" * 200 + " end")
-    action = replace(long, kind=EventKind.ACTION_FINISHED)
+def test_long_message_is_whole_and_a_huge_one_loses_its_end() -> None:
+    long = replace(worlds.EVENTS[0], kind=EventKind.ACTION_FINISHED, message="x" * 500 + " end")
+    huge = replace(long, message="x" * 10_000 + " end")
 
-    assert len(line.plain([event.event_line(action)])) < 160
-    assert line.plain([event.event_line(action)]).endswith(" end\n")
-    assert "x" * 200 in line.plain([event.event_line(long)])
+    assert line.plain([event.event_line(long)]).endswith(f"{long.message}\n")
+    assert line.plain([event.event_line(huge)]).endswith(f" {'x' * plan.MESSAGE_LENGTH_MAX}…\n")
+
+
+def test_long_values_show_where_they_differ() -> None:
+    same = "virtio=BC:24:11:00:00:01,bridge=vmbr0,firewall=1,mtu=1400,queues=4"
+    change = replace(worlds.REBOOT.changes[0], old=f"{same},tag=20", new=f"{same},tag=30")
+
+    text = line.plain(plan.change_lines([change], indent=""))
+
+    assert ",tag=20 -> …" in text
+    assert ",tag=30 " in text
+
+
+@pytest.mark.parametrize(
+    ("owner", "text"),
+    [(OURS, "mark web-1 (10001) as managed by qlop"), (UNMANAGED, "release web-1 (10001)")],
+)
+def test_history_names_a_change_of_the_owner(owner, text) -> None:
+    record = replace(worlds.INTENDED, expects={EXPECTS_OWNER: owner})
+
+    assert text in line.plain(history.history_lines(history.entries([record]), now=worlds.NOW))
+
+
+def test_explanation_has_the_keys_of_the_manifest() -> None:
+    options = {"onboot": "1", "startup": {"up": "30"}, "balloon": "2048", "other": "x"}
+    want = replace(worlds.DESIRED.guests[worlds.WEB], options=options)
+
+    fields = manifest_fields(want, None)
+
+    shown = [fields[key] for key in ("onBoot", "startup.upDelay", "balloon", "other")]
+    assert shown == ["true", "30s", "2GiB", "x"]
 
 
 def test_fingerprint_of_a_plan_depends_on_its_actions() -> None:
@@ -322,7 +356,7 @@ def test_guest_that_is_destroyed_and_created_again_is_one_change() -> None:
     (found,) = explain.explain("web-1", given=worlds.INPUT, plan=replaced, records=())
     assert "because" not in line.plain(explain.explanation_lines(found, now=worlds.NOW))[:200]
     assert text.startswith("± web-1 (10001 on pve1)\n")
-    assert "Plan: 1 to change, 2 held, 1 converged. 2 actions, worst impact: data loss." in text
+    assert "Plan: 1 to change, 2 held. 2 actions, worst impact: data loss." in text
 
 
 def test_json_has_sorted_sets_and_other_values_as_text() -> None:
@@ -367,7 +401,7 @@ def test_hold_refers_to_the_approval_list_if_it_says_no_more() -> None:
     assert "  ! db (10002): waiting for approval, see above [approval]" in shown(same)
     assert f"  ! db (10002): {different.message} [approval]" in shown(different)
     assert shown(same)[-1] == (
-        "Plan: nothing to do, 1 held (1 for an approval, impact: downtime), 0 converged."
+        "Plan: 1 held (1 for an approval, impact: downtime). 0/1 guests match their manifests."
     )
 
 
@@ -429,9 +463,9 @@ def test_unhealthy_guests_come_first() -> None:
 
     text = line.plain(status.status_lines(sick, now=worlds.NOW, stale_after=STALE))
 
-    assert text.startswith("unhealthy: 1 guest · converged: 2/5 guests")
+    assert not text.startswith("All is well")
     assert "lis: no answer, for 3m" in text
-    assert "lis    10009  pve1  running, unhealthy  unhealthy" in text
+    assert "lis    10009  pve1  running, unhealthy  matches" in text
     assert text.index("Not healthy") < text.index("Nodes")
 
 
@@ -446,6 +480,6 @@ def test_explanation_of_an_unhealthy_guest_begins_with_the_failure() -> None:
     assert text.splitlines()[1:4] == [
         "  Unhealthy: tcp :80: no answer",
         "  Remedy: Restart it with `qlop restart web`.",
-        f"  Converged: the guest matches its manifest ({note}).",
+        f"  The guest matches its manifest ({note}).",
     ]
     assert "tcp :80: restart-unit nginx.service, restart, reset (observe)" in text

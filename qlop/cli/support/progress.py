@@ -69,7 +69,7 @@ class Progress:
         self._quiet = quiet
         self._console = console or terminal.error_console()
         self._bars = _bars("{task.fields[done]}", self._console, disable=quiet)
-        self._total = self._bars.add_task("guests converged", total=None, done="")
+        self._total = self._bars.add_task("guests match", total=None, done="")
         self._actions: dict[str, TaskID] = {}
 
     def __enter__(self) -> Self:

@@ -112,7 +112,7 @@ def orders(source: PlanInput) -> tuple[Order, ...]:
     return tuple(order for order in active if not _is_used(order, source))
 
 
-def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901 - a case for each order
+def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901, PLR0912 - a case for each order
     """Return whether an order that applies only once was used."""
     history = source.history
     match order:
@@ -140,19 +140,33 @@ def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901 - a case fo
             return not any(
                 home.node == node and home.at <= at for home in history.drains.homes.values()
             )
+        case kind.Adopt() | kind.Claim() | kind.Release():
+            return _has_ordered_owner(order, source)
         case kind.Restart() | kind.BackUp():
             return order.id in history.restarted
         case kind.ConfirmMissing():
             return not history.gap or order.id == history.former_confirmation
         case (
             kind.Suspend() | kind.Freeze() | kind.BreakGlass() | kind.Acknowledge() | kind.Drain()
-            | kind.Undelete() | kind.UndoRestore() | kind.MakeCopy() | kind.Adopt() | kind.Claim()
-            | kind.Release() | kind.NotOurs() | kind.Rename() | kind.RenameCluster()
-            | kind.Rebalance() | kind.Revoke()
+            | kind.Undelete() | kind.UndoRestore() | kind.MakeCopy() | kind.NotOurs()
+            | kind.Rename() | kind.RenameCluster() | kind.Rebalance() | kind.Revoke()
         ):  # fmt: skip
             return False
         case _ as never:
             assert_never(never)
+
+
+def _has_ordered_owner(order: kind.Adopt | kind.Claim | kind.Release, source: PlanInput) -> bool:
+    """Return whether the owner mark of a guest is known to be as the order says."""
+    guest = source.observed.guests.get(order.vmid)
+    if guest is None or not isinstance(guest.config, Known):
+        return False
+    mark = guest.config.value.mark
+    if mark is None or isinstance(order, kind.Release):
+        return mark is None and isinstance(order, kind.Release)
+    found = (mark.cluster, (mark.service, mark.index), mark.vmid, mark.hardware_id)
+    cluster = source.desired.cluster.name
+    return found == (cluster, order.replica, order.vmid, guest.config.value.hardware_id)
 
 
 def _is_replaced(order: Restore | UndoRestore, observed: Observed) -> bool:

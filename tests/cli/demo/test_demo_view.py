@@ -98,7 +98,7 @@ def test_lines_are_written_for_events_and_new_counts() -> None:
 
     assert stream.getvalue() == (
         "the daemon does not answer yet\n"
-        "07:58:45 UTC  node-lost          pve2  node pve2 is offline\n"
+        "07:58:45 UTC  node offline       pve2  node pve2 is offline\n"
         "converged: 1/4 guests\n"
         "converged: 4/4 guests\n"
     )
@@ -114,7 +114,7 @@ def test_dashboard_shows_status_events_and_commands(setup: DemoSetup) -> None:
 
     shown = console.file.getvalue() if isinstance(console.file, io.StringIO) else ""
     for expected in (
-        "converged: 1/4 guests",
+        "1/4 guests match their manifests",
         "pve1",
         "node pve2 is offline",
         'sim do "guest 10002 stop"',

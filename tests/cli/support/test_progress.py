@@ -17,7 +17,7 @@ def test_event_is_a_line_without_a_terminal(
         progress.cycle(result())
 
     assert (
-        capsys.readouterr().err == "07:58:45 UTC  node-lost          pve2  node pve2 is offline\n"
+        capsys.readouterr().err == "07:58:45 UTC  node offline       pve2  node pve2 is offline\n"
     )
 
 
@@ -37,6 +37,6 @@ def test_terminal_shows_a_bar_for_all_guests_and_one_per_action(
         progress.cycle(result(subject(Converged())))
 
     shown = capsys.readouterr().err
-    assert "guests converged" in shown
+    assert "guests match" in shown
     assert "clone template 9000 to web-1" in shown
     assert "1/1" in shown

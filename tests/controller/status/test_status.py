@@ -12,7 +12,7 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import CycleId, GuestName, NodeName, OrderId, ServiceName
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.orders import Recreate, Restore
+from qlop.model.orders import Adopt, Claim, Recreate, Release, Restore
 from qlop.model.status import NodeStatus
 from qlop.model.units import GIB
 from qlop.planner import planner
@@ -162,3 +162,28 @@ def test_status_without_an_observation_has_the_last_known_data() -> None:
         ServiceName("web"),
     }
     assert GuestName("web") in {one.name for one in found.subjects}
+
+
+@pytest.mark.parametrize(
+    ("config", "shown"),
+    [
+        pytest.param(b.config(hardware_id="uuid:x"), [Adopt, Claim], id="no-mark"),
+        pytest.param(b.config(b.mark()), [Release], id="marked"),
+        pytest.param(b.config(b.mark("other")), [Adopt, Claim, Release], id="other-service"),
+    ],
+)
+def test_order_about_the_owner_is_shown_until_the_mark_agrees(config, shown) -> None:
+    guest = b.guest(config=config)
+    head = {
+        "id": "o1",
+        "at": b.NOW,
+        "by": "ani",
+        "reason": "",
+        "until": b.NOW + timedelta(hours=1),
+    }
+    about = {**head, "service": b.WEB, "index": 1, "vmid": guest.vmid}
+    orders = (Adopt(**about), Claim(**about, hardware_id=config.hardware_id), Release(**about))
+
+    found = [status.orders(b.plan_input(WANT, b.observed(guest), orders=[one])) for one in orders]
+
+    assert [type(order) for one in found for order in one] == shown

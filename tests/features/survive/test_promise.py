@@ -16,6 +16,7 @@ from qlop.render.explain import explain, explanation_document, explanation_lines
 from qlop.render.handbook import recovery
 from qlop.render.handbook.facts import Facts
 from qlop.render.status import status_document, status_lines
+from qlop.text.line import plain
 from tests.scenarios import stage, story
 from tests.scenarios.converged_start import BEGIN
 from tests.scenarios.invariants import Invariants
@@ -186,10 +187,10 @@ def test_status_explanation_and_handbook_say_what_would_happen():
 
     said = "If pve1 dies now, web starts on pve2 or pve3 and loses up to "
     for lines in (
-        status_lines(last.status, now=now, stale_after=MINUTE),
+        status_lines(last.status, now=now, stale_after=MINUTE, is_whole=True),
         explanation_lines(explained, now=now),
     ):
-        assert any(said in span.text for one in lines for span in one)
+        assert said in plain(lines)
     assert explanation_document(explained)["survive"] == status_document(last.status)["survive"][0]
     assert f"{said}5m of data" in "".join(recovery.failovers(facts, ["web"]))
 

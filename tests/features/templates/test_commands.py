@@ -64,7 +64,9 @@ async def test_status_and_page_show_each_moment_of_a_build(site):
         situation = situation_of(seen, now=seen.at, is_old=False)
         views = [guests.guest_view(situation, one) for one in seen.subjects]
         json.dumps(json_value([overview.overview(situation, guests.Filter()), *views]))
-        lines = status.status_lines(seen, now=seen.at, stale_after=timedelta(hours=1))
+        lines = status.status_lines(
+            seen, now=seen.at, stale_after=timedelta(hours=1), is_whole=True
+        )
 
         assert "template/base" in str(lines)
         assert not situation.outages

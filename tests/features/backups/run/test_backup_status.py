@@ -133,7 +133,8 @@ def test_status_says_if_backups_depend_on_qlop() -> None:
             status_lines(seen, now=b.NOW, stale_after=timedelta()),
         )
 
-        assert [f"web: {NEEDS_QLOP}" in plain(lines) for lines in shown] == [bool(lacking)] * 2
+        texts = [" ".join(plain(lines).split()) for lines in shown]
+        assert [f"web: {NEEDS_QLOP}" in text for text in texts] == [bool(lacking)] * 2
 
 
 def test_age_of_a_backup_is_by_the_clock_of_the_cluster() -> None:

@@ -1,0 +1,138 @@
+"""Show what the manifests declare for a guest, with their own keys."""
+
+from qlop.manifest.convert import option_map
+from qlop.model.desired.features.healing import HealingRule
+from qlop.model.desired.state import (
+    DesiredDisk,
+    DesiredGuest,
+    DesiredService,
+    Placement,
+)
+from qlop.model.guest.guest import GuestKind, Properties
+from qlop.model.guest.health import check_text
+from qlop.model.guest.option import base_of, render_properties
+from qlop.model.units import format_size, format_span
+from qlop.render.change_policy import change_policy_text, window_text
+from qlop.render.plan import short
+from qlop.render.template_version import follow_text
+from qlop.text.json_value import MASK, SECRET_KEYS
+
+VALUE_LENGTH_MAX = 200
+
+
+def manifest_fields(want: DesiredGuest, service: DesiredService | None) -> dict[str, str]:
+    """Return each setting of a guest as text, empty if it is not set."""
+    return {
+        "origin": str(want.origin),
+        "service": f"{want.service}, guest {want.index}",
+        "VMID": _vmid_text(want),
+        "power": want.power.value,
+        "memory": format_size(want.memory_bytes),
+        "pool": "none" if want.leaves_pool else want.pool or "",
+        **{disk.slot: _disk_text(disk) for disk in want.disks},
+        **{nic.slot: _nic_text(nic.properties, want.kind) for nic in want.nics},
+        **_option_fields(want),
+        **_device_fields(want),
+        "shutdown": _shutdown_text(want),
+        "changes": change_policy_text(want.change_policy),
+        "follows": follow_text(want),
+        "windows": ", ".join(map(window_text, want.windows)),
+        "placement": _placement_text(want.placement),
+        "depends on": ", ".join(sorted(service.depends_on)) if service else "",
+        "checks": ", ".join(map(check_text, service.checks)) if service else "",
+        "healing": "; ".join(map(_healing_text, service.healing)) if service else "",
+    }
+
+
+def _healing_text(rule: HealingRule) -> str:
+    """Return a rule as ``http :80/: restart, reset (observe)``."""
+    steps = ", ".join(step.text() for step in rule.steps)
+    return f"{rule.check}: {steps} ({rule.mode.value})"
+
+
+def _vmid_text(want: DesiredGuest) -> str:
+    low, high = want.vmid_range
+    return str(want.vmid) if want.vmid is not None else f"the lowest free of {low} to {high}"
+
+
+def _device_fields(want: DesiredGuest) -> dict[str, str]:
+    """Return the devices without the properties that they lack, and each raw line in full."""
+    found = {
+        key: render_properties({} if isinstance(value, str) else value)
+        for key, value in want.options.items()
+        if base_of(key) in want.declared_devices
+    }
+    empty = want.declared_devices - {*map(base_of, found)}
+    lines = str(want.options.get("lxc", "")).splitlines()
+    return (
+        found | dict.fromkeys(sorted(empty), "none") | ({"lxc": "; ".join(lines)} if lines else {})
+    )
+
+
+def _disk_text(disk: DesiredDisk) -> str:
+    parts = [
+        f"at least {format_size(disk.size_bytes)}" if disk.size_bytes else "",
+        "no limit" if disk.size_bytes == 0 else "",
+        f"on {disk.storage}" if disk.storage else "",
+        disk.volume or "",
+        disk.format or "",
+        render_properties(disk.properties),
+    ]
+    return " ".join(filter(None, parts))
+
+
+def _option_fields(want: DesiredGuest) -> dict[str, str]:
+    """Return the options with the keys and values of a manifest, as far as it has such keys."""
+    known = {**option_map.SHARED[want.kind], **option_map.OWN[want.kind], **option_map.DNS}
+    found: dict[str, str] = {}
+    for key, value in want.options.items():
+        if key == "lxc" or base_of(key) in want.declared_devices:
+            continue
+        if key in SECRET_KEYS and value:
+            found[key] = MASK
+        elif isinstance(value, str):
+            found.update([_as_declared(key, value, known)])
+        elif any(f"{key}.{name}" in known for name in value):
+            found.update(
+                _as_declared(f"{key}.{name}", text, known) for name, text in value.items()
+            )
+        else:
+            found[key] = _nic_text(value, want.kind)
+    return dict(sorted(found.items()))
+
+
+def _nic_text(properties: Properties, kind: GuestKind) -> str:
+    known = {**option_map.NIC[kind], **option_map.ADDRESSES}
+    pairs = (_as_declared(name, text, known) for name, text in properties.items())
+    return ", ".join(f"{key}: {text}" for key, text in pairs)
+
+
+def _as_declared(name: str, raw: str, known: option_map.Table) -> tuple[str, str]:
+    """Return an option of PVE as a manifest has it: ``onboot 1`` is ``onBoot true``."""
+    key, value_format = known.get(name, (name, option_map.TEXT))
+    value = value_format.read(raw) if raw else None
+    if isinstance(value, bool):
+        return key, str(value).lower()
+    if isinstance(value, list):
+        return key, short(", ".join(map(str, value)), VALUE_LENGTH_MAX) or "none"
+    return key, short(raw if value is None else str(value), VALUE_LENGTH_MAX) or "none"
+
+
+def _shutdown_text(want: DesiredGuest) -> str:
+    force = "then by force" if want.may_stop else "never by force"
+    return f"within {format_span(want.shutdown_timeout)}, {force}"
+
+
+def _placement_text(placement: Placement) -> str:
+    parts = []
+    if placement.allowed is not None:
+        parts.append(f"only on {', '.join(sorted(placement.allowed))}")
+    if placement.preferred:
+        parts.append(f"preferably on {', '.join(placement.preferred)}")
+    if placement.apart_from:
+        parts.append(f"apart from {', '.join(sorted(placement.apart_from))}")
+    if placement.together_with:
+        parts.append(f"together with {', '.join(sorted(placement.together_with))}")
+    if placement.spread:
+        parts.append("replicas spread over nodes")
+    return "; ".join(parts) or "on any node"

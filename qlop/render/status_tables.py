@@ -1,0 +1,175 @@
+"""Show the nodes, guests and other objects of a status as tables."""
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import assert_never
+
+from qlop.model.guest.health import Condition
+from qlop.model.observed.unmanaged import Unmanaged
+from qlop.model.plan.verdict import Act, Converged, Held, Hold, held_in
+from qlop.model.status import NodeStatus, ObjectStatus, Status, SubjectStatus
+from qlop.model.units import GIB, counted
+from qlop.render.page.situation import GuestState, Situation, lasting_hold
+from qlop.text.line import Line, Span, Tone, line
+from qlop.text.wrap import narrow_table
+
+CONDITION_WORDS = {
+    Condition.HEALTHY: "healthy",
+    Condition.UNHEALTHY: "unhealthy",
+    Condition.UNKNOWN: "health unknown",
+}
+SHOW_ALL = "`qlop status --all`"
+
+_MAY_EXIST = frozenset({Hold.OBSERVATION_INCOMPLETE, Hold.CONFIG_UNREAD, Hold.AMBIGUOUS})
+"""With these holds a guest may exist although it was not seen."""
+_QUIET = frozenset({GuestState.RUNNING, GuestState.STOPPED})
+
+
+def more_lines(count: int, what: str = "more") -> list[Line]:
+    """Return how many rows are left out, and the command that shows them. Empty if none is."""
+    return [line(Span(f"  and {count} {what}: {SHOW_ALL}", Tone.DIM))] if count > 0 else []
+
+
+def _head(*words: str) -> Line:
+    return (*(Span(word, Tone.DIM) for word in words), Span(""))
+
+
+def nodes_lines(status: Status) -> list[Line]:
+    """Return a row per node. Its guests are the managed ones, as on the page."""
+    managed = Counter(guest.node for guest in status.subjects)
+    others = Counter(guest.node for guest in (*status.unmanaged, *status.unknown))
+    loads = {node.name: status.usage.nodes.get(node.name) for node in status.nodes if node.seen}
+    rows = [
+        line(
+            node.name,
+            _node_span(status, node),
+            str(managed[node.name]),
+            str(others[node.name]) if others else "",
+            _memory_text(node),
+            f"{load.memory_share:.0%}" if (load := loads.get(node.name)) else "",
+            f"{load.cpu:.0%}" if load else "",
+            "",
+        )
+        for node in status.nodes
+    ]
+    usage = ("used", "CPU") if any(loads.values()) else ("", "")
+    head = _head(
+        "name", "state", "guests", "unmanaged" if others else "", "memory assigned", *usage
+    )
+    return narrow_table([head, *rows]) if rows else []
+
+
+def _node_span(status: Status, node: NodeStatus) -> Span:
+    """Return whether a node is online, as far as that is known.
+
+    After an incomplete observation a missing node is not reported as offline.
+    """
+    if node.seen and node.online:
+        return Span("online", Tone.GOOD)
+    if not node.seen or status.reconciled_at != status.at:
+        return Span("not seen", Tone.WARN)
+    return Span("OFFLINE", Tone.BAD)
+
+
+def _memory_text(node: NodeStatus) -> str:
+    if not node.memory_bytes:
+        return "not reported"
+    return f"{node.memory_promised_bytes / GIB:.1f} of {node.memory_bytes / GIB:.1f} GiB"
+
+
+def guests_lines(situation: Situation, limit: int) -> list[Line]:
+    """Return a row per guest. Of more than ``limit``, only count those without a problem."""
+    guests = shown = situation.status.subjects
+    if len(guests) > limit:
+        ranks = {state: rank for rank, state in enumerate(GuestState)}
+        rated = [
+            (ranks[state], guest)
+            for guest in guests
+            if (state := situation.state_of(guest)) not in _QUIET or guest.verdict != Converged()
+        ]
+        rated.sort(key=lambda pair: pair[0])
+        shown = tuple(guest for _, guest in rated[:limit])
+    if guests and not shown:
+        return [line(f"  {len(guests)} guests without a problem: {SHOW_ALL}")]
+    return _guest_table(shown) + more_lines(len(guests) - len(shown))
+
+
+def _guest_table(guests: Sequence[SubjectStatus]) -> list[Line]:
+    """Return a row per guest: its VMID, node and power, and whether it matches its manifest."""
+    rows = [
+        line(
+            guest.name,
+            str(guest.vmid or "-"),
+            guest.node or "-",
+            Span(power_text(guest), Tone.BAD if guest.is_unhealthy else Tone.PLAIN),
+            *verdict_spans(guest),
+        )
+        for guest in guests
+    ]
+    head = _head("name", "VMID", "node", "state", "manifest")
+    return narrow_table([head, *rows]) if rows else []
+
+
+def objects_lines(objects: Sequence[ObjectStatus], limit: int, *, is_whole: bool) -> list[Line]:
+    """Return the objects that differ from their manifests, and count the others."""
+    shown = objects if is_whole else [one for one in objects if not one.is_ready][:limit]
+    verdicts = ((one.name, *verdict_spans(one)) for one in shown)
+    rows = [line(f"  {name}  ", word, "  ", details) for name, word, details in verdicts]
+    if len(shown) == len(objects):
+        return rows
+    ready = sum(one.is_ready for one in objects)
+    return [*rows, line(f"  {ready}/{len(objects)} match their manifests: {SHOW_ALL}")]
+
+
+def unmanaged_lines(unmanaged: Sequence[Unmanaged]) -> list[Line]:
+    """Return a row per unmanaged guest, with the reason."""
+    return narrow_table(
+        [
+            line(
+                str(guest.vmid),
+                guest.name or "unnamed",
+                guest.kind.noun,
+                guest.node,
+                Span(guest.why, Tone.DIM),
+            )
+            for guest in unmanaged
+        ]
+    )
+
+
+def power_text(subject: SubjectStatus) -> str:
+    """Return the power of a guest, and its health if it has checks: ``running, unhealthy``.
+
+    ``absent`` means that the guest is known not to exist.
+    """
+    if subject.power is not None:
+        health = subject.health
+        condition = f", {CONDITION_WORDS[health.condition]}" if health is not None else ""
+        return f"{subject.power.value}{condition}"
+    held = held_in(subject.verdict)
+    return "not seen" if held is not None and held.reason in _MAY_EXIST else "absent"
+
+
+def verdict_spans(subject: SubjectStatus | ObjectStatus) -> tuple[Span, Span]:
+    """Return the verdict in one word, and the details that are not among the problems."""
+    running = subject.inflight.intended.summary if subject.inflight else ""
+    match subject.verdict:
+        case Converged(note=note):
+            if isinstance(subject, SubjectStatus) and subject.warnings:
+                return Span("differs", Tone.WARN), Span(note, Tone.DIM)
+            is_sick = isinstance(subject, SubjectStatus) and subject.is_unhealthy
+            return Span("matches", Tone.PLAIN if is_sick else Tone.GOOD), Span(note, Tone.DIM)
+        case Act(actions=actions, held=held):
+            rest = f"; other changes are held: {_hold_text(subject, held)}" if held else ""
+            planned = f"{counted(len(actions), 'action')} planned"
+            return Span("changing", Tone.CHANGE), Span(f"{running or planned}{rest}")
+        case Held() as held:
+            word = Span("changing", Tone.CHANGE) if running else Span("held", Tone.WARN)
+            return word, Span(running or _hold_text(subject, held))
+        case _ as never:
+            assert_never(never)
+
+
+def _hold_text(subject: SubjectStatus | ObjectStatus, held: Held) -> str:
+    name = f"[{held.reason.value}]"
+    return name if lasting_hold(subject) else f"{held.message} {name}"

@@ -1,0 +1,132 @@
+"""The status fits a terminal, and starts with what matters."""
+
+import re
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from qlop.model.guest.health import Condition, Health
+from qlop.model.ids import GuestName, ObjectId
+from qlop.model.plan.drain_node_failure import NodeFailure
+from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.status import ObjectStatus
+from qlop.render.page.guests import Filter
+from qlop.render.page.overview import overview
+from qlop.render.page.situation import situation_of
+from qlop.render.status import status_lines
+from qlop.text.line import plain
+from tests.render import worlds
+from tests.scenarios import stage, story
+
+SCREEN = 40
+LONG = "The reason is long, and each of its words matters. " * 6 + "This is its end."
+GOOD = replace(
+    worlds.STATUS,
+    nodes=worlds.STATUS.nodes[:1],
+    subjects=tuple(
+        worlds.subject(GuestName(f"app-{n}"), 100 + n, Converged()) for n in range(300)
+    ),
+    objects=(ObjectStatus(name=ObjectId("file/lb/etc/haproxy.cfg"), verdict=Converged()),),
+    node_failures=(NodeFailure(node=worlds.PVE1),),
+    unmanaged=(),
+    findings=(),
+    gaps=(),
+    dumps=(),
+)
+
+
+def text_of(status, **more):
+    return plain(status_lines(status, now=status.at, stale_after=timedelta(minutes=1), **more))
+
+
+def with_last(**changes):
+    return replace(GOOD, subjects=(*GOOD.subjects[:-1], replace(GOOD.subjects[-1], **changes)))
+
+
+def too_long(text):
+    """Return the lines that are too long, except those with nothing but a command."""
+    return [row for row in text.splitlines() if row[80:] and not re.fullmatch(r" *`.*`\S*", row)]
+
+
+def test_good_day_is_short_and_the_whole_status_has_the_rest() -> None:
+    short, whole = text_of(GOOD), text_of(GOOD, is_whole=True)
+
+    assert short.startswith("All is well. 300/300 guests match their manifests.\n")
+    assert short.count("\n") < SCREEN // 2
+    for left_out in ("app-299", "If a node fails", "haproxy.cfg"):
+        assert (left_out in short, left_out in whole) == (False, True)
+
+
+@pytest.mark.parametrize(
+    ("status", "first"),
+    [
+        (with_last(is_in_service=True, was_deleted=True), "DOWN: 1 guest."),
+        (replace(GOOD, nodes=worlds.STATUS.nodes), "DOWN: 1 node."),
+        (with_last(verdict=worlds.HELD), "Needs attention: 1 problem. 299/300"),
+        (with_last(warnings=("memory differs",)), "Needs attention: 1 problem."),
+        (
+            with_last(health=Health(condition=Condition.UNKNOWN, since=worlds.NOW, message="?")),
+            "Health unknown: 1 guest.",
+        ),
+        (replace(GOOD, findings=(worlds.FINDING,)), "Needs attention: 1 problem."),
+        (replace(GOOD, fuses=(worlds.FUSE,)), "Needs attention: 1 problem."),
+        (replace(GOOD, dumps=worlds.DUMPS), "Needs attention: 3 problems."),
+        (replace(GOOD, awaiting_approval=(worlds.REBOOT,)), "Needs attention: 1 approval."),
+        (with_last(verdict=Held(reason=Hold.WINDOW, message="x")), "Changes are under way"),
+        (replace(GOOD, stalled="the journal is full"), "Stalled: the journal"),
+        (replace(GOOD, stalled="no lease", nodes=worlds.STATUS.nodes), "DOWN: 1 node."),
+        (replace(GOOD, quorate=False), "The state of the cluster is unknown."),
+        (replace(GOOD, at=GOOD.at + timedelta(hours=1)), "The following data is OLD"),
+    ],
+)
+def test_first_line_says_what_is_not_well(status, first) -> None:
+    text = text_of(status)
+
+    assert text.startswith(first)
+    assert text.count("\n") <= SCREEN
+    assert too_long(text) == []
+
+
+def test_long_message_and_name_are_whole() -> None:
+    name, command = "a-very-long-name-" * 3 + "1", f"`pveum acl modify /vms {'--role x ' * 9}`"
+    held = Held(reason=Hold.DENIED, message=LONG, remedy=f"Run {command} as root.")
+
+    text = text_of(with_last(name=name, verdict=held))
+
+    assert too_long(text) == []
+    assert f"{name}: {LONG}" in " ".join(text.split())
+    assert command in text
+
+
+def test_many_problems_of_one_kind_do_not_hide_another() -> None:
+    guests = [
+        replace(one, verdict=Held(reason=Hold.ADOPTION, message=f"Guest {one.vmid} waits."))
+        for one in GOOD.subjects
+    ]
+    guests[-1] = replace(guests[-1], verdict=worlds.HELD)
+    status = replace(GOOD, subjects=tuple(guests))
+
+    text = text_of(status)
+
+    assert "and 294 more of this kind: `qlop status --all`" in text
+    assert worlds.HELD.remedy in text
+    assert text.count("\n") <= SCREEN + 10
+    assert "Guest 398 waits." in text_of(status, is_whole=True)
+
+
+def test_node_has_the_same_number_of_guests_as_on_the_page() -> None:
+    page = overview(situation_of(GOOD, now=GOOD.at, is_old=False), Filter())
+
+    assert page["nodes"][0]["guests"]["total"] == 300 != GOOD.nodes[0].guests
+    assert "pve1  online  300 " in text_of(GOOD)
+
+
+@pytest.mark.parametrize(
+    "name", ["guest-destroyed-by-hand", "missing-bridge", "drain-guest-fits-nowhere"]
+)
+def test_bad_day_of_a_story_fits(name) -> None:
+    text = text_of(stage.play(story.read(name)).last.status)
+
+    assert text.startswith(("DOWN", "Needs attention"))
+    assert too_long(text) == []
