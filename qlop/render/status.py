@@ -53,7 +53,7 @@ def status_lines(
     findings = sorted(status.findings, key=lambda one: one.severity is not Severity.ERROR)
     urgent = [one for one in findings if one.severity is not Severity.INFO]
     blocked = [one for one in status.drains if one.state is DrainState.BLOCKED]
-    count = sum(map(len, (needed, urgent, blocked)))
+    count = len(needed) + len(urgent) + len(blocked)
     count += sum(one.is_unhealthy for one in status.subjects)
     orders = with_end(status.orders)
     sections = {

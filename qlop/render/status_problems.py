@@ -91,7 +91,9 @@ def outage_items(situation: Situation) -> list[Item]:
     """Return each node, guest or route that is down, with the reason."""
     down = situation.outages
     holds = {
-        one.name: held_in(one.verdict) for one in situation.status.subjects if one.name in down
+        str(one.name): held_in(one.verdict)
+        for one in situation.status.subjects
+        if one.name in down
     }
     found = []
     for outage, guests in with_guests([one for one in down.values() if one.subject != CLUSTER]):
