@@ -42,7 +42,7 @@ class Block:
 
 @functools.cache
 def of_page(page: str) -> tuple[Block, ...]:
-    """Return all blocks of code on a page in ``docs/``, or in a section: ``nodes.md#drain``."""
+    """Return all blocks of code on a page in ``docs/``, or in a section: ``nodes.md#drain-a-node``."""
     file, _, section = page.partition("#")
     found = parse(file, (DOCS / file).read_text(encoding="utf-8"))
     found = tuple(block for block in found if not section or section in block.sections)

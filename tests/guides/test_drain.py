@@ -43,14 +43,14 @@ def test_node_is_drained_and_filled_again(guide: Guide, tmp_path: Path) -> None:
             assert "pve1" not in {guests[10000].node, guests[10001].node}
             assert daemon.metric('qlop_drain_state{node="pve1",state="drained"}') == 1
 
-            guide.run(shell, "undrain")
+            guide.run(shell, "qlop revoke")
             assert {guests[10000].node, guests[10001].node} == {"pve1"}
             assert node.commands == ["node pve1 maintenance on", "node pve1 maintenance off"]
 
             shell.run("qlop drain pve3 --include-unmanaged", typed="no\n", code=1)
             assert "qm migrate 500 pve2 --online" in shell.run("qlop drain pve3", code=3)
             guide.run(shell, "pve3 --include-unmanaged", typed="yes\n")
-            shell.run("qlop undrain pve3 --stay")
+            shell.run("qlop revoke pve3 --stay")
             assert (guests[500].node, guests[500].is_running) == ("pve2", True)
             _maintain(guide, shell, node)
 
