@@ -23,12 +23,13 @@ from typing import Any
 import pytest
 import urllib3
 
-from qlop.ports import ErrorKind, PortError
+from qlop.ports import ErrorKind, PortError, PveCall
 from qlop.pve.http import client as client_module
-from qlop.pve.http import tls
+from qlop.pve.http import wire
+from qlop.pve.http.adapter import TrustingAdapter
 from tests.breaking import broken
 from tests.pve.http.https_server import Answer, Certificate, make_certificate, serving
-from tests.pve.http.test_client import MUTATION, READ, always, ask, client, settings
+from tests.pve.http.test_client import BOTH, COMMAND, MUTATION, READ, always, ask, client, settings
 from tests.pve.trap_table import TRAPS, Trap
 from tests.sampling import Sample
 
@@ -92,19 +93,19 @@ def test_configured_timeout_is_used(
     certificate: Certificate, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     given: list[tuple[float, float]] = []
-    send = tls.TrustingAdapter.send
+    send = TrustingAdapter.send
 
-    def watched(self: tls.TrustingAdapter, request: Any, **options: Any) -> Any:
+    def watched(self: TrustingAdapter, request: Any, **options: Any) -> Any:
         given.append(options["timeout"])
         return send(self, request, **options)
 
-    monkeypatch.setattr(tls.TrustingAdapter, "send", watched)
+    monkeypatch.setattr(TrustingAdapter, "send", watched)
     with serving(certificate, always(Answer(body=GOOD))) as server:
         configured = settings(
             server.authority, ca_file=certificate.ca_file, timeout=timedelta(seconds=40)
         )
         with client(configured) as api:
-            asyncio.run(api.call(READ))
+            asyncio.run(api.call(COMMAND))
             asyncio.run(api.call(MUTATION))
 
     (of_read, of_mutation) = given
@@ -161,7 +162,7 @@ def test_very_slow_answer_ends_at_the_deadline(certificate: Certificate, start: 
 def test_answer_that_is_too_long_is_an_error(
     certificate: Certificate, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(client_module, "BODY_BYTES_MAX", 1000)
+    monkeypatch.setattr(wire, "BODY_BYTES_MAX", 1000)
     body = b'{"data":"' + b"x" * 2000 + b'"}'
     with serving(certificate, always(Answer(body=body))) as server, pytest.raises(PortError) as it:
         ask(server, MUTATION)
@@ -233,8 +234,9 @@ def refused(other: Certificate, ours: Certificate) -> bool:
     return False
 
 
+@BOTH
 def test_proxy_in_the_environment_is_not_used(
-    certificate: Certificate, monkeypatch: pytest.MonkeyPatch
+    certificate: Certificate, monkeypatch: pytest.MonkeyPatch, call: PveCall
 ) -> None:
     for name in ("HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"):
         monkeypatch.setenv(name, "http://127.0.0.1:1")
@@ -242,14 +244,14 @@ def test_proxy_in_the_environment_is_not_used(
     monkeypatch.delenv("NO_PROXY", raising=False)
 
     with serving(certificate, always(Answer(body=GOOD))) as server:
-        assert ask(server, READ) == 1
+        assert ask(server, call) == 1
 
 
 def test_import_of_the_client_does_not_change_warnings(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.delitem(sys.modules, "proxmoxer.backends.https")
-    spec = importlib.util.find_spec("qlop.pve.http.client")
+    spec = importlib.util.find_spec("qlop.pve.http.session")
     assert spec is not None
     assert spec.loader is not None
     with warnings.catch_warnings():

@@ -3,6 +3,7 @@
 ``python -m tests.pve.traps`` removes this code and runs the test of the problem, which must fail.
 """
 
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from tests.breaking import Break
@@ -10,6 +11,7 @@ from tests.breaking import Break
 CLIENT = "tests/pve/http/test_client.py"
 SIMULATED = "tests/pve/test_client_simulated.py"
 TRAPS_FILE = "tests/pve/test_traps.py"
+READER = "tests/pve/http/test_reader.py"
 LOST = "test_lost_answer_is_ambiguous_for_a_change_and_transient_for_a_read"
 
 
@@ -26,30 +28,27 @@ class Trap:
     test: str
 
 
-def _client(rule: str, instead: str) -> Break:
-    return Break(module="qlop.pve.http.client", rule=rule, instead=instead)
+def _in(module: str) -> Callable[[str, str], Break]:
+    return lambda rule, instead: Break(
+        module=f"qlop.pve.http.{module}", rule=rule, instead=instead
+    )
 
 
-def _tls(rule: str, instead: str) -> Break:
-    return Break(module="qlop.pve.http.tls", rule=rule, instead=instead)
+_adapter, _answer, _client, _reader = map(_in, ("adapter", "answer", "client", "reader"))
+_session, _tls, _wire = map(_in, ("session", "tls", "wire"))
 
-
-def _answer(rule: str, instead: str) -> Break:
-    return Break(module="qlop.pve.http.answer", rule=rule, instead=instead)
-
-
-_NO_ENVIRONMENT = _client("self.trust_env = False", "self.trust_env = True")
+_NO_ENVIRONMENT = _session("self.trust_env = False", "self.trust_env = True")
 _ONLY_OUR_CAS = (
-    _tls(
+    _adapter(
         "host, _ = super().build_connection_pool_key_attributes(request, True)\n"
         "        return host, {}",
         "return super().build_connection_pool_key_attributes(request, verify, cert)",
     ),
-    _tls(
+    _adapter(
         "super().get_connection_with_tls_context(request, True)",
         "super().get_connection_with_tls_context(request, verify, proxies)",
     ),
-    _tls(
+    _adapter(
         '"""Do nothing: the context verifies certificates."""',
         "super().cert_verify(conn, url, verify, cert)",
     ),
@@ -58,7 +57,7 @@ _ONLY_OUR_CAS = (
 TRAPS = (
     Trap(
         name="proxmoxer has a timeout of 5 s, and ignores the configured one",
-        guards=(_client("timeout=(min(CONNECT_TIMEOUT_S, left_s), left_s),", "timeout=5,"),),
+        guards=(_session("timeout=(min(wire.CONNECT_TIMEOUT_S, left_s), left_s),", "timeout=5,"),),
         test=f"{TRAPS_FILE}::test_configured_timeout_is_used",
     ),
     Trap(
@@ -68,22 +67,17 @@ TRAPS = (
     ),
     Trap(
         name="a small compressed answer becomes gigabytes",
-        guards=(_client("decode_content=False", "decode_content=True"),),
+        guards=(_session("decode_content=False", "decode_content=True"),),
         test=f"{TRAPS_FILE}::test_compressed_answer_is_not_unpacked",
     ),
     Trap(
         name="an endless answer fills the memory",
-        guards=(_client("if length > BODY_BYTES_MAX:", "if False:"),),
+        guards=(_wire("if length > BODY_BYTES_MAX:", "if False:"),),
         test=f"{TRAPS_FILE}::test_answer_that_is_too_long_is_an_error",
     ),
     Trap(
         name="PVE sends a 401 only after 3 s",
-        guards=(
-            _client(
-                "session.begin(call, time.monotonic() + timeout_s)",
-                "session.begin(call, time.monotonic() + min(2.0, timeout_s))",
-            ),
-        ),
+        guards=(_reader(".time() + timeout_s", ".time() + min(2.0, timeout_s)"),),
         test=f"{SIMULATED}::test_wrong_token_is_denied",
     ),
     Trap(
@@ -108,7 +102,7 @@ TRAPS = (
     ),
     Trap(
         name="a redirection is followed, with the token",
-        guards=(_client('"allow_redirects": False', '"allow_redirects": True'),),
+        guards=(_session('"allow_redirects": False', '"allow_redirects": True'),),
         test=f"{TRAPS_FILE}::test_redirection_is_not_followed",
     ),
     Trap(
@@ -118,7 +112,7 @@ TRAPS = (
     ),
     Trap(
         name="proxmoxer logs parameters and answers",
-        guards=(_client("logging.getLogger(name).disabled = True", "pass"),),
+        guards=(_session("logging.getLogger(name).disabled = True", "pass"),),
         test=f"{CLIENT}::test_token_is_never_logged",
     ),
     Trap(
@@ -143,13 +137,13 @@ TRAPS = (
     ),
     Trap(
         name="the import of proxmoxer turns off warnings of urllib3 everywhere",
-        guards=(_client("with warnings.catch_warnings():", "if True:"),),
+        guards=(_session("with warnings.catch_warnings():", "if True:"),),
         test=f"{TRAPS_FILE}::test_import_of_the_client_does_not_change_warnings",
     ),
     Trap(
         name="PVE splits a value with = ; & or a line break",
         guards=(
-            _client(
+            _session(
                 "            data=data,\n            timeout",
                 'data="&".join(f"{k}={v}" for k, v in data.items()).encode() if data else None,\n timeout',
             ),
@@ -158,12 +152,12 @@ TRAPS = (
     ),
     Trap(
         name="True is sent as text, which PVE refuses",
-        guards=(_client("send(**_plain(call.params)", "send(**dict(call.params)"),),
+        guards=(_wire("int(value) if isinstance(value, bool) else value", "value"),),
         test=f"{CLIENT}::test_values_are_percent_encoded",
     ),
     Trap(
         name="a status line in UTF-8 is read as Latin-1",
-        guards=(_client("utf8_reason(response.reason)", "response.reason"),),
+        guards=(_session("utf8_reason(response.reason)", "response.reason"),),
         test=f"{CLIENT}::test_error_of_pve_is_reported",
     ),
     Trap(
@@ -173,7 +167,7 @@ TRAPS = (
     ),
     Trap(
         name="urllib3 repeats a PUT",
-        guards=(_tls("max_retries=0", "max_retries=3"),),
+        guards=(_adapter("max_retries=0", "max_retries=3"),),
         test=f"{CLIENT}::{LOST}",
     ),
     Trap(
@@ -183,8 +177,18 @@ TRAPS = (
     ),
     Trap(
         name="a change is sent on an old connection while the server closes it",
-        guards=(_client("self.adapter.forget_connections()", "pass"),),
+        guards=(_session("self.adapter.forget_connections()", "pass"),),
         test=f"{CLIENT}::test_every_change_gets_a_new_connection",
+    ),
+    Trap(
+        name="a read gets the late answer of a cancelled read",
+        guards=(_reader("if connection.is_reusable and not", "if not"),),
+        test=f"{READER}::test_connection_of_a_cancelled_read_is_not_used_again",
+    ),
+    Trap(
+        name="a read is sent without a check of the fingerprint",
+        guards=(_reader("tls.check_pins(sock, self._settings.fingerprints)", "pass"),),
+        test=f"{CLIENT}::test_certificate_with_another_fingerprint_is_refused",
     ),
     Trap(
         name="an answer has two Connection headers, close and Keep-Alive",

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from email.utils import parsedate_to_datetime
+from functools import lru_cache
 
 import orjson
 
@@ -26,6 +27,7 @@ class HttpAnswer:
     """When it was sent, by the clock of the node that answered."""
 
 
+@lru_cache(maxsize=4)
 def date_of(header: str | None) -> datetime | None:
     """Return the time in a ``Date`` header, None if it is missing or invalid."""
     try:

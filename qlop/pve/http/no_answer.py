@@ -7,11 +7,13 @@ import errno
 import os
 import socket
 
-from requests.exceptions import ConnectTimeout, ReadTimeout
-
 from qlop.ports import ErrorKind, PortError, PveCall
 from qlop.pve.http import tls
 from qlop.pve.http.answer import NoAnswerError
+
+
+class ConnectTimeoutError(OSError):
+    """The server has not accepted a connection in time."""
 
 
 def unsent(authority: str, error: BaseException) -> NoAnswerError:
@@ -38,9 +40,9 @@ def _brief(error: BaseException) -> str:
     for cause in causes:
         if isinstance(cause, socket.gaierror):
             return "the host name can't be resolved"
-        if isinstance(cause, ConnectTimeout):
+        if isinstance(cause, ConnectTimeoutError):
             return "no connection in time"
-        if isinstance(cause, ReadTimeout | TimeoutError):
+        if isinstance(cause, TimeoutError):
             return "no answer in time"
     for cause in causes:
         number = cause.errno if isinstance(cause, OSError) else None

@@ -4,20 +4,15 @@ There is no connection unless a known CA has signed the certificate, or the sett
 fingerprint. Environment variables can't change this.
 """
 
-import contextlib
 import hashlib
 import math
-import socket
 import ssl
 import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from requests import PreparedRequest
-from requests.adapters import HTTPAdapter
 from typing_extensions import override
-from urllib3.connection import HTTPSConnection
 
 from qlop.tls import client_context
 
@@ -44,7 +39,7 @@ def context_for(ca_file: Path | None, pins: tuple[str, ...]) -> ssl.SSLContext:
         OSError: if the CA file can't be read or contains no certificate.
     """
     context = client_context(ca_file)
-    context.sslsocket_class = _TimedSocket
+    context.sslsocket_class = TimedSocket
     if ca_file is None and pins:
         context.check_hostname = False
         context.verify_mode = (
@@ -53,7 +48,7 @@ def context_for(ca_file: Path | None, pins: tuple[str, ...]) -> ssl.SSLContext:
     return context
 
 
-class _TimedSocket(ssl.SSLSocket):
+class TimedSocket(ssl.SSLSocket):
     """A TLS connection with one deadline for the whole request and its answer.
 
     A normal timeout starts again with every byte. So a server that sends one byte per second could
@@ -87,98 +82,16 @@ class _TimedSocket(ssl.SSLSocket):
         self.settimeout(left_s)
 
 
-class TrustingAdapter(HTTPAdapter):
-    """Connects to trusted servers, and notes whether a request was sent.
+def check_pins(sock: ssl.SSLSocket, pins: tuple[str, ...]) -> None:
+    """Check the fingerprint of the server's certificate, if the settings have any.
 
-    ``sent`` is true as soon as the first byte of a request may have been sent. ``deadline`` is
-    that of the next request and its answer, by ``time.monotonic``.
+    Raises:
+        FingerprintError: if it is not one of ``pins``.
     """
-
-    def __init__(self, context: ssl.SSLContext, pins: tuple[str, ...]) -> None:
-        self._context = context
-        self._connection_class = _connection_class(self, pins)
-        self._connection: HTTPSConnection | None = None
-        self.sent = False
-        self.deadline = math.inf
-        super().__init__(pool_connections=1, pool_maxsize=1, max_retries=0)
-
-    def forget_connections(self) -> None:
-        """Close all connections, because a change needs a new one."""
-        self.poolmanager.clear()
-
-    def extend(self, seconds: float) -> None:
-        """Give the current request ``seconds`` from now on. An upload has no fixed duration."""
-        self.deadline = time.monotonic() + seconds
-        sock = self._connection.sock if self._connection is not None else None
-        if isinstance(sock, _TimedSocket):
-            sock.deadline = self.deadline
-
-    def abort(self) -> None:
-        """End the current request, from another thread."""
-        sock = self._connection.sock if self._connection is not None else None
-        if isinstance(sock, socket.socket):
-            with contextlib.suppress(OSError):
-                socket.socket.shutdown(sock, socket.SHUT_RDWR)
-
-    def begin(self, connection: HTTPSConnection) -> None:
-        """Note that a request will be sent on ``connection`` now."""
-        assert isinstance(connection.sock, _TimedSocket), "the context creates such sockets"
-        connection.sock.deadline = self.deadline
-        self._connection = connection
-        self.sent = True
-
-    @override
-    def init_poolmanager(
-        self, connections: int, maxsize: int, block: bool = False, **pool_kwargs: Any
-    ) -> None:
-        super().init_poolmanager(
-            connections, maxsize, block, ssl_context=self._context, **pool_kwargs
-        )
-
-    @override
-    def build_connection_pool_key_attributes(
-        self, request: PreparedRequest, verify: object, cert: object = None
-    ) -> Any:
-        # Only the address. Otherwise requests would also trust its own CAs.
-        host, _ = super().build_connection_pool_key_attributes(request, True)
-        return host, {}
-
-    @override
-    def cert_verify(self, conn: Any, url: str, verify: object, cert: object) -> None:
-        """Do nothing: the context verifies certificates."""
-
-    @override
-    def get_connection_with_tls_context(
-        self,
-        request: PreparedRequest,
-        verify: object,
-        proxies: object = None,
-        cert: object = None,
-    ) -> Any:
-        pool: Any = super().get_connection_with_tls_context(request, True)
-        pool.ConnectionCls = self._connection_class
-        return pool
-
-
-def _connection_class(adapter: TrustingAdapter, pins: tuple[str, ...]) -> type[HTTPSConnection]:
-    class Connection(HTTPSConnection):
-        @override
-        def connect(self) -> None:
-            super().connect()
-            if pins:
-                assert isinstance(self.sock, ssl.SSLSocket), "there is no proxy"
-                found = fingerprint(self.sock.getpeercert(binary_form=True) or b"")
-                if found not in pins:
-                    self.close()
-                    raise FingerprintError(pins, found)
-                self.is_verified = True
-
-        @override
-        def request(self, *args: Any, **kwargs: Any) -> None:
-            adapter.begin(self)
-            super().request(*args, **kwargs)
-
-    return Connection
+    if pins:
+        found = fingerprint(sock.getpeercert(binary_form=True) or b"")
+        if found not in pins:
+            raise FingerprintError(pins, found)
 
 
 def fingerprint(certificate: bytes) -> str:

@@ -41,11 +41,13 @@ MUTATION = PveCall(
     at={"node": "pve1", "vmid": 110},
     params={"memory": "2048"},
 )
+COMMAND = PveCall(method=Method.POST, route="/exec", only_reads=True)
+BOTH = pytest.mark.parametrize("call", [READ, MUTATION], ids=["reader", "session"])
 SECRET = "1fd32f9b-0000-4000-8000-5ec2e7000000"
 REFUSED = "127.0.0.1:1"
 """No server has this address."""
 SHOW_FILTERS = """
-import warnings, qlop.pve.http.client, urllib3
+import warnings, qlop.pve.http.session, urllib3
 print([rule for rule in warnings.filters if rule[2] is urllib3.exceptions.HTTPWarning])
 """
 
@@ -398,35 +400,36 @@ def test_close_ends_the_thread_of_a_cancelled_call(certificate: Certificate) -> 
 
 def test_every_change_gets_a_new_connection(certificate: Certificate) -> None:
     async def calls(api: ProxmoxerApi) -> None:
-        for call in (READ, READ, MUTATION, READ):
+        for call in (COMMAND, COMMAND, MUTATION, COMMAND):
             await api.call(call)
 
     with (
         serving(certificate, always(Answer())) as server,
         client(settings(server.authority, ca_file=certificate.ca_file)) as api,
     ):
-        api._pool = ThreadPoolExecutor(1)  # noqa: SLF001 - with one thread, reads share a connection
+        api._pool = ThreadPoolExecutor(1)  # noqa: SLF001 - with one thread, calls share a connection
         asyncio.run(calls(api))
 
     assert len(server.requests) == 4
     assert server.connections == 2
 
 
+@BOTH
 def test_environment_can_not_change_trusted_certificates(
-    certificate: Certificate, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    call: PveCall, certificate: Certificate, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     other = make_certificate(tmp_path)
     monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(other.ca_file))
     monkeypatch.setenv("CURL_CA_BUNDLE", str(other.ca_file))
     monkeypatch.setenv("HTTPS_PROXY", "http://127.0.0.1:1")
     with serving(certificate, always(Answer(body=b'{"data":1}'))) as server:
-        assert ask(server, READ) == 1
+        assert ask(server, call) == 1
     with (
         serving(other, always(Answer())) as server,
         client(settings(server.authority, ca_file=certificate.ca_file)) as api,
         pytest.raises(PortError) as caught,
     ):
-        asyncio.run(api.call(READ))
+        asyncio.run(api.call(call))
 
     assert caught.value.kind is ErrorKind.DENIED
     assert server.requests == []
@@ -455,38 +458,47 @@ def test_environment_can_not_change_trusted_certificates(
         ),
     ],
 )
+@BOTH
 def test_problem_of_a_certificate_is_explained(
-    tmp_path: Path, host: str, valid: tuple[timedelta, timedelta], message: str
+    tmp_path: Path, host: str, valid: tuple[timedelta, timedelta], message: str, call: PveCall
 ) -> None:
     with serving(make_certificate(tmp_path, host=host, valid=valid), always(Answer())) as server:
-        error = refusal(server, MUTATION)
+        error = refusal(server, call)
 
     assert (error.kind, str(error)) == (ErrorKind.DENIED, f"{server.authority}: {message}")
     assert server.requests == []
 
 
-def test_certificate_of_an_unknown_ca_is_not_trusted(certificate: Certificate) -> None:
+@BOTH
+def test_certificate_of_an_unknown_ca_is_not_trusted(
+    call: PveCall, certificate: Certificate
+) -> None:
     with (
         serving(certificate, always(Answer())) as server,
         client(settings(server.authority)) as api,
         pytest.raises(PortError) as caught,
     ):
-        asyncio.run(api.call(READ))
+        asyncio.run(api.call(call))
 
     assert caught.value.kind is ErrorKind.DENIED
     assert "signed by an unknown CA; set ca_file to the CA of the cluster" in str(caught.value)
 
 
-def test_certificate_with_a_known_fingerprint_needs_no_ca(certificate: Certificate) -> None:
+@BOTH
+def test_certificate_with_a_known_fingerprint_needs_no_ca(
+    call: PveCall, certificate: Certificate
+) -> None:
     pins = ("00:" * 31 + "00", certificate.fingerprint)
     with (
         serving(certificate, always(Answer(body=b'{"data":1}'))) as server,
         client(settings(server.authority, pins=pins)) as api,
     ):
-        assert asyncio.run(api.call(READ)) == 1
+        assert asyncio.run(api.call(call)) == 1
 
 
+@BOTH
 def test_certificate_with_another_fingerprint_is_refused(
+    call: PveCall,
     certificate: Certificate,
 ) -> None:
     pin = "00:" * 31 + "00"
@@ -495,28 +507,31 @@ def test_certificate_with_another_fingerprint_is_refused(
         client(settings(server.authority, pins=(pin,))) as api,
         pytest.raises(PortError) as caught,
     ):
-        asyncio.run(api.call(MUTATION))
+        asyncio.run(api.call(call))
 
     assert caught.value.kind is ErrorKind.DENIED
     assert f"fingerprint {certificate.fingerprint}, expected {pin}" in str(caught.value)
     assert server.requests == []
 
 
-def test_port_without_tls_is_reported() -> None:
+@BOTH
+def test_port_without_tls_is_reported(
+    call: PveCall,
+) -> None:
     async def plain(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.read(10)
         writer.write(b"HTTP/1.0 400 Bad Request\r\n\r\n")
         await writer.drain()
         writer.close()
 
-    async def call() -> PortError:
+    async def refused() -> PortError:
         async with await asyncio.start_server(plain, "127.0.0.1", 0) as server:
             port = server.sockets[0].getsockname()[1]
             with client(settings(f"127.0.0.1:{port}")) as api, pytest.raises(PortError) as caught:
-                await api.call(MUTATION)
+                await api.call(call)
             return caught.value
 
-    error = asyncio.run(call())
+    error = asyncio.run(refused())
 
     assert error.kind is ErrorKind.DENIED
     assert "no TLS connection: " in str(error)
@@ -557,7 +572,7 @@ def test_missing_ca_file_is_an_error_at_once(tmp_path: Path) -> None:
         ProxmoxerApi(settings(REFUSED, ca_file=tmp_path / os.urandom(4).hex()))
 
 
-@pytest.mark.parametrize("call", [READ, MUTATION])
+@BOTH
 def test_call_while_the_daemon_stops_is_an_error_without_a_traceback(call: PveCall) -> None:
     with client(settings(REFUSED)) as api:
         pass
