@@ -99,10 +99,12 @@ def with_new_names(records: Iterable[Order]) -> list[Order]:
     given = list(records)
     revoked = {order.order for order in given if isinstance(order, Revoke)}
     found: list[Order] = []
+    old_names = {order.old for order in given if isinstance(order, Rename)}
     for order in given:
-        if isinstance(order, Rename) and order.id not in revoked:
+        is_valid = order.id not in revoked
+        if is_valid and isinstance(order, Rename):
             found = [_renamed(earlier, order) for earlier in found]
-        elif isinstance(order, Adopt | Claim) and order.id not in revoked:
+        elif is_valid and isinstance(order, Adopt | Claim) and order.service in old_names:
             found = [_without_guest(earlier, order) for earlier in found]
         found.append(order)
     return found

@@ -138,4 +138,4 @@ TokenId = Annotated[str, BeforeValidator(_parse_token_id)]
 class Section(BaseModel):
     """A group of settings. Unknown keys are refused."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid", use_attribute_docstrings=True)
+    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)

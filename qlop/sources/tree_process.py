@@ -4,43 +4,84 @@ If a network mount is down, a process that reads from it can't even be killed. A
 the command reports this and no longer waits for the process.
 """
 
+import contextlib
+import gc
+import os
 import pickle
+import select
 import signal
-import subprocess
 import sys
+import warnings
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Final
+from typing import BinaryIO, Final, NoReturn
 
-from qlop import workers
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.finding import Finding
 from qlop.sources import files
 
 DEADLINE_S: Final = 30.0
 """The time limit. Ten thousand files take two seconds."""
+END_S: Final = 2.0
+"""How long to wait for the end of the killed process."""
 HANGS: Final = "manifests-hang"
 """The code of the error after the time limit."""
 
 
 def load(root: Path, deadline_s: float = DEADLINE_S) -> SourceTree:
     """Return the same as ``files.load``, or an error after the time limit."""
-    process = subprocess.Popen(  # noqa: S603 - our own module
-        workers.command(__name__, str(root)),
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        env=workers.environment(),
-    )
-    assert process.stdout is not None
-    try:
-        output, _ = process.communicate(timeout=deadline_s)
-    except subprocess.TimeoutExpired:
-        error = hanging(str(root), deadline_s)
-        return SourceTree(root=str(root), files=(), findings=(error,))
-    finally:
-        process.stdout.close()
-        workers.end(process, 2)
-    tree: SourceTree = pickle.loads(output)  # noqa: S301 - our own process
+    with started(root) as stream:
+        return result(root, stream, deadline_s, wait_s=deadline_s)
+
+
+@contextlib.contextmanager
+def started(root: Path) -> Iterator[BinaryIO]:
+    """Yield a stream that becomes readable when the process has read the manifests."""
+    ours, theirs = os.pipe()
+    # A new Python would take longer than the read. The copy needs no lock of another thread.
+    with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+        pid = os.fork()
+    if pid == 0:
+        _read(root, theirs)
+    os.close(theirs)
+    with os.fdopen(ours, "rb") as stream:
+        try:
+            yield stream
+        finally:
+            os.kill(pid, signal.SIGKILL)
+            if _is_readable(stream, END_S):
+                os.waitpid(pid, 0)
+
+
+def result(root: Path, stream: BinaryIO, deadline_s: float, *, wait_s: float = 0) -> SourceTree:
+    """Return the manifests in the stream of ``started``, or the error for the time limit."""
+    if not _is_readable(stream, wait_s):
+        return SourceTree(root=str(root), files=(), findings=(hanging(str(root), deadline_s),))
+    tree: SourceTree = pickle.loads(stream.read())  # noqa: S301 - our own process
     return tree
+
+
+def _is_readable(stream: BinaryIO, wait_s: float) -> bool:
+    waiting = select.poll()
+    waiting.register(stream, select.POLLIN)
+    return bool(waiting.poll(wait_s * 1000))
+
+
+def _read(root: Path, pipe: int) -> NoReturn:
+    """Write the manifests to ``pipe``. If this hangs, it holds no lock or output of the command."""
+    try:
+        signal.signal(
+            signal.SIGINT, signal.SIG_IGN
+        )  # After Ctrl-C, the command ends this process.
+        gc.disable()  # It would close files of the command, whose numbers are used again here.
+        os.dup2(pipe, 1)
+        os.closerange(3, os.sysconf("SC_OPEN_MAX"))
+        with os.fdopen(1, "wb", closefd=False) as stream:
+            stream.write(pickle.dumps(files.load(root)))
+    except Exception as error:  # noqa: BLE001 - it is a bug, and is shown
+        sys.excepthook(type(error), error, error.__traceback__)
+    finally:
+        os._exit(0)
 
 
 def hanging(root: str, deadline_s: float) -> Finding:
@@ -50,13 +91,3 @@ def hanging(root: str, deadline_s: float) -> Finding:
         f"Reading the manifests in {root} took more than {deadline_s:g} s.",
         hint="Check whether a network mount is down.",
     )
-
-
-def main() -> None:
-    """Write the manifests of the directory in the first argument to the standard output."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # After Ctrl-C, the command ends this process.
-    sys.stdout.buffer.write(pickle.dumps(files.load(Path(sys.argv[1]))))
-
-
-if __name__ == "__main__":
-    main()

@@ -9,11 +9,7 @@ from collections.abc import Set as AbstractSet
 from dataclasses import fields, is_dataclass
 from datetime import datetime, timedelta
 from enum import Enum, IntEnum
-
-from qlop.model.action.action import MarkForReplacement, ReassignDisk
-from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.observed.state import GuestConfig
+from functools import cache
 
 Document = dict[str, "Plain"]
 Plain = bool | int | float | str | list["Plain"] | Document | None
@@ -22,14 +18,16 @@ SECRET_KEYS = frozenset({"password", "cipassword"})
 """Options with secret values. They are always masked."""
 MASK = "********"
 
-_FORMER_KEYS: Mapping[type, Mapping[str, str]] = {
-    DesiredGuest: {"consents": "change_policy"},
-    GuestConfig: {"witness": "hardware_id"},
-    MarkForReplacement: {"carries": "moved_disks"},
-    OwnerMark: {"witness": "hardware_id", "yields": "next_build", "carries": "moved_disks"},
-    ReassignDisk: {"heir": "successor"},
+_FORMER_KEYS: Mapping[str, Mapping[str, str]] = {
+    "DesiredGuest": {"consents": "change_policy"},
+    "GuestConfig": {"witness": "hardware_id"},
+    "MarkForReplacement": {"carries": "moved_disks"},
+    "OwnerMark": {"witness": "hardware_id", "yields": "next_build", "carries": "moved_disks"},
+    "ReassignDisk": {"heir": "successor"},
 }
-"""Keys of older versions, each with its field. They are written in addition to the new keys."""
+"""Keys of older versions, each with its field. They are written in addition to the new keys.
+
+The classes are given by name, so that commands need not import them."""
 
 
 def json_value(value: object) -> Plain:
@@ -73,10 +71,11 @@ def _composite(value: object) -> Plain:
             return str(value)
 
 
+@cache
 def fields_by_key(kind: type) -> Mapping[str, str]:
     """Return the keys of a dataclass in JSON, each with the name of its field."""
     shown = {field.name: field.name for field in fields(kind) if field.repr}
-    return {**shown, **_FORMER_KEYS.get(kind, {})}
+    return {**shown, **_FORMER_KEYS.get(kind.__name__, {})}
 
 
 def iso_text(at: datetime) -> str:

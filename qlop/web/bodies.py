@@ -10,6 +10,7 @@ from qlop.model.orders import Order
 from qlop.model.view import Control
 from qlop.render import order
 from qlop.text import line
+from qlop.text.ansi import ansi
 from qlop.text.json_value import Plain
 from qlop.text.line import Line
 from qlop.text.route import Answer
@@ -59,10 +60,12 @@ def document_answer(request: web.Request, document: Plain, lines: Sequence[Line]
             return web.json_response(document)
         case "text":
             return text_answer(line.plain(lines), 200)
+        case "ansi":
+            return text_answer(ansi(lines), 200)
         case "lines":
             return web.json_response({"document": document, "lines": line.document(lines)})
         case _:
-            return text_answer("as=json, as=text or as=lines\n", 400)
+            return text_answer("as=json, as=text, as=ansi or as=lines\n", 400)
 
 
 def text_answer(text: str, code: int) -> web.Response:

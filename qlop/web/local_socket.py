@@ -11,6 +11,7 @@ import fcntl
 import grp
 import os
 import pwd
+import re
 import socket
 import stat
 import struct
@@ -24,6 +25,7 @@ PATH_BYTES_MAX = 107
 """The maximum length of an address, see unix(7)."""
 BACKLOG = 16
 
+_LENGTH = re.compile(rb"(?i)\r\nContent-Length: *(\d+)")
 _CREDENTIALS = struct.Struct("3i")
 """The process, the user and the group at the other end."""
 
@@ -59,6 +61,28 @@ def connect(path: Path, timeout_s: float) -> socket.socket:
         check_owner(uid_of_peer(connection), path)
         undo.pop_all()
     return connection
+
+
+def request(path: Path, line: str, body: bytes, timeout_s: float) -> tuple[int, bytes]:
+    """Return the status and body of the answer to an HTTP request, such as ``GET /status``.
+
+    It uses HTTP/1.0, where the end of the connection ends the answer. The HTTP module of the
+    standard library would take as long to import as the daemon takes to answer.
+
+    Raises:
+        OSError: if the answer is incomplete.
+    """
+    with connect(path, timeout_s) as connection:
+        head = f"{line} HTTP/1.0\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n"
+        connection.sendall(head.encode("ascii") + body)
+        with connection.makefile("rb") as stream:
+            answer = stream.read()
+    headers, _, content = answer.partition(b"\r\n\r\n")
+    status = headers.split(maxsplit=2)[1:2]
+    length = _LENGTH.search(headers)
+    if not status or not status[0].isdigit() or length is None or int(length[1]) != len(content):
+        raise ConnectionAbortedError(errno.ECONNABORTED, "incomplete")
+    return int(status[0]), content
 
 
 def check_owner(uid: int, path: Path) -> None:

@@ -1,7 +1,7 @@
 """Create the components, with or without those that change the cluster."""
 
 import contextlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import timedelta
 from functools import partial
@@ -11,42 +11,28 @@ import structlog
 from qlop.audit_trail.decisions import DecisionTrail
 from qlop.audit_trail.recorded_api import RecordedApi
 from qlop.audit_trail.writer import Trail
-from qlop.controller.background import Silent, Tasks, Work
-from qlop.controller.cluster_clock import ClusterClock
-from qlop.controller.cycle import CycleRunner
+from qlop.controller.background import Silent
 from qlop.controller.guest_shells import GuestShellOpener, logins_for_runs
 from qlop.controller.lease.cluster_lease import ClusterLease, LeaseState
 from qlop.controller.manifests.active import ManifestSource
-from qlop.controller.order_watch import OrderWatch
-from qlop.controller.triggers import Triggers
 from qlop.executor.executor import Executor
-from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.firewall.run.path_prober import SiteProber
 from qlop.features.images.run.http_mirrors import HttpMirrors
 from qlop.features.images.run.transfers import Transfers
 from qlop.features.images.run.unpack import Unpacker
-from qlop.features.survive.run.failover_watch import FailoverWatch
-from qlop.journal import run_output, sqlite
+from qlop.journal import run_output
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
-from qlop.journal.orderbook import SqliteOrderBook
 from qlop.journal.sqlite import SqliteJournal
 from qlop.model.event import Event
-from qlop.model.history.records import AnyIntended, Finished, JournalRecord
-from qlop.model.history.renamed_records import renamed_records
-from qlop.model.plan.questions import Questions
-from qlop.observer.health.monitor import HealthMonitor
-from qlop.observer.health.network import NetworkProber
-from qlop.observer.observer import Observer
+from qlop.model.history.records import AnyIntended, Finished
 from qlop.ports import PortError, PveApi
-from qlop.pve.http.client import ProxmoxerApi
-from qlop.secrets.store import SecretStore
 from qlop.settings.settings import Settings
-from qlop.telemetry.clock import SystemClock, SystemIds
-from qlop.telemetry.machine import own_machine
+from qlop.telemetry.clock import SystemClock
 from qlop.telemetry.metrics import Metrics
-from qlop.wiring.cluster_access import api_for_changes, node_shell, open_api, read_only_shell
+from qlop.wiring.cluster_access import api_for_changes, node_shell
 from qlop.wiring.components import Components
+from qlop.wiring.reading import assemble, open_api, stored_records, with_new_names
 
 JOURNAL_KEPT = timedelta(days=180)
 """The period of `qlop history`. Records that qlop still needs are kept longer."""
@@ -72,9 +58,9 @@ def components(
     """
     clock = clock or SystemClock()
     if lease is None:
-        ledger = Ledger(MemoryJournal(_records(settings)))
+        ledger = Ledger(MemoryJournal(stored_records(settings)))
         with open_api(settings, metrics) as api:
-            yield _assemble(settings, api, ledger, on_event, manifests=manifests, clock=clock)
+            yield assemble(settings, api, ledger, on_event, manifests=manifests, clock=clock)
         return
     with contextlib.closing(SqliteJournal(settings.journal)) as journal:
         journal.forget(SystemClock().now() - JOURNAL_KEPT)
@@ -83,74 +69,14 @@ def components(
             open_api(settings, metrics) as api,
             api_for_changes(api, settings, metrics, lease) as acting,
         ):
-            parts = _assemble(settings, api, ledger, on_event, manifests=manifests, clock=clock)
-            parts.records = _with_new_names(journal.records, parts.cycle_runner.order_watch)
+            parts = assemble(settings, api, ledger, on_event, manifests=manifests, clock=clock)
+            parts.records = with_new_names(journal.records, parts.cycle_runner.order_watch)
             parts.tasks.append(Silent(partial(_tidy, journal, clock)))
             trail = trail or Trail(settings.log.audit_socket)
             parts.cycle_runner.trail = DecisionTrail(trail, ledger.history)
             parts.recorded = RecordedApi(api=acting, trail=trail, token_id=settings.api.token_id)
             _add_executor(parts, parts.recorded, ledger, metrics, lease)
             yield parts
-
-
-def _assemble(
-    settings: Settings,
-    api: ProxmoxerApi,
-    ledger: Ledger,
-    on_event: Callable[[Event], None],
-    *,
-    manifests: ManifestSource,
-    clock: SystemClock,
-) -> Components:
-    """Return components that read and plan."""
-    ids, triggers, cluster_clock = SystemIds(), Triggers(), ClusterClock(clock)
-    api.on_date = cluster_clock.note
-    shell = read_only_shell(settings)
-    observer = Observer(api, clock, shell=shell, logins=logins_for_runs(api, settings.guest_ssh))
-    prober = NetworkProber(settings.simulated_network)
-    secrets = SecretStore(settings.secrets)
-    health_monitor = HealthMonitor(
-        api, prober, clock, on_change=triggers.request_cycle, secrets=secrets
-    )
-    book = SqliteOrderBook(settings.orders_file)
-    cycle_runner = CycleRunner(
-        manifests=manifests,
-        observer=observer,
-        executor=None,
-        history=ledger.history,
-        clock=clock,
-        ids=ids,
-        is_leading=lambda: True,
-        on_event=on_event,
-        order_watch=OrderWatch(book.orders, lambda renames: ledger.follow(renames, clock.now())),
-        caller=settings.api.token_id,
-        cluster_clock=cluster_clock,
-        use_secrets=secrets.use,
-        also_read=Questions(node_limits=True),
-        maintenance=MaintenanceFile(settings.maintenance_file),
-        failovers=FailoverWatch(settings.journal.with_name("copies.json")),
-        has_node_ssh=settings.node_ssh is not None,
-        machine=own_machine(settings.own_guest),
-        health_monitor=health_monitor,
-    )
-    orders = partial(cycle_runner.order_watch.watch, triggers.request_cycle, clock)
-    runs: list[Work] = [observer.refresh_forever, observer.usage.run, health_monitor.run, orders]
-    return Components(
-        cycle_runner=cycle_runner,
-        observer=observer,
-        triggers=triggers,
-        clock=clock,
-        ids=ids,
-        settings=settings,
-        api=api,
-        records=_with_new_names(lambda: _records(settings), cycle_runner.order_watch),
-        shell=shell,
-        prober=prober,
-        health_monitor=health_monitor,
-        book=book,
-        secrets=secrets,
-        tasks=Tasks(map(Silent, runs)),
-    )
 
 
 def _add_executor(
@@ -209,13 +135,3 @@ async def _tidy(journal: SqliteJournal, clock: SystemClock) -> None:
             journal.forget(clock.now() - JOURNAL_KEPT)
         except PortError as error:
             structlog.get_logger(__name__).warning("journal not tidied", error=str(error))
-
-
-def _with_new_names(
-    read: Callable[[], Sequence[JournalRecord]], orders: OrderWatch
-) -> Callable[[], Sequence[JournalRecord]]:
-    return lambda: renamed_records(read(), orders.read().renames)
-
-
-def _records(settings: Settings) -> Sequence[JournalRecord]:
-    return sqlite.read(settings.journal) if settings.journal.exists() else ()

@@ -1,4 +1,4 @@
-"""Open the API, the shells and the leases that the settings describe."""
+"""Open the API, the shell and the leases that changes need."""
 
 import contextlib
 from collections.abc import AsyncIterator, Iterator
@@ -8,31 +8,11 @@ from qlop.controller.lease import lease_setup
 from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.controller.lease.file_lease import FileLease
 from qlop.controller.lease.quorate_api import QuorateApi
-from qlop.ports import ErrorKind, Method, PortError, PveApi
-from qlop.pve.http.client import ProxmoxerApi
+from qlop.ports import ErrorKind, PortError, PveApi
 from qlop.remote.drain_node_shell import NodeShell
-from qlop.remote.ssh import SshShell
 from qlop.settings.settings import Settings
 from qlop.telemetry.metrics import Metrics
-
-
-@contextmanager
-def open_api(settings: Settings, metrics: Metrics) -> Iterator[ProxmoxerApi]:
-    """Yield the API of the cluster. Its calls are counted in ``metrics``."""
-
-    def on_call(route: str, method: Method, status: int, seconds: float) -> None:
-        metrics.call_finished(method.value, route, status or None, seconds)
-
-    try:
-        api = ProxmoxerApi(settings.api, on_call=on_call)
-    except OSError as error:
-        raise PortError(
-            ErrorKind.INVALID,
-            f"api.ca_file {settings.api.ca_file}: {error.strerror or error}. Use a file"
-            " with the certificate of the cluster's CA (/etc/pve/pve-root-ca.pem on a node)",
-        ) from error
-    with contextlib.closing(api):
-        yield api
+from qlop.wiring.reading import open_api
 
 
 @contextmanager
@@ -53,13 +33,6 @@ def node_shell(settings: Settings) -> NodeShell | None:
     if settings.node_ssh is None:
         return None
     return NodeShell(settings.node_ssh, settings.hosts_of(settings.node_ssh))
-
-
-def read_only_shell(settings: Settings) -> SshShell | None:
-    """Return the shell that reads the versions of configurations, None without ``ssh``."""
-    if settings.ssh is None:
-        return None
-    return SshShell(settings.ssh, settings.hosts_of(settings.ssh))
 
 
 @asynccontextmanager

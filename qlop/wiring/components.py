@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
+from typing import TYPE_CHECKING
 
 from qlop.audit_trail.recorded_api import RecordedApi
 from qlop.controller.background import Tasks
@@ -24,10 +25,12 @@ from qlop.observer.health.network import NetworkProber
 from qlop.observer.observer import Observer
 from qlop.ports import PathProber
 from qlop.pve.http.client import ProxmoxerApi
-from qlop.remote.ssh import SshShell
 from qlop.secrets.store import SecretStore
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock, SystemIds
+
+if TYPE_CHECKING:
+    from qlop.remote.ssh import SshShell
 
 SEND_TIMEOUT = timedelta(seconds=6)
 """How long a stopping daemon waits for answers to its last calls. The whole stop takes less than
@@ -51,7 +54,7 @@ class Components:
     api: ProxmoxerApi
     records: Callable[[], Sequence[JournalRecord]]
     """Reads the journal, oldest record first."""
-    shell: SshShell | None
+    shell: "SshShell | None"
     prober: NetworkProber
     health_monitor: HealthMonitor
     book: SqliteOrderBook

@@ -1,36 +1,44 @@
 """Provide the components to a command that works without the daemon."""
 
+# ruff: noqa: PLC0415 - commands that only read do not import what changes the cluster
+
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 
-from qlop import __version__
-from qlop.controller.lease import lease_setup
-from qlop.controller.lease.file_lease import FileLease
+from qlop.controller.manifests.cached import CachedManifests
+from qlop.journal.ledger import Ledger
+from qlop.journal.memory import MemoryJournal
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.event import Event
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.settings import Settings
-from qlop.telemetry.metrics import Metrics
-from qlop.wiring.assembly import components
-from qlop.wiring.cluster_access import acquire, cluster_lease
+from qlop.telemetry.clock import SystemClock
 from qlop.wiring.components import Components
-from qlop.wiring.manifest_sources import manifests_for_command
+from qlop.wiring.manifest_sources import manifests_for_command, source_for_command
+from qlop.wiring.reading import assemble, open_api, stored_records
 
 
 @asynccontextmanager
 async def read_only(
     settings: Settings, tree: SourceTree | None = None
 ) -> AsyncIterator[Components]:
-    """Yield components that read and plan. They change neither the cluster nor a file.
+    """Yield components that read and plan. They change neither the cluster nor the journal.
 
     With ``tree``, they use these manifests instead of those in the settings.
 
     Raises:
         PortError: if the journal exists and can't be read.
     """
-    metrics = Metrics(version=__version__)
-    async with manifests_for_command(settings, tree) as manifests:
-        with components(settings, metrics, None, lambda _: None, manifests=manifests) as parts:
+    async with source_for_command(settings, tree) as source:
+        ledger, manifests = (
+            Ledger(MemoryJournal(stored_records(settings))),
+            CachedManifests(source),
+        )
+        with open_api(settings, None) as api:
+            parts = assemble(
+                settings, api, ledger, lambda _: None, manifests=manifests, clock=SystemClock()
+            )
+            parts.cycle_runner.order_watch.newly_named()  # No guest was read, so none is outdated.
             try:
                 yield parts
             finally:
@@ -47,7 +55,13 @@ async def read_write(
         PortError: ``CONFLICT`` if another qlop holds the lease. Other kinds if the journal can't
             be opened.
     """
-    from qlop.wiring import features  # noqa: PLC0415 - commands that only read don't need them
+    from qlop.controller.lease import lease_setup
+    from qlop.controller.lease.file_lease import FileLease
+    from qlop.telemetry.metrics import Metrics
+    from qlop.version import full_version
+    from qlop.wiring import features
+    from qlop.wiring.assembly import components
+    from qlop.wiring.cluster_access import acquire, cluster_lease
 
     lease = FileLease(settings.lease_file)
     if not acquire(lease, settings):
@@ -56,7 +70,7 @@ async def read_write(
             f"another qlop is running: it holds the lease {settings.lease_file}."
             " Stop it first, or ask it: `qlop status`",
         )
-    metrics = Metrics(version=__version__)
+    metrics = Metrics(version=full_version())
     try:
         if settings.fleet is not None and settings.fleet.after:
             message = (

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from qlop.controller.git.git_watch import GitWatch
 from qlop.controller.git.pull_requests import PullRequestComments
 from qlop.controller.manifests.reader_process import COMMAND_DEADLINE_S, ManifestProcess
+from qlop.controller.manifests.reader_source import Source
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.git import GitSettings
@@ -18,7 +19,6 @@ from qlop.settings.settings import Settings
 from qlop.sources import git_tree
 from qlop.sources.git_command import GitError
 from qlop.sources.git_mirror import GitMirror
-from qlop.sources.git_tree import GitSource
 from qlop.wiring.components import Components
 
 if TYPE_CHECKING:
@@ -26,29 +26,36 @@ if TYPE_CHECKING:
 
 
 @asynccontextmanager
-async def manifests_for_command(
+async def manifests_for_command(settings: Settings) -> AsyncIterator[ManifestProcess]:
+    """Yield a reader for the manifests that ends soon if they can't be read."""
+    async with source_for_command(settings) as source:
+        with contextlib.closing(ManifestProcess(source, deadline_s=COMMAND_DEADLINE_S)) as found:
+            yield found
+
+
+@asynccontextmanager
+async def source_for_command(
     settings: Settings, tree: SourceTree | None = None
-) -> AsyncIterator[ManifestProcess]:
-    """Yield a reader for the manifests that ends soon if they can't be read.
+) -> AsyncIterator[Source]:
+    """Yield the place of the manifests, or ``tree`` if it is given.
 
     A command has its own copy of a git repository. It may run as another user than the daemon.
 
     Raises:
         PortError: if the repository can't be fetched.
     """
+    if settings.git is None or tree is not None:
+        yield tree or settings.desired_state
+        return
     with tempfile.TemporaryDirectory(prefix="qlop-") as directory:
-        source: Path | GitSource | SourceTree = tree or settings.desired_state
-        if settings.git is not None and tree is None:
-            mirror = GitMirror(settings.git, Path(directory))
-            try:
-                await mirror.fetch()
-            except GitError as error:
-                message = f"{settings.git.url} can't be used: {error}"
-                text = f"{message} {error.hint}" if error.hint else message
-                raise PortError(ErrorKind.TRANSIENT, text) from error
-            source = mirror.source
-        with contextlib.closing(ManifestProcess(source, deadline_s=COMMAND_DEADLINE_S)) as found:
-            yield found
+        mirror = GitMirror(settings.git, Path(directory))
+        try:
+            await mirror.fetch()
+        except GitError as error:
+            message = f"{settings.git.url} can't be used: {error}"
+            text = f"{message} {error.hint}" if error.hint else message
+            raise PortError(ErrorKind.TRANSIENT, text) from error
+        yield mirror.source
 
 
 async def fetched_manifests(settings: GitSettings, revision: str) -> SourceTree:

@@ -1,6 +1,5 @@
 """Commands read manifests in a separate process, with a time limit."""
 
-import sys
 import time
 from pathlib import Path
 
@@ -38,15 +37,3 @@ def test_python_modules_in_the_current_directory_are_not_imported(
 
     (finding,) = tree_process.load(tmp_path).findings
     assert finding.code == "manifests-none"
-
-
-def test_process_gets_no_settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    python = tmp_path / "python"
-    python.write_text('#!/bin/sh\nenv > "$0.env"\nprintf N.\n')  # "N." is the pickle of None.
-    python.chmod(0o700)
-    monkeypatch.setattr(sys, "executable", str(python))
-    monkeypatch.setenv("QLOP_API__TOKEN_SECRET", "secret")
-
-    tree_process.load(tmp_path)
-
-    assert "QLOP_API" not in (tmp_path / "python.env").read_text()

@@ -15,9 +15,9 @@ import pytest
 from tests.warm_start import client
 
 _READER = "qlop.controller.manifests.reader_worker"
-_WORKERS = ("qlop.features.dumps.run.worker", "qlop.notify.worker", "qlop.sources.tree_process")
+_WORKERS = ("qlop.features.dumps.run.worker", "qlop.notify.worker")
 IMPORTS = {
-    "qlop": ("qlop.cli.main", "qlop.daemon", "qlop.wiring.for_commands"),
+    "qlop": ("qlop.cli.start", "qlop.cli.main", "qlop.daemon", "qlop.wiring.for_commands"),
     _READER: (_READER, "anyio._backends._asyncio"),
     **{name: (name,) for name in _WORKERS},
 }

@@ -7,8 +7,6 @@ they should start quickly.
 import os
 from pathlib import Path
 
-import yaml
-
 from qlop import paths
 
 ENVIRONMENT_PREFIX = "QLOP_"
@@ -32,18 +30,31 @@ def find(path: str, file: Path | None, overrides: dict[str, str]) -> str | None:
 
 
 def _in_file(path: str, file: Path) -> str | None:
-    found = _values(file)
+    try:
+        content = file.read_bytes()
+    except OSError:
+        return None
+    if not _may_have(path.partition(".")[0], content):
+        return None
+    found = _values(file, content)
     for name in path.split("."):
         found = found.get(name) if isinstance(found, dict) else None
     return str(found) if found is not None else None
 
 
-def _values(file: Path) -> object:
-    """Return the content of the file. The full reader is imported only if PyYAML refuses it."""
+def _may_have(key: str, content: bytes) -> bool:
+    """Return False if a file certainly lacks ``key``. This saves the import of PyYAML."""
+    if b"\\" in content or b"\0" in content:  # Escapes and UTF-16 have other bytes for a key.
+        return True
+    return any(key.encode() in line and line.lstrip()[:1] != b"#" for line in content.splitlines())
+
+
+def _values(file: Path, content: bytes) -> object:
+    """Return the values in the file. The full reader is imported only if PyYAML refuses it."""
+    import yaml
+
     try:
-        return yaml.safe_load(file.read_bytes())
-    except OSError:
-        return None
+        return yaml.safe_load(content)
     except Exception:  # noqa: BLE001 - for a tag with a wrong value, PyYAML raises any error
         from qlop.cli.settings import settings_yaml
         from qlop.model.finding import Finding

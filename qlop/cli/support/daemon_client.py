@@ -4,9 +4,7 @@ No token is needed: only members of one group can connect, and the kernel tells 
 user.
 """
 
-import errno
 import json
-import re
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -23,7 +21,6 @@ TIMEOUT_S = 10.0
 
 
 OK: Final = 200
-_LENGTH: Final = re.compile(rb"(?i)\r\nContent-Length: *(\d+)")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -80,7 +77,9 @@ def _exchange(
 ) -> DaemonReply | Refusal | None:
     target = "/" + "/".join(quote(part, safe="") for part in parts)
     try:
-        status, content = _request(socket, f"{method} {target}?as=lines", body, timeout_s)
+        status, content = local_socket.request(
+            socket, f"{method} {target}?as=lines", body, timeout_s
+        )
     except (FileNotFoundError, ConnectionRefusedError, NotADirectoryError):
         return None
     except PermissionError as error:
@@ -101,28 +100,6 @@ def _exchange(
         return Refusal(
             message=f"The program that answers at {socket} is not a daemon of this version of qlop"
         )
-
-
-def _request(socket: Path, request: str, body: bytes, timeout_s: float) -> tuple[int, bytes]:
-    """Return the status and body of the answer to an HTTP request.
-
-    It uses HTTP/1.0, where the end of the connection ends the answer. The HTTP module of the
-    standard library would take as long to import as the daemon takes to answer.
-
-    Raises:
-        OSError: if the answer is incomplete.
-    """
-    with local_socket.connect(socket, timeout_s) as connection:
-        head = f"{request} HTTP/1.0\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n"
-        connection.sendall(head.encode("ascii") + body)
-        with connection.makefile("rb") as stream:
-            answer = stream.read()
-    headers, _, content = answer.partition(b"\r\n\r\n")
-    status = headers.split(maxsplit=2)[1:2]
-    length = _LENGTH.search(headers)
-    if not status or not status[0].isdigit() or length is None or int(length[1]) != len(content):
-        raise ConnectionAbortedError(errno.ECONNABORTED, "incomplete")
-    return int(status[0]), content
 
 
 def _no_access(socket: Path, error: PermissionError) -> str:

@@ -6,48 +6,53 @@ Lines get their times in the time zone of the site. JSON and ``show_text`` stay 
 import json
 import sys
 from collections.abc import Iterable
-from typing import Final
+from typing import TYPE_CHECKING, TextIO
 
-import typer
-from rich.console import Console
-from rich.text import Text
-
+from qlop.cli.support import output
 from qlop.cli.support.site_zone import SITE_ZONE
 from qlop.model.command_error import CommandError as CommandError  # noqa: PLC0414 - commands import it from here
+from qlop.text.ansi import ansi
 from qlop.text.json_value import Plain
-from qlop.text.line import Line, Span, Tone, line
+from qlop.text.line import Line, Span, Tone, line, plain
 
-_STYLES: Final = {
-    Tone.PLAIN: "",
-    Tone.STRONG: "bold",
-    Tone.DIM: "dim",
-    Tone.ADD: "green",
-    Tone.CHANGE: "cyan",
-    Tone.REMOVE: "red",
-    Tone.GOOD: "green",
-    Tone.WARN: "yellow",
-    Tone.BAD: "bold red",
-}
+if TYPE_CHECKING:  # rich is slow to import, and only progress bars and live views need it.
+    from rich.console import Console
+    from rich.text import Text
 
 
-def console() -> Console:
+def console() -> "Console":
     """Return standard output."""
+    from rich.console import Console
+
     return Console(highlight=False, soft_wrap=True)
 
 
-def error_console() -> Console:
+def error_console() -> "Console":
     """Return standard error."""
+    from rich.console import Console
+
     return Console(stderr=True, highlight=False, soft_wrap=True)
 
 
-def colored(shown: Line) -> Text:
+def colored(shown: Line) -> "Text":
     """Return a line in the colors of the terminal."""
-    return Text.assemble(*((SITE_ZONE.shown(span.text), _STYLES[span.tone]) for span in shown))
+    from rich.text import Text
+
+    return Text.from_ansi(ansi([_in_site_zone(shown)]).removesuffix("\n"))
+
+
+def _in_site_zone(shown: Line) -> Line:
+    return tuple(Span(SITE_ZONE.shown(span.text), span.tone) for span in shown)
+
+
+def _write_lines(stream: TextIO, lines: Iterable[Line]) -> None:
+    text_of = ansi if output.is_colored(stream) else plain
+    output.write(stream, text_of(map(_in_site_zone, lines)))
 
 
 def show(lines: Iterable[Line]) -> None:
     """Write lines to standard output."""
-    write(console(), lines)
+    _write_lines(sys.stdout, lines)
 
 
 def say(*parts: str | Span) -> None:
@@ -57,7 +62,7 @@ def say(*parts: str | Span) -> None:
 
 def show_on_stderr(lines: Iterable[Line]) -> None:
     """Write lines to standard error: everything that is not the result of the command."""
-    write(error_console(), lines)
+    _write_lines(sys.stderr, lines)
 
 
 def show_note(text: str) -> None:
@@ -65,22 +70,20 @@ def show_note(text: str) -> None:
     show_on_stderr([line(Span(text, Tone.DIM))])
 
 
-def write(output: Console, lines: Iterable[Line]) -> None:
+def write(to: "Console", lines: Iterable[Line]) -> None:
     """Write lines to a console, without white space at their ends."""
     for shown in lines:
-        text = colored(shown)
-        text.rstrip()
-        output.print(text, soft_wrap=True)
+        to.print(colored(shown), soft_wrap=True)
 
 
 def show_json(document: Plain) -> None:
     """Write one JSON value to standard output."""
-    console().out(json.dumps(document, indent=2, ensure_ascii=False), highlight=False)
+    show_text(json.dumps(document, indent=2, ensure_ascii=False) + "\n")
 
 
 def show_text(text: str) -> None:
     """Write text to standard output as it is, for example Markdown."""
-    console().out(text, highlight=False, end="")
+    output.write(sys.stdout, text)
 
 
 def show_error(message: str, remedy: str = "") -> None:
@@ -91,6 +94,8 @@ def show_error(message: str, remedy: str = "") -> None:
 
 def is_confirmed(word: str, question: str, *, flag: str) -> bool:
     """Ask a person to type ``word``, and return whether they did. Scripts use ``flag`` instead."""
+    import typer
+
     if not sys.stdin.isatty():
         show_error("No terminal for the question.", f"in a script, add {flag}")
         return False

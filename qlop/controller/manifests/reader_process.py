@@ -29,6 +29,9 @@ TIMEOUT_S = 1.0
 RESTART_PAUSE_S = 5.0
 """The pause before a new process is started, if the last one ended by itself."""
 
+PREVIEW_KEPT_S = 600.0
+"""How long the process of a preview stays. For the next one, it checks only the changed files."""
+
 MODULE = "qlop.controller.manifests.reader_worker"
 
 
@@ -83,6 +86,7 @@ class ManifestProcess:
         self._closed = False
         self._previewing: ManifestProcess | None = None
         """The process that reads other manifests for ``preview``."""
+        self._preview_end: asyncio.TimerHandle | None = None
 
     def in_force(self) -> ActiveManifests:
         """Return the active manifests without reading anything."""
@@ -99,12 +103,15 @@ class ManifestProcess:
         If the last read has not ended yet, this returns at once.
         """
         worker = self._worker or await self._start()
+        if worker is not None and self._closed:  # While it was started.
+            self._end(worker)
         if worker is None or self._closed:
             return self._kept.in_force
-        is_first = self._kept.in_force.desired is None
+        files = self._source if isinstance(self._source, SourceTree) else None
+        is_first = self._kept.in_force.desired is None or files is not None
         is_late = worker.is_reading and not is_first
         worker.requests += 1
-        worker.writer.write(b"r")
+        worker.writer.write(b"r" if files is None else workers.packed(files))
         if worker.deadline is None:
             self._set_deadline(worker)
         if not is_late:
@@ -132,18 +139,32 @@ class ManifestProcess:
         """
         if self._digest and not tree.findings and digest_of_tree(tree) == self._digest:
             return replace(self._kept.in_force, reads=SINGLE_READ, commit=tree.commit)
-        with contextlib.closing(ManifestProcess(tree, deadline_s=COMMAND_DEADLINE_S)) as other:
-            self._previewing = other
+        other = self._previewing or ManifestProcess(tree, deadline_s=COMMAND_DEADLINE_S)
+        self._previewing, other._source = other, tree  # noqa: SLF001 - our own class
+        if self._preview_end is not None:
+            self._preview_end.cancel()
+        try:
             found = await other.refresh()
+        finally:
+            loop = asyncio.get_running_loop()
+            self._preview_end = loop.call_later(PREVIEW_KEPT_S, self._end_previews)
+        if not found.is_current:  # The process may be full of something that is no manifest.
+            self._end_previews()
         active = self._kept.in_force.desired
-        is_new = found.desired is not None and found.desired != active
+        is_new = found.is_current and found.desired != active
         return replace(found, desired=found.desired if is_new else active, commit=tree.commit)
+
+    def _end_previews(self) -> None:
+        if self._preview_end is not None:
+            self._preview_end.cancel()
+        if self._previewing is not None:
+            self._previewing.close()
+        self._previewing = self._preview_end = None
 
     def close(self) -> None:
         """End the process. All callers that wait for a read return."""
         self._closed = True
-        if self._previewing is not None:
-            self._previewing.close()
+        self._end_previews()
         if self._restart is not None:
             self._restart.cancel()
         if self._worker is not None:
@@ -158,7 +179,8 @@ class ManifestProcess:
         self._killed = None
         process, ours = workers.spawn(MODULE)
         reader, writer = await asyncio.open_connection(sock=ours)
-        writer.write(workers.packed(self._source))
+        is_tree = isinstance(self._source, SourceTree)  # Then each request has the files.
+        writer.write(workers.packed(SourceTree(root="", files=()) if is_tree else self._source))
         worker = self._worker = _Worker(process, writer)
         # The new process sends all services again, not only changes.
         self._state = ReceivedState()

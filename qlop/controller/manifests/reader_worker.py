@@ -3,9 +3,9 @@
 A read from a dead network mount never returns, and threads can't be ended. A process can be
 abandoned. It also has its own memory limit, so manifests can't fill the memory of the daemon.
 
-The first message on its socket says what to read: a directory, a commit, or files that somebody sent. The
-process reads when a file changes, and when it receives a byte on the socket. It answers with the
-messages of ``delta``, and ends when the socket is closed.
+The first message on its socket says what to read: a directory, a commit, or files that somebody
+sends. The process reads when a file changes, and when it receives a request: a byte, or the files.
+It answers with the messages of ``delta``, and ends when the socket is closed.
 """
 
 import asyncio
@@ -53,7 +53,10 @@ def main() -> None:
         source = _receive_source(channel)
         if isinstance(source, Path):
             threading.Thread(target=_watch, args=(source, noticed), daemon=True).start()
-        _serve(source, channel, changes)
+        if isinstance(source, SourceTree):
+            _serve_trees(channel)
+        else:
+            _serve(source, channel, changes)
     os._exit(0)  # The watching thread may wait for a network mount.
 
 
@@ -69,6 +72,13 @@ def _receive_source(channel: socket.socket) -> Source:
     (size,) = workers.LENGTH.unpack(length)
     source: Source = pickle.loads(channel.recv(size, socket.MSG_WAITALL))  # noqa: S301 - our own process
     return source
+
+
+def _serve_trees(channel: socket.socket) -> None:
+    """Read the files that each request brings, until ``channel`` is closed."""
+    reader = _Reader(channel)
+    while True:
+        reader.answer(_receive_source(channel), requests=1)
 
 
 def _serve(source: Source, channel: socket.socket, changes: int) -> None:

@@ -134,7 +134,7 @@ def import_guests(
     if as_json:
         terminal.show_json(_document(found))
     elif out is None:
-        terminal.console().out("---\n".join(texts.values()), end="", highlight=False)
+        terminal.show_text("---\n".join(texts.values()))
     unknown = import_selection.unknown_names(choice, observed)
     terminal.show_on_stderr(summary_lines(found, observed, unknown, out))
     if not found.manifests:

@@ -307,11 +307,12 @@ class HistoryFold:
 
     def _remember_end(self, ended: Inflight, at: datetime) -> None:
         """Keep the action for observations that began before its end. Forget older ones."""
-        self._ended = {
-            subject: other
-            for subject, other in self._ended.items()
-            if other.ended_at is not None and abs(at - other.ended_at) <= OBSERVATION_TIME_MAX
-        }
+        while self._ended:  # The oldest are first, unless the clock was set back.
+            subject, oldest = next(iter(self._ended.items()))
+            if oldest.ended_at is not None and abs(at - oldest.ended_at) <= OBSERVATION_TIME_MAX:
+                break
+            del self._ended[subject]
+        self._ended.pop(ended.intended.subject, None)
         self._ended[ended.intended.subject] = ended
 
     def _destroys_predecessor(self, intended: Intended) -> bool:

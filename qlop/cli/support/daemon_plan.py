@@ -1,0 +1,72 @@
+"""Ask a running daemon for a plan, and show a plan."""
+
+from datetime import UTC, datetime
+from pathlib import Path
+
+from qlop.cli.support import daemon_client, terminal
+from qlop.cli.support.daemon_client import DaemonReply, Refusal
+from qlop.model.desired.manifest_files import SourceTree
+from qlop.sources import transfer, tree_process
+from qlop.text.duration import age_text
+from qlop.text.json_value import Plain, texts_in
+
+FETCH_S = 120.0
+"""How long the daemon may take to fetch a revision and plan it."""
+
+
+def ask(socket: Path, directory: Path | None, revision: str) -> DaemonReply | None:
+    """Return the daemon's plan for the manifests; None if no daemon can make one.
+
+    Without ``directory``, the daemon fetches them. Only the daemon may have access to git.
+    """
+    request: Plain = {"revision": revision}
+    if directory is not None:
+        tree = commit_in(directory, revision) if revision else tree_process.load(directory)
+        request = transfer.tree_document(tree)
+    reply = daemon_client.send(socket, request, "plan", timeout_s=FETCH_S)
+    if isinstance(reply, DaemonReply):
+        terminal.show_note(_source_text(reply.document))
+        return reply
+    if isinstance(reply, Refusal):
+        terminal.show_note(f"{reply.message}; reading the cluster instead")
+    return None
+
+
+def show(
+    reply: DaemonReply, *, as_json: bool = False, markdown: bool = False, strict: bool = False
+) -> int:
+    """Show a plan. Return 1 if it has errors, 3 if ``strict`` refuses it, 2 for changes, else 0."""
+    document = reply.document if isinstance(reply.document, dict) else {}
+    text = document.pop("markdown", "")
+    if as_json:
+        terminal.show_json(document)
+    elif markdown:
+        terminal.show_text(str(text))
+    else:
+        terminal.show(reply.lines)
+        for error in texts_in(document.get("errors")):
+            terminal.show_error(error)
+    if document.get("error"):
+        return 1
+    if strict and document.get("refused"):
+        return 3
+    return 2 if document.get("actions") else 0
+
+
+def commit_in(clone: Path, revision: str) -> SourceTree:
+    """Return the manifests of a commit. ``clone`` is a directory in a clone of the repository."""
+    from qlop.sources import git_tree
+
+    return git_tree.load(
+        git_tree.GitSource(repository=clone, path="./", revision=revision, is_of_user=True)
+    )
+
+
+def _source_text(document: Plain) -> str:
+    seen_at = document.get("seen_at") if isinstance(document, dict) else None
+    if not isinstance(seen_at, str):
+        return "The daemon has not read the cluster yet."
+    age = age_text(datetime.now(UTC) - datetime.fromisoformat(seen_at))
+    return (
+        f"Planned from the state that the daemon read {age} ago. To read the cluster now: --fresh"
+    )

@@ -1,0 +1,72 @@
+"""Let a running daemon answer ``status``, ``explain``, ``history`` and ``plan``.
+
+Only their plain forms are handled here. All other options, and all errors, are left to the
+complete command line, which gives the same answers.
+"""
+
+import os
+import sys
+from pathlib import Path
+from urllib.parse import quote
+
+from qlop import paths
+from qlop.cli.settings import setting_text
+from qlop.cli.support import output
+from qlop.web import local_socket
+
+TIMEOUT_S = 2.0
+"""After this time, the complete command line asks again."""
+
+
+def answer(arguments: list[str]) -> int | None:
+    """Print the answer of the daemon, and return the exit code. None if there is no answer."""
+    command, *names = arguments
+    config = os.environ.get("QLOP_CONFIG")
+    if names[-2:-1] in (["--config"], ["-c"]):
+        *names, _, config = names
+    if config == "" or not all(name and not name.startswith("-") for name in names):
+        return None
+    file = Path(config) if config else None
+    journal, socket = (setting_text.find(name, file, {}) for name in ("journal", "socket"))
+    path = paths.socket_of(Path(journal or paths.JOURNAL), Path(socket) if socket else None)
+    try:
+        match command, names:
+            case ("status" | "history", []) | ("explain" | "history", [_]):
+                return _show(path, "/".join(quote(part, safe="") for part in (command, *names)))
+            case "plan", [] | [_] if path.exists():
+                return _plan(path, Path(names[0]) if names else None, file)
+            case _:
+                return None
+    except (OSError, UnicodeError):
+        return None
+    except KeyboardInterrupt:
+        return 130
+
+
+def _show(socket: Path, route: str) -> int | None:
+    form = "ansi" if output.is_colored(sys.stdout) else "text"
+    status, text = local_socket.request(socket, f"GET /{route}?as={form}", b"", TIMEOUT_S)
+    if status != 200 or (b" UTC" in text and not _knows_zone(socket)):
+        return None
+    output.write(sys.stdout, text.decode())
+    return 0
+
+
+def _knows_zone(socket: Path) -> bool:
+    _, zone = local_socket.request(socket, "GET /time-zone?as=text", b"", TIMEOUT_S)
+    return zone != b"unknown\n"
+
+
+def _plan(socket: Path, directory: Path | None, config: Path | None) -> int | None:
+    from qlop.cli import fast_imports
+
+    fast_imports.enable()
+    from qlop.cli.support import daemon_plan
+
+    if directory is None and setting_text.find("git.url", config, {}) is None:
+        directory = Path(setting_text.find("desired_state", config, {}) or paths.DESIRED_STATE)
+    reply = daemon_plan.ask(socket, directory, revision="")
+    if reply is None:
+        sys.argv.append("--fresh")  # The daemon is not asked twice.
+        return None
+    return daemon_plan.show(reply)

@@ -1,0 +1,149 @@
+"""Create the components that read and plan.
+
+Commands that only read import nothing more. SSH is imported only if the settings use it.
+"""
+
+import contextlib
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+from typing import TYPE_CHECKING
+
+from qlop.controller.background import Silent, Tasks, Work
+from qlop.controller.cluster_clock import ClusterClock
+from qlop.controller.cycle import CycleRunner
+from qlop.controller.manifests.active import ManifestSource
+from qlop.controller.order_watch import OrderWatch
+from qlop.controller.triggers import Triggers
+from qlop.features.drain.run.maintenance_file import MaintenanceFile
+from qlop.features.survive.run.failover_watch import FailoverWatch
+from qlop.journal import sqlite
+from qlop.journal.ledger import Ledger
+from qlop.journal.orderbook import SqliteOrderBook
+from qlop.model.event import Event
+from qlop.model.history.records import JournalRecord
+from qlop.model.history.renamed_records import renamed_records
+from qlop.model.plan.questions import Questions
+from qlop.observer.health.monitor import HealthMonitor
+from qlop.observer.health.network import NetworkProber
+from qlop.observer.observer import Observer
+from qlop.ports import ErrorKind, GuestLogins, Method, PortError, PveApi
+from qlop.pve.http.client import ProxmoxerApi
+from qlop.secrets.store import SecretStore
+from qlop.settings.settings import Settings
+from qlop.telemetry.clock import SystemClock, SystemIds
+from qlop.telemetry.machine import own_machine
+from qlop.wiring.components import Components
+
+if TYPE_CHECKING:
+    from qlop.remote.ssh import SshShell
+    from qlop.telemetry.metrics import Metrics
+
+
+@contextmanager
+def open_api(settings: Settings, metrics: "Metrics | None") -> Iterator[ProxmoxerApi]:
+    """Yield the API of the cluster. Its calls are counted in ``metrics``."""
+
+    def on_call(route: str, method: Method, status: int, seconds: float) -> None:
+        if metrics is not None:
+            metrics.call_finished(method.value, route, status or None, seconds)
+
+    try:
+        api = ProxmoxerApi(settings.api, on_call=on_call)
+    except OSError as error:
+        raise PortError(
+            ErrorKind.INVALID,
+            f"api.ca_file {settings.api.ca_file}: {error.strerror or error}. Use a file"
+            " with the certificate of the cluster's CA (/etc/pve/pve-root-ca.pem on a node)",
+        ) from error
+    with contextlib.closing(api):
+        yield api
+
+
+def assemble(
+    settings: Settings,
+    api: ProxmoxerApi,
+    ledger: Ledger,
+    on_event: Callable[[Event], None],
+    *,
+    manifests: ManifestSource,
+    clock: SystemClock,
+) -> Components:
+    """Return components that read and plan."""
+    ids, triggers, cluster_clock = SystemIds(), Triggers(), ClusterClock(clock)
+    api.on_date = cluster_clock.note
+    shell = _read_only_shell(settings)
+    observer = Observer(api, clock, shell=shell, logins=_logins(api, settings))
+    prober = NetworkProber(settings.simulated_network)
+    secrets = SecretStore(settings.secrets)
+    health_monitor = HealthMonitor(
+        api, prober, clock, on_change=triggers.request_cycle, secrets=secrets
+    )
+    book = SqliteOrderBook(settings.orders_file)
+    cycle_runner = CycleRunner(
+        manifests=manifests,
+        observer=observer,
+        executor=None,
+        history=ledger.history,
+        clock=clock,
+        ids=ids,
+        is_leading=lambda: True,
+        on_event=on_event,
+        order_watch=OrderWatch(book.orders, lambda renames: ledger.follow(renames, clock.now())),
+        caller=settings.api.token_id,
+        cluster_clock=cluster_clock,
+        use_secrets=secrets.use,
+        also_read=Questions(node_limits=True),
+        maintenance=MaintenanceFile(settings.maintenance_file),
+        failovers=FailoverWatch(settings.journal.with_name("copies.json")),
+        has_node_ssh=settings.node_ssh is not None,
+        machine=own_machine(settings.own_guest),
+        health_monitor=health_monitor,
+    )
+    orders = partial(cycle_runner.order_watch.watch, triggers.request_cycle, clock)
+    runs: list[Work] = [observer.refresh_forever, observer.usage.run, health_monitor.run, orders]
+    return Components(
+        cycle_runner=cycle_runner,
+        observer=observer,
+        triggers=triggers,
+        clock=clock,
+        ids=ids,
+        settings=settings,
+        api=api,
+        records=with_new_names(lambda: stored_records(settings), cycle_runner.order_watch),
+        shell=shell,
+        prober=prober,
+        health_monitor=health_monitor,
+        book=book,
+        secrets=secrets,
+        tasks=Tasks(map(Silent, runs)),
+    )
+
+
+def _read_only_shell(settings: Settings) -> "SshShell | None":
+    """Return the shell that reads the versions of configurations, None without ``ssh``."""
+    if settings.ssh is None:
+        return None
+    from qlop.remote.ssh import SshShell  # noqa: PLC0415
+
+    return SshShell(settings.ssh, settings.hosts_of(settings.ssh))
+
+
+def _logins(api: PveApi, settings: Settings) -> GuestLogins | None:
+    if settings.guest_ssh is None:
+        return None
+    from qlop.controller.guest_shells import logins_for_runs  # noqa: PLC0415
+
+    return logins_for_runs(api, settings.guest_ssh)
+
+
+def with_new_names(
+    read: Callable[[], Sequence[JournalRecord]], orders: OrderWatch
+) -> Callable[[], Sequence[JournalRecord]]:
+    """Return a reader of the journal that follows renames."""
+    return lambda: renamed_records(read(), orders.read().renames)
+
+
+def stored_records(settings: Settings) -> Sequence[JournalRecord]:
+    """Return the records of the journal, without opening it for changes."""
+    return sqlite.read(settings.journal) if settings.journal.exists() else ()
