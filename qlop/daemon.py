@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING
 
 import structlog
 
-from qlop import __version__
 from qlop.audit_trail.writer import Trail
 from qlop.controller.background import Tasks
 from qlop.controller.cycle import CycleResult
@@ -54,6 +53,7 @@ from qlop.telemetry import log as logs
 from qlop.telemetry import systemd
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.telemetry.metrics import CycleOutcome, Metrics
+from qlop.version import full_version
 from qlop.web import secret_requests, server, standby_requests
 from qlop.web.listening import Listener, LocalSocket, Port, listening
 from qlop.web.tokens import Tokens
@@ -101,7 +101,7 @@ class Daemon:
         self._trail = Trail(settings.log.audit_socket)
         self._standby = StandbySetup(settings, self._trail)
         self._metrics = Metrics(
-            version=__version__,
+            version=full_version(),
             endpoints=[endpoint.authority for endpoint in settings.api.endpoints],
             gauges=features.GAUGES,
         )
@@ -138,8 +138,10 @@ class Daemon:
             self._tasks.running(self._uptime_kuma),
         ):
             ports = [listener.port for listener in self._listeners if listener.port]
-            log.info("daemon started", version=__version__, ports=ports, acting=self._act)
-            self._trail.write("daemon-started", {"qlop_version": __version__, "acting": self._act})
+            log.info("daemon started", version=full_version(), ports=ports, acting=self._act)
+            self._trail.write(
+                "daemon-started", {"qlop_version": full_version(), "acting": self._act}
+            )
             lease = FileLease(self._settings.lease_file)
             if self._act and not await self._wait_for(
                 lambda: "" if cluster_access.acquire(lease, self._settings) else LEASE

@@ -10,7 +10,6 @@ from typing import Annotated
 
 import typer
 
-from qlop import __version__
 from qlop.cli.help import overview
 from qlop.cli.help.command_table import COMMANDS, GROUPS, OLD_COMMANDS
 from qlop.cli.help.command_text import PlainCommand, PlainGroup
@@ -18,6 +17,7 @@ from qlop.cli.support import options, terminal
 from qlop.cli.support.find_zone import with_site_zone
 from qlop.cli.support.site_zone import SITE_ZONE
 from qlop.cli.support.terminal import CommandError
+from qlop.version import full_version
 
 DEBUG = "--debug"
 
@@ -47,7 +47,7 @@ def application(names: Collection[str] = (*COMMANDS, *OLD_COMMANDS)) -> typer.Ty
 
 def _show_version(is_given: bool) -> None:  # noqa: FBT001 - typer passes it by position
     if is_given:
-        terminal.say(f"qlop {__version__}")
+        terminal.say(f"qlop {full_version()}")
         raise typer.Exit
 
 

@@ -147,9 +147,9 @@ GRANTS: Final = (
         privileges=("VM.GuestAgent.Unrestricted",),
         path="/vms",
         role="QlopAgents",
-        use="run commands in VMs; only for [`restartUnit`](healing.md#the-steps),"
+        use="run commands in VMs; only for [`restartUnit`](health.md#the-steps),"
         " [software](software.md), [templates](templates.md) and"
-        " [`files`](files.md)",
+        " [`files`](software.md#files)",
     ),
     Grant(
         feature=Feature.READ,
@@ -184,14 +184,14 @@ GRANTS: Final = (
         privileges=("Pool.Allocate",),
         path="/pool",
         role="QlopPools",
-        use="put guests into pools, and manage declared [pools](pools.md)",
+        use="put guests into pools, and manage declared [pools](changes.md#pools)",
     ),
     Grant(
         feature=Feature.LEASE,
         privileges=("Mapping.Modify",),
         path=f"/mapping/dir/{LEASE_MAPPING}",
         role="QlopLease",
-        use="hold the [lease](high-availability.md#the-lease), from PVE 8.4",
+        use="hold the [lease](standby.md#the-lease), from PVE 8.4",
     ),
     Grant(
         feature=Feature.SYSTEM_OPTIONS,
@@ -221,7 +221,7 @@ GRANTS: Final = (
         privileges=("VM.Audit", "VM.GuestAgent.Unrestricted"),
         path=RUNNER_PATH,
         role="QlopRunner",
-        use="health checks of copies on the [test network](restore.md#the-test-network), on the VM"
+        use="health checks of copies on the [test network](backups.md#the-test-network), on the VM"
         " `runner`",
     ),
     Grant(
@@ -259,7 +259,7 @@ GRANTS: Final = (
         privileges=("Mapping.Use",),
         path=MAPPING_PATH,
         role="QlopMappings",
-        use="[devices and shared folders](options.md#devices), on each mapping in the manifests",
+        use="[devices and shared folders](changes.md#devices), on each mapping in the manifests",
     ),
     Grant(
         feature=Feature.RANDOM_NUMBERS,
@@ -273,7 +273,7 @@ GRANTS: Final = (
         privileges=("Sys.Console",),
         path="/",
         role="QlopHa",
-        use="HA resources and rules, for [`survive`](survive.md#privileges). With propagation, it"
+        use="HA resources and rules, for [`survive`](nodes.md#privileges). With propagation, it"
         " would also open the consoles of the nodes",
         propagates=False,
     ),
@@ -282,7 +282,7 @@ GRANTS: Final = (
         privileges=("VM.Replicate",),
         path="/vms",
         role="QlopReplication",
-        use="replication jobs, for [`survive`](survive.md#privileges)",
+        use="replication jobs, for [`survive`](nodes.md#privileges)",
     ),
     Grant(
         feature=Feature.REPLICATION_BEFORE_9,

@@ -52,7 +52,7 @@ class SshSettings(Section):
 
 
 class NodeSshSettings(SshSettings):
-    """An SSH key that can only run qlop's script for the [maintenance of nodes](drain.md#the-ssh-key)."""
+    """An SSH key that can only run qlop's script for the [maintenance of nodes](nodes.md#the-ssh-key)."""
 
     user: str = "root"
     """User on the nodes."""

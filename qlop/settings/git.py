@@ -150,10 +150,10 @@ class GitSettings(Section):
 
 
 class FleetSettings(Section):
-    """This cluster among [many that share a repository](fleet.md)."""
+    """This cluster among [many that share a repository](standby.md#many-clusters)."""
 
     name: FleetName
-    """Name of this cluster in the [fleet](fleet.md), in lower case."""
+    """Name of this cluster in the [fleet](standby.md#many-clusters), in lower case."""
     after: Annotated[tuple[FleetName, ...], BeforeValidator(split_list)] = ()
     """Clusters of the previous ring. A commit is used only after it has passed in all of them."""
     soak: Span = timedelta(minutes=15)

@@ -33,7 +33,7 @@ class EtcdSettings(Section):
     endpoints: Annotated[tuple[EtcdEndpoint, ...], BeforeValidator(split_list)] = Field(
         min_length=1
     )
-    """Members of an etcd cluster [for the lease](high-availability.md#the-lease-in-etcd), each as `https://HOST:2379`."""
+    """Members of an etcd cluster [for the lease](standby.md#the-lease-in-etcd), each as `https://HOST:2379`."""
     key: str = Field(min_length=1)
     """Key of the lease, such as `/qlop/hospital`. Each PVE cluster needs its own."""
     ca_file: Path | None = None

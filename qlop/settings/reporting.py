@@ -62,7 +62,7 @@ class NotifySettings(Section):
     """Notifications by mail, webhook, Telegram and others."""
 
     urls: SecretStr | None = None
-    """The [destinations](notifications.md), one URL on each line. Not allowed in the settings file: use the variable, `urls_file`, the systemd credential `notify-urls`, or a file `notify-urls` beside the settings file."""
+    """The [destinations](monitoring.md#notifications), one URL on each line. Not allowed in the settings file: use the variable, `urls_file`, the systemd credential `notify-urls`, or a file `notify-urls` beside the settings file."""
     urls_file: Path | None = None
     """File with these URLs. Other users must not be able to read it."""
     topics: Annotated[tuple[Topic, ...], BeforeValidator(split_list)] = ()
@@ -83,4 +83,4 @@ class LogSettings(Section):
     level: LogLevel = LogLevel.INFO
     """Minimum level: `debug`, `info`, `warning` or `error`."""
     audit_socket: Path = paths.SYSLOG
-    """Syslog socket for the [audit trail](audit-trail.md). `/dev/null` turns it off."""
+    """Syslog socket for the [audit trail](monitoring.md#audit-trail). `/dev/null` turns it off."""

@@ -8,7 +8,6 @@ from pathlib import Path
 
 from aiohttp import web
 
-from qlop import __version__
 from qlop.model.guest_names import AmbiguousNameError
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.usage import PERIODS
@@ -20,6 +19,7 @@ from qlop.render.page import decisions, fleet, guests, overview
 from qlop.render.page.situation import Fields, Situation, first_rows, situation_of
 from qlop.text import line
 from qlop.text.json_value import Plain, json_value
+from qlop.version import full_version
 from qlop.web import health, page_orders
 from qlop.web.authorization import Caller, Refusal, Right
 
@@ -96,7 +96,7 @@ class Page:
         site = {
             **overview.headline(situation),
             "cluster": view.source.desired.cluster.name if view.source is not None else "",
-            "version": __version__,
+            "version": full_version(),
             "has_status": view.status is not None,
             "has_fleet": view.fleet is not None,
             "hangs": hangs,

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from qlop import __version__
 from qlop.cli import main
 from qlop.ports import ErrorKind, PortError
+from qlop.version import full_version
 from tests.scenarios.story import HOSPITAL
 
 GOOD = HOSPITAL
@@ -114,7 +114,7 @@ def test_command_without_arguments_shows_the_help(capsys: pytest.CaptureFixture[
 
 def test_version_is_shown(capsys: pytest.CaptureFixture[str]) -> None:
     assert main.outcome(["--version"]) == 0
-    assert capsys.readouterr().out == f"qlop {__version__}\n"
+    assert capsys.readouterr().out == f"qlop {full_version()}\n"
 
 
 def test_schema_is_json(capsys: pytest.CaptureFixture[str]) -> None:

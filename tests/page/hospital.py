@@ -98,7 +98,7 @@ def running_hospital(home: Path) -> Iterator[Hospital]:
         operator = site.qlop("token", "ani", "--operate").stdout.strip()
         reader = site.qlop("token", "director").stdout.strip()
         with run_daemon(site, QLOP_LOG_LEVEL="info") as daemon:
-            wait_until(lambda: "converged: 12/12" in _status(site, daemon), why=daemon.log)
+            wait_until(lambda: "12/12 guests match" in _status(site, daemon), why=daemon.log)
             yield Hospital(site=site, daemon=daemon, operator=operator, reader=reader)
 
 

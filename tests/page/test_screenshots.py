@@ -65,8 +65,8 @@ def test_page_follows_a_day_without_a_reload(
         )
         save_screenshot(visit, images / "page-node-down.png", height=1000)
         status = hospital.site.qlop("status").stdout
-        assert "Down: Node pve3 is offline. Its guests: assets, bpjs-bridge, laboratory" in status
-        assert "Down: Guest pharmacy is unhealthy. agent: " in status
+        assert "Node pve3 is offline. Its guests: assets, bpjs-bridge, laboratory" in status
+        assert "Guest pharmacy is unhealthy. " in status
 
         with visiting(browser, hospital.url, **PHONE, locale="id-ID") as phone:
             phone.sign_in(hospital.reader)

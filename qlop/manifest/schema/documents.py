@@ -26,10 +26,11 @@ class ClusterSpec(ManifestModel):
         description="Nodes of the cluster."
     )
     maintenance: list[field_types.NodeRef] | None = Field(
-        None, description="Nodes that qlop drains and keeps empty. See [drain](drain.md)."
+        None,
+        description="Nodes that qlop drains and keeps empty. See [drain](nodes.md#drain-a-node).",
     )
     inventory: list[NodeHardware] | None = Field(
-        None, description="Hardware of the nodes. See [handbook](handbook.md)."
+        None, description="Hardware of the nodes. See [handbook](page.md#handbook)."
     )
     storages: list[field_types.StorageRef] | None = Field(
         None,
@@ -52,14 +53,14 @@ class ClusterSpec(ManifestModel):
     pools: list[cluster_objects.Pool] | None = Field(
         None,
         description="Resource pools that qlop creates and keeps. Other pools are not changed."
-        " See [pools](pools.md).",
+        " See [pools](changes.md#pools).",
     )
     networks: list[NamedNetwork] | None = Field(
         None, description="Networks with a name. See [access](firewall.md)."
     )
     test_network: restore_tests.TestNetwork | None = Field(
         None,
-        description="A closed network for copies of guests. See [restore](restore.md).",
+        description="A closed network for copies of guests. See [restore](backups.md#restore).",
     )
     policy: PolicyPart | None = Field(None, description="Policies that apply to all services.")
     defaults: GuestSpec | None = Field(
@@ -113,7 +114,7 @@ class VpnSpec(VpnSettings):
 
 
 class Vpn(ManifestModel):
-    """A WireGuard gateway. See [VPN](vpn.md)."""
+    """A WireGuard gateway. See [VPN](firewall.md#vpn)."""
 
     api_version: Literal["qlop/v1"] = Field(description="Always `qlop/v1`.")
     kind: Literal["Vpn"] = Field(description="`Vpn`.")
@@ -137,7 +138,7 @@ class LoadBalancer(ManifestModel):
 
 
 class RestoreTest(ManifestModel):
-    """Regular tests whether guests can be restored. See [restore](restore.md)."""
+    """Regular tests whether guests can be restored. See [restore](backups.md#restore)."""
 
     api_version: Literal["qlop/v1"] = Field(description="Always `qlop/v1`.")
     kind: Literal["RestoreTest"] = Field(description="`RestoreTest`.")
@@ -146,7 +147,7 @@ class RestoreTest(ManifestModel):
 
 
 class DatabaseDump(ManifestModel):
-    """Regular dumps of the databases in a guest. See [dumps](dumps.md)."""
+    """Regular dumps of the databases in a guest. See [dumps](backups.md#database-dumps)."""
 
     api_version: Literal["qlop/v1"] = Field(description="Always `qlop/v1`.")
     kind: Literal["DatabaseDump"] = Field(description="`DatabaseDump`.")

@@ -34,7 +34,7 @@ class SecretUse(ManifestModel):
 
 
 class Password(SecretUse):
-    """The password of the cloud-init user: `secret` or `localSecret`. See [secrets](secrets.md)."""
+    """The password of the cloud-init user: `secret` or `localSecret`. See [secrets](git.md#secrets)."""
 
     version: Annotated[int, Field(ge=1)] | None = Field(
         None,

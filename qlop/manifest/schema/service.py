@@ -113,13 +113,13 @@ class GuestSpec(OptionsModel):
         description="VM: serial ports: `socket`, or a device of the node.",
     )
     pci_devices: list[devices.PciDevice] | None = Field(
-        None, description="VM: all [PCI devices](options.md#devices): others are removed."
+        None, description="VM: all [PCI devices](changes.md#devices): others are removed."
     )
     usb_devices: list[devices.UsbDevice] | None = Field(
-        None, description="VM: all [USB devices](options.md#devices): others are removed."
+        None, description="VM: all [USB devices](changes.md#devices): others are removed."
     )
     virtiofs: list[devices.Virtiofs] | None = Field(
-        None, description="VM: all [shared folders](options.md#devices): others are removed."
+        None, description="VM: all [shared folders](changes.md#devices): others are removed."
     )
     audio: devices.Audio | None = Field(None, description="VM: a sound card.")
     spice: devices.Spice | None = Field(None, description="VM: enhancements of SPICE.")
@@ -139,7 +139,7 @@ class GuestSpec(OptionsModel):
     )
     args: devices.Arguments | None = Field(
         None,
-        description="VM: more arguments for QEMU. [Only root](options.md#what-only-root-sets) sets them.",
+        description="VM: more arguments for QEMU. [Only root](changes.md#what-only-root-sets) sets them.",
     )
     hook_script: field_types.Volume | None = Field(
         None,
@@ -167,22 +167,24 @@ class GuestSpec(OptionsModel):
     )
     snapshots: lifecycle.Snapshots | None = Field(None, description="Snapshots of the guest.")
     load_test: LoadTest | None = Field(
-        None, description="A test that changes must pass. See [load tests](load-tests.md)."
+        None,
+        description="A test that changes must pass. See [load tests](load-balancer.md#load-tests).",
     )
     backup: backups.Backup | None = Field(
         None, description="Regular backups of the guests. See [backups](backups.md)."
     )
     survive: Survive | None = Field(
-        None, description="Survive the failure of a node. See [survive](survive.md)."
+        None,
+        description="Survive the failure of a node. See [survive](nodes.md#survive-a-dead-node).",
     )
     ha: Ha | None = Field(
-        None, description="[PVE HA](survive.md#ha-and-replication) for the guests."
+        None, description="[PVE HA](nodes.md#ha-and-replication) for the guests."
     )
     replication: Replication | None = Field(
-        None, description="[Copies](survive.md#ha-and-replication) of the disks on other nodes."
+        None, description="[Copies](nodes.md#ha-and-replication) of the disks on other nodes."
     )
     files: list[guest_files.GuestFile] | None = Field(
-        None, description="Configuration files in the VMs. See [files](files.md)."
+        None, description="Configuration files in the VMs. See [files](software.md#files)."
     )
     provision: Provision | None = Field(
         None, description="Playbooks or a script for the guests. See [software](software.md)."

@@ -12,12 +12,11 @@ from qlop.model.observed.usage import StorageUsage
 from qlop.model.outage import CLUSTER, Cause, Outage, with_guests
 from qlop.model.plan.drain import DrainState, MoveState, NodeDrain
 from qlop.model.status import NodeStatus
-from qlop.render.commit import commit_text
+from qlop.render.commit import commit_text, short_revision
 from qlop.render.page import attention
 from qlop.render.page.decisions import approval_rows, order_rows
 from qlop.render.page.guests import Filter, RatedGuest, by_urgency, guest_list
 from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation, first_rows
-from qlop.render.status import short_revision
 from qlop.text import line
 
 NAMES_ON_NODE_MAX = 24

@@ -156,7 +156,9 @@ class PolicyPart(ManifestModel):
         description="Whether a change that could lose data needs a recent restore test."
         " `restoreTest: require` is short for `restoreTest: {mode: require}`.",
     )
-    rebalance: RebalancePart | None = Field(None, description="See [placement](placement.md).")
+    rebalance: RebalancePart | None = Field(
+        None, description="See [placement](nodes.md#room-and-rebalancing)."
+    )
     backoff: BackoffPart | None = Field(None, description="Pauses after failed actions.")
     timezone: field_types.Zone | None = Field(
         None,

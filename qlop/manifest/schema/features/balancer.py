@@ -47,7 +47,10 @@ class Publish(ManifestModel):
     drain_timeout: field_types.Seconds | None = Field(
         None, description="How long a change waits for running requests; `1m` by default."
     )
-    waf: WafField | None = Field(None, description="A [web application firewall](waf.md).")
+    waf: WafField | None = Field(
+        None,
+        description="A [web application firewall](load-balancer.md#web-application-firewall).",
+    )
     haproxy: list[ConfigLine] | None = Field(
         None, max_length=50, description="Further lines for the `backend` section of HAProxy."
     )

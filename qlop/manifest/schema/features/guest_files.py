@@ -17,7 +17,7 @@ CommandWord = Annotated[str, field_types.Matching(r"[ -~]{1,500}", "word of a co
 
 
 class GuestFile(ManifestModel):
-    """A configuration file in each VM of the service. See [files](files.md)."""
+    """A configuration file in each VM of the service. See [files](software.md#files)."""
 
     path: FilePath = Field(description="Where the file is. Its folder must exist.")
     content: str = Field(description="The text of the file, at most 32 KiB.")

@@ -18,7 +18,7 @@ Threshold = Annotated[
 
 
 class LoadTest(ManifestModel):
-    """A test with k6 that a change must pass. See [load tests](load-tests.md)."""
+    """A test with k6 that a change must pass. See [load tests](load-balancer.md#load-tests)."""
 
     port: Port | None = Field(None, description="The port; 80 or 443 by default.")
     scheme: Literal["http", "https"] | None = Field(None, description="`http` by default.")

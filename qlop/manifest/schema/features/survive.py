@@ -9,7 +9,7 @@ _OFF = "`false`: off, also if a profile declares it."
 
 
 class Survive(ManifestModel):
-    """The guests start on another node if their node fails. See [survive](survive.md)."""
+    """The guests start on another node if their node fails. See [survive](nodes.md#survive-a-dead-node)."""
 
     enabled: bool | None = Field(None, description=_OFF)
     max_data_loss: field_types.Span | None = Field(

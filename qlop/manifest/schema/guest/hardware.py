@@ -59,7 +59,7 @@ class Cpu(OptionsModel):
     vcpus: int | None = Field(
         None,
         ge=1,
-        description="VM: number of cores that are plugged in. See [scaling](scaling.md).",
+        description="VM: number of cores that are plugged in. See [scaling](changes.md#scaling).",
     )
 
 
@@ -122,7 +122,7 @@ class Disk(OptionsModel):
         " disk that comes with the source and keeps its size.",
     )
     volume: field_types.Volume | None = Field(
-        None, description="An [existing volume](options.md#existing-volumes) instead of a new one."
+        None, description="An [existing volume](changes.md#existing-volumes) instead of a new one."
     )
     host_path: field_types.HostPath | None = Field(
         None,
@@ -193,7 +193,7 @@ class MountPoint(RootFs):
         " API tokens.",
     )
     volume: field_types.Volume | None = Field(
-        None, description="An [existing volume](options.md#existing-volumes) instead of a new one."
+        None, description="An [existing volume](changes.md#existing-volumes) instead of a new one."
     )
     backup: bool | None = Field(None, description="Include it in backups; PVE doesn't by default.")
     shared: bool | None = Field(
@@ -355,7 +355,7 @@ class Container(OptionsModel):
         None, description="Architecture of the archive. Fixed at creation."
     )
     devices: list[ContainerDevice] | None = Field(
-        None, description="All [device files](options.md#devices) of the node: others are removed."
+        None, description="All [device files](changes.md#devices) of the node: others are removed."
     )
     lxc: list[LxcLine] | None = Field(
         None,
