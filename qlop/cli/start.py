@@ -15,6 +15,10 @@ def main() -> None:
 
         sys.stdout.write(f"qlop {full_version()}\n")
         sys.exit(0)
+    from qlop.cli.help import overview
+
+    if (code := overview.answer(arguments)) is not None:
+        sys.exit(code)
     if arguments and arguments[0] in {"status", "explain", "history", "plan"}:
         from qlop.cli import thin_client
 

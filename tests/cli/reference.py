@@ -1,5 +1,9 @@
 """Describe the settings and the commands, for the documentation, from what they are."""
 
+import ast
+import functools
+import inspect
+import itertools
 from datetime import timedelta
 from enum import Enum
 from pathlib import Path
@@ -99,7 +103,9 @@ This page is generated: `scripts/reference`.
 def settings_page() -> str:
     """Return the page of all settings."""
     rows = [
-        _setting_row(f"{section}.{name}" if section else name, field)
+        _setting_row(
+            f"{section}.{name}" if section else name, field, _docstrings(model).get(name, "")
+        )
         for section, model in _SECTIONS
         for name, field in model.model_fields.items()
         if (f"{section}.{name}" if section else name) in LEAF_PATHS
@@ -107,8 +113,22 @@ def settings_page() -> str:
     return _SETTINGS_HEAD + "".join(rows)
 
 
-def _setting_row(path: str, field: FieldInfo) -> str:
-    text = " ".join((field.description or "").split())
+@functools.cache
+def _docstrings(model: type[BaseModel]) -> dict[str, str]:
+    """Return the text below each field. pydantic could read it, but in every command."""
+    found = {}
+    for kind in reversed(model.__mro__[: model.__mro__.index(BaseModel)]):
+        match ast.parse(inspect.getsource(kind)).body[0]:
+            case ast.ClassDef(body=body):
+                for pair in itertools.pairwise(body):
+                    match pair:
+                        case ast.AnnAssign(ast.Name(name)), ast.Expr(ast.Constant(str() as text)):
+                            found[name] = text
+    return found
+
+
+def _setting_row(path: str, field: FieldInfo, docstring: str) -> str:
+    text = " ".join(docstring.split())
     return f"| `{path}` | `{variable_of(path)}` | {_default_text(field)} | {text} |\n"
 
 

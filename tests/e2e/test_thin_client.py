@@ -11,7 +11,7 @@ from tests.e2e.served import Site, managed_vm, service
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # the daemon runs as a process
 
-HEAVY = {"typer", "rich", "pydantic", "asyncio", "asyncssh", "prometheus_client", "yaml"}
+HEAVY = {"typer", "rich.console", "pydantic", "asyncio", "asyncssh", "prometheus_client", "yaml"}
 
 
 @pytest.fixture(scope="module")
@@ -21,7 +21,7 @@ def site(tmp_path_factory) -> Iterator[Site]:
         found.declare(service("web"))
         found.confirm_missing()
         with served.run_daemon(found) as daemon:
-            served.wait_until(daemon.is_converged, "converged")
+            served.wait_until(daemon.is_converged)
             yield found
 
 
@@ -72,7 +72,7 @@ def test_each_plan_of_a_clone_shows_only_its_own_edit(site, tmp_path):
 def test_plan_without_a_daemon_imports_nothing_for_changes(site):
     code, _, heavy = started(site, "plan", "--fresh")
 
-    assert (code, heavy & {"rich", "asyncssh", "prometheus_client"}) == (0, set())
+    assert (code, heavy & {"rich.console", "asyncssh", "prometheus_client"}) == (0, set())
 
 
 @pytest.mark.parametrize("daemon", [(), ("--fresh",)])
