@@ -1,6 +1,7 @@
 """Record why each action is taken: its reason, its commit, and the orders of people."""
 
 from collections.abc import Callable, Collection
+from itertools import groupby
 from typing import assert_never
 
 from qlop.audit_trail.writer import Trail
@@ -11,6 +12,7 @@ from qlop.model.desired.commit import Commit
 from qlop.model.guest.restore_test_copy import original_service
 from qlop.model.history.records import AnyIntended, Finished, History
 from qlop.model.ids import ActionId, Revision
+from qlop.model.plan import write_group
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
 from qlop.render.order import what_text
 from qlop.render.plan import action_document
@@ -36,9 +38,10 @@ class DecisionTrail:
         if self._in_force != (desired.revision, commit):
             self._in_force = desired.revision, commit
             self._trail.write("manifests-in-force", {**manifests, "commit": json_value(commit)})
-        for planned in plan.actions:
-            if planned.id in started:
-                self._trail.write("action-started", manifests | self._decision(source, planned))
+        begun = (planned for planned in plan.actions if planned.id in started)
+        for _, (first, *others) in groupby(begun, lambda planned: planned.action.subject):
+            step = write_group.as_one(first, others)
+            self._trail.write("action-started", manifests | self._decision(source, step))
 
     def note_end(self, intended: AnyIntended, finished: Finished) -> None:
         """Record the result of an action."""

@@ -37,9 +37,10 @@ from qlop.model.history.records import (
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, CycleId, SubjectId, Upid
 from qlop.model.pauses import grown
-from qlop.model.plan.plan import Plan
+from qlop.model.plan import write_group
+from qlop.model.plan.plan import Plan, Planned
 from qlop.ports import Clock, ErrorKind, GuestLogins, PathProber, PortError, PveApi, RemoteShell
-from qlop.render.action import outcome_text
+from qlop.render.action import outcome_text, started_text
 from qlop.secrets.store import SecretStore
 
 JOURNAL_PAUSE_FIRST_S = 1.0
@@ -108,6 +109,7 @@ class Executor:
             records=self._records,
             write=self._record,
             emit=self._emit,
+            continue_as=self._continue_as,
             may_dispatch=may_dispatch,
             is_stopping=lambda: self._is_stopped,
             confirm_lease=confirm_lease,
@@ -184,15 +186,13 @@ class Executor:
         )
         started: list[ActionId] = []
         for planned in ready:
-            attempt = history.attempts.get(planned.id, 0) + 1
-            intended = intent.intended_for(
-                planned, cycle=cycle, attempt=attempt, at=self._clock.now()
-            )
+            others = write_group.following(plan, planned)
+            intended = intent.with_writes(self._intended(planned, cycle), planned, others)
             if not self._write(intended):
                 break
-            running = RunningAction(intended=intended)
+            running = RunningAction(intended=intended, following=others)
             self._launch(running, partial(self._sender.carry_out, running, planned))
-            started.append(planned.id)
+            started += (one.id for one in (planned, *others))
         return tuple(started)
 
     def settle(
@@ -256,6 +256,19 @@ class Executor:
             await self._clock.sleep(pause)
             waited += pause
 
+    def _intended(self, planned: Planned, cycle: CycleId) -> AnyIntended:
+        attempt = self._ledger.history().attempts.get(planned.id, 0) + 1
+        return intent.intended_for(planned, cycle=cycle, attempt=attempt, at=self._clock.now())
+
+    async def _continue_as(self, running: RunningAction, end: Finished, planned: Planned) -> None:
+        """Record the ``end`` of a running action, and let its task record a result for ``planned``."""
+        before = running.intended
+        await self._record(end)
+        running.intended = self._intended(planned, before.cycle)
+        await self._record(running.intended)
+        self._report(before, end)
+        self._emit(running.intended, EventKind.ACTION_STARTED, started_text(running.intended))
+
     def _launch(self, running: RunningAction, work: Callable[[], Awaitable[Finished]]) -> None:
         assert self._group is not None, "resume was not called"
         self._running[running.intended.subject] = running
@@ -274,17 +287,17 @@ class Executor:
             try:
                 finished = await work()
             except PortError as error:
-                finished = self._records.failed(intended, error.kind, str(error))
+                finished = self._records.failed(running.intended, error.kind, str(error))
             except Exception as error:  # One bug must not end the daemon.
                 log.exception("unexpected error", attempt=intended.attempt)
                 kind = ErrorKind.AMBIGUOUS if running.was_sent else ErrorKind.INVALID
                 finished = self._records.failed(
-                    intended, kind, f"{BUG}: {type(error).__name__}: {error}"
+                    running.intended, kind, f"{BUG}: {type(error).__name__}: {error}"
                 )
             await self._record(finished)
             if self._running.get(intended.subject) is running:
                 del self._running[intended.subject]
-            self._report(intended, finished)
+            self._report(running.intended, finished)
 
     async def _record(self, record: JournalRecord) -> None:
         """Write ``record`` to the journal. If the disk is full, wait until there is space."""

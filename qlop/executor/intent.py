@@ -4,7 +4,8 @@ After a crash, only this record is known about an action. It has no parameters o
 these may be secrets.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
 from typing import assert_never
 
@@ -29,6 +30,7 @@ from qlop.model.history.records import (
     ObjectIntended,
 )
 from qlop.model.ids import CycleId
+from qlop.model.plan import write_group
 from qlop.model.plan.plan import Planned, PlannedObject
 from qlop.render.action import action_text
 
@@ -75,6 +77,17 @@ def intended_for(planned: Planned, *, cycle: CycleId, attempt: int, at: datetime
         role=planned.role,
         before=dict(planned.before),
         approval=approval_key(action),
+    )
+
+
+def with_writes(intended: AnyIntended, first: Planned, others: Sequence[Planned]) -> AnyIntended:
+    """Return the record of ``first`` if the files of ``others`` are written in the same step."""
+    if not others or not isinstance(intended, Intended):
+        return intended
+    whole = write_group.as_one(first, others)
+    return replace(
+        intended_for(whole, cycle=intended.cycle, attempt=intended.attempt, at=intended.at),
+        summary=f"write {len(others) + 1} files in {intended.subject} ({intended.vmid})",
     )
 
 

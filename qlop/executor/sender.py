@@ -50,8 +50,9 @@ from qlop.model.history.records import (
 from qlop.model.ids import GuestName, Upid
 from qlop.model.observed import images
 from qlop.model.plan.firewall import AccessChange
-from qlop.model.plan.plan import Planned, PlannedObject
+from qlop.model.plan.plan import Planned, PlannedAction, PlannedObject
 from qlop.model.subject import SubjectKind
+from qlop.model.units import counted
 from qlop.ports import (
     Clock,
     ErrorKind,
@@ -81,6 +82,8 @@ class RunningAction:
     """An action that a task of the executor carries out."""
 
     intended: AnyIntended
+    following: tuple[PlannedAction, ...] = ()
+    """The files that are written after the first one, in the same step."""
     was_sent: bool = False
     """The request may have reached PVE."""
     is_sending: bool = False
@@ -109,6 +112,8 @@ class Sender:
     write: Callable[[JournalRecord], Awaitable[None]]
     """Returns when the record is in the journal."""
     emit: Callable[[AnyIntended, EventKind, str], None]
+    continue_as: Callable[[RunningAction, Finished, Planned], Awaitable[None]]
+    """Ends the entry of an action in the journal, and begins one for another action."""
     may_dispatch: Callable[[], bool]
     is_stopping: Callable[[], bool]
     confirm_lease: Callable[[], Awaitable[str]] | None
@@ -130,10 +135,8 @@ class Sender:
                 return await self._check_and_send(running, planned, call)
         return await self._check_and_send(running, planned)
 
-    async def _check_and_send(
-        self, running: RunningAction, planned: Planned, call: PveCall | None = None
-    ) -> Finished:
-        intended = running.intended
+    async def _refusal(self, intended: AnyIntended, planned: Planned) -> Finished | None:
+        """Return the result of an action that must not be sent now, None if it may be sent."""
         node = intended.node if isinstance(intended, Intended) else None
         try:
             objection = await self.confirm_lease() if self.confirm_lease is not None else ""
@@ -149,6 +152,13 @@ class Sender:
             return self.records.not_sent(intended, "qlop is stopping")
         if not self.may_dispatch():
             return self.records.not_sent(intended, "this qlop no longer holds the lease")
+        return None
+
+    async def _check_and_send(
+        self, running: RunningAction, planned: Planned, call: PveCall | None = None
+    ) -> Finished:
+        if refused := await self._refusal(running.intended, planned):
+            return refused
         if traits_of(planned.action).channel is Channel.GUEST:
             return await self._send_to_guest(running, planned.action)
         if isinstance(planned.action, EditObject) and HA_MODE in planned.action.options:
@@ -289,8 +299,30 @@ class Sender:
                 if error.is_unsent and not _uses_ssh(action):
                     return self.records.not_sent(intended, str(error), error.kind)
                 raise
+            message = await self._write_following(running)
         await self.write(self.records.dispatched(intended, None))
-        return self.records.finished(intended, Outcome.SUCCEEDED)
+        return self.records.finished(intended, Outcome.SUCCEEDED, message)
+
+    async def _write_following(self, running: RunningAction) -> str:
+        """Write the other files of a step. Return why some were left out, empty if none was.
+
+        A file that fails gets an entry of its own. So its backoff, or the search for its lost
+        answer, concerns this file and not those that were written.
+        """
+        for done, planned in enumerate(running.following, start=1):
+            write, part = planned.action, f"only {counted(done, 'file')}"
+            assert isinstance(write, WriteFile), "only writes of files are joined"
+            if refused := await self._refusal(running.intended, planned):
+                return f"{part}: {refused.message}"
+            try:
+                await write_file(GuestAgent(self.api, self.clock, write), write, self.secrets)
+            except PortError as error:
+                if error.is_unsent:
+                    return f"{part}: {error}"
+                end = self.records.finished(running.intended, Outcome.SUCCEEDED, part)
+                await self.continue_as(running, end, planned)
+                raise
+        return ""
 
     @asynccontextmanager
     async def _commands_in(self, action: RestartUnit) -> AsyncIterator[CommandRunner]:

@@ -132,7 +132,7 @@ def plan(source: PlanInput) -> Plan:
     software.set_verdicts()
     for template in templates:
         template.set_verdict()
-    guest_files.set_verdicts(builder, differing_files)
+    guest_files.conclude(builder, differing_files)
     plan_survive(builder)
     ha_manager.release_guests(builder)
     duties.hold_unprotected(builder)

@@ -112,7 +112,7 @@ class Invariants:
         action = structlog.contextvars.get_contextvars().get("action", "")
         self._sent[action] = 1 if has_steps else self._sent[action] + 1
         intended = [one for one in self._records if isinstance(one, Intended | ObjectIntended)]
-        if sum(one.action == action for one in intended) < self._sent[action]:
+        if sum(_calls_of(one) for one in intended if one.action == action) < self._sent[action]:
             self._report(f"{what} was sent without its own journal entry ({action or '-'})")
 
     def _check_subject(self, call: PveCall, what: str, desired: Desired) -> None:
@@ -282,3 +282,9 @@ def _hardware_id(guest: Guest) -> str:
         if address := drives.parse(guest.config[key]).get("hwaddr"):
             return f"mac:{address.lower()}"
     return f"volume:{drives.parse(guest.config.get('rootfs', '')).get('file', '')}"
+
+
+def _calls_of(intended: Intended | ObjectIntended) -> int:
+    """Return how many changes an entry of the journal announces: one for each file."""
+    files = re.match(r"write (\d+) files in ", intended.summary)
+    return int(files[1]) if files else 1

@@ -172,6 +172,8 @@ class PlannedAction(ProposedAction):
     index: int
     after: tuple[ActionId, ...] = ()
     fingerprint: str = ""
+    joins_previous: bool = False
+    """The action writes a file in the same step as the one in ``after``."""
 
     @property
     def disruption(self) -> Disruption | None:

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
-from itertools import repeat
+from itertools import chain, repeat
 from math import ceil
 from typing import Protocol
 
@@ -20,6 +20,8 @@ SENT = 200
 """The status of errors after a command was sent. Without a status it would count as unsent."""
 
 POLL_S = 0.5
+FIRST_POLLS_S = (0.05, 0.15, 0.3)
+"""Most commands end at once."""
 ERROR_CHARS = 300
 
 
@@ -88,8 +90,9 @@ class GuestAgent:
     ) -> CommandResult:
         """Run ``command``, as described in ``CommandRunner``. ``stdin`` must be ASCII."""
         program = await start(self.api, (self.guest.node, self.guest.vmid), command, stdin)
+        pauses_s = chain(FIRST_POLLS_S, repeat(POLL_S, ceil(timeout_s / POLL_S) - 1))
         try:
-            result = await program.wait(self.clock, repeat(POLL_S, ceil(timeout_s / POLL_S)))
+            result = await program.wait(self.clock, pauses_s)
         except PortError as error:
             raise PortError(ErrorKind.AMBIGUOUS, str(error), status=SENT) from error
         if result is None:

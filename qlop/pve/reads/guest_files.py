@@ -8,10 +8,11 @@ import asyncio
 import contextlib
 from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
+from itertools import chain
 
 from qlop.model.guest.guest_file import FileLocation, ObservedFile
 from qlop.model.ids import VmId
-from qlop.model.observed.reading import Reading, Unknown
+from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.ports import PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_agent
@@ -24,6 +25,9 @@ RETRY = timedelta(seconds=30)
 
 DEADLINE_S = 5.0
 """The time for all reads of one observation. Remaining files come first in the next one."""
+
+GUESTS = 2
+"""How many guests are read at a time. A node has three workers, and one must stay free."""
 
 
 class GuestFileReader:
@@ -38,18 +42,36 @@ class GuestFileReader:
         """Read the files of a guest again in the next observation."""
         self.found = {file: found for file, found in self.found.items() if file.vmid != vmid}
 
+    def forget_written(self, vmid: VmId, paths: Collection[str]) -> None:
+        """Read these files of a guest again, and those that a new package may have brought."""
+        self.found = {
+            file: found
+            for file, found in self.found.items()
+            if file.vmid != vmid or (file.path not in paths and _has_mark(found))
+        }
+
     async def read_due(self, now: datetime, wanted: Collection[FileLocation]) -> None:
         """Read wanted files that are new or old, and forget the others."""
         self.found = {file: found for file, found in self.found.items() if file in wanted}
         self._due_at = {file: self._due_at[file] for file in self.found}
         old = sorted((at, file) for file, at in self._due_at.items() if at <= now)
         due = [*sorted({*wanted} - self.found.keys()), *(file for _, file in old)]
+        if not due:
+            return
+        by_guest: dict[VmId, list[FileLocation]] = {}
+        for file in due:
+            by_guest.setdefault(file.vmid, []).append(file)
+        guests = iter(by_guest.values())
+
+        async def read_guests() -> None:
+            for position, file in enumerate(chain.from_iterable(guests)):
+                if not position:  # A slow guest must not always be read first.
+                    self._keep(file, Unknown(f"no answer in {DEADLINE_S:.0f} s"), now)
+                self._keep(file, await self._read(file), now)
+
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(DEADLINE_S):
-                for file in due:
-                    if file == due[0]:  # A slow guest must not always be read first.
-                        self._keep(file, Unknown(f"no answer in {DEADLINE_S:.0f} s"), now)
-                    self._keep(file, await self._read(file), now)
+                await asyncio.gather(*(read_guests() for _ in range(GUESTS)))
 
     def _keep(self, file: FileLocation, found: Reading[ObservedFile], now: datetime) -> None:
         self.found = {**self.found, file: found}
@@ -61,3 +83,7 @@ class GuestFileReader:
         except PortError as error:
             return parse_agent.parse_file_error(str(error))
         return parse_agent.parse_file(answer)
+
+
+def _has_mark(found: Reading[ObservedFile]) -> bool:
+    return isinstance(found, Known) and bool(found.value.marked_path)

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from qlop.features.balancer.plan import balancer_certificates, balancer_routes
+from qlop.features.files.plan import write_groups
 from qlop.features.firewall.plan import balancer_lists
 from qlop.features.gateways.plan import vpn_peers
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -28,7 +29,7 @@ from qlop.model.guest.guest_file import (
     version_of,
 )
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import EXPECTS_FILE
+from qlop.model.history.records import EXPECTS_FILE, EXPECTS_PATHS
 from qlop.model.ids import GuestName, ObjectId
 from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import ObservedGuest
@@ -72,8 +73,9 @@ def plan_files(builder: PlanBuilder) -> Mapping[ObjectId, GuestName]:
     return differing
 
 
-def set_verdicts(builder: PlanBuilder, differing: Mapping[ObjectId, GuestName]) -> None:
-    """Give each file that differs the final verdict of its guest: it is written, or waits."""
+def conclude(builder: PlanBuilder, differing: Mapping[ObjectId, GuestName]) -> None:
+    """Join the writes that are left. Give each file that differs the final verdict of its guest."""
+    write_groups.join_writes(builder, differing.values())
     for subject, name in differing.items():
         builder.set_object_verdict(subject, builder.verdicts[name].verdict)
 
@@ -213,7 +215,7 @@ def _allowed(
             reason=f"{write.file.path} {state}",
             impact=Impact.HOT,
             precondition=precondition_of(config_of(guest), Power.RUNNING),
-            expects={EXPECTS_FILE: digest},
+            expects={EXPECTS_FILE: digest, EXPECTS_PATHS: write.file.path},
             changes=(
                 Change(field="sha256", old=write.digest[:12], new=digest[:12], impact=Impact.HOT),
             ),
