@@ -5,7 +5,7 @@ when all guests of the earlier steps match their manifests and are healthy. This
 not remembered. The journal only has the time of the canary and of the last progress.
 
 A guest that is already down may be changed earlier, one at a time, because the change may
-repair it.
+repair it. A new gateway does not wait for its turn, because it serves nobody yet.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -14,16 +14,18 @@ from datetime import datetime
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership.marks import mark_of
 from qlop.guests.preconditions.readiness import is_down, readiness_of
-from qlop.model.action.action import MarkForReplacement, verb_of
+from qlop.model.action.action import MarkForReplacement, WriteFile, verb_of
 from qlop.model.desired.source_name import has_version
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_file import FileLocation
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.history import trial
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
+from qlop.model.observed.reading import Absent, Known
 from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.plan.verdict import Act, Converged, Held, Hold
 from qlop.model.text import after_colon, sentence
@@ -104,12 +106,36 @@ def _hold(
     is_one_down = any(want.replica in builder.in_flight for want in later)
     for want in later:
         first = changes.get(want.name)
-        if first is None:
+        if first is None or _installs_new_gateway(builder, first):
             continue
         if not is_one_down and want.power is Power.RUNNING and is_down(builder, want):
             is_one_down = True
             continue
         builder.hold_from(want.name, first.id, held)
+
+
+def _installs_new_gateway(builder: PlanBuilder, planned: PlannedAction) -> bool:
+    """Return whether an action writes a generated file for the first time, in an unfinished guest.
+
+    The last generated file starts the software. A guest that lacks it has never been complete.
+    """
+    write, files = planned.action, builder.source.desired.services[planned.service].files
+    if not isinstance(write, WriteFile) or not write.file.is_generated:
+        return False
+    found = {
+        file: builder.source.observed.guest_files.get(
+            FileLocation(vmid=write.vmid, node=write.node, path=file.path)
+        )
+        for file in files
+        if file.is_generated and file.index in {None, planned.index}
+    }
+    chain = (one.action for one in builder.actions[write.subject])
+    paths = {one.file.path for one in chain if isinstance(one, WriteFile)}
+    is_update = any(
+        file.path in paths and isinstance(have, Known) and have.value.marked_path
+        for file, have in found.items()
+    )
+    return isinstance([*found.values()][-1], Absent) and not is_update
 
 
 def _step_hold(
