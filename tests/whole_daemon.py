@@ -23,6 +23,7 @@ from qlop.observer.health.checked_guest import CheckedGuest
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.observer import Observer
 from qlop.ports import Clock, Journal, Prober, PveApi, RemoteShell
+from qlop.pve.reads.booting_agents import BootingAgents
 from qlop.secrets.secret_file import FoundSecret
 from qlop.secrets.store import SecretStore
 from qlop.telemetry.clock import SystemIds
@@ -62,13 +63,15 @@ class WholeDaemon:
     executor: Executor = field(init=False)
     cycle_runner: CycleRunner = field(init=False)
     loop: Loop = field(init=False)
+    _agents: BootingAgents = field(init=False)
     _observer: Observer = field(init=False)
     _paths: SimSiteProber = field(init=False)
     _monitor: HealthMonitor = field(init=False)
 
     def __post_init__(self) -> None:
         ledger = Ledger(self.journal, self.clock.now())
-        self._observer = Observer(self.api, self.clock, shell=self.shell)
+        self._agents = BootingAgents(self.api, self.clock, ledger.history, self._read_again)
+        self._observer = Observer(self._agents, self.clock, shell=self.shell)
         self._monitor = HealthMonitor(
             self.api,
             self.prober,
@@ -135,6 +138,7 @@ class WholeDaemon:
                 self.executor.resume(group)
                 group.create_task(self._observer.refresh_forever())
                 group.create_task(self._monitor.run())
+                group.create_task(self._agents.run())
                 group.create_task(
                     probes.run(
                         self._access,
@@ -162,7 +166,12 @@ class WholeDaemon:
         self.executor.note([record])
         self.triggers.request_cycle()
 
+    def _read_again(self, vmid) -> None:
+        self._observer.touch(vmid)
+        self.triggers.request_cycle()
+
     def _note_end(self, intended: AnyIntended, _: Finished) -> None:
+        self._agents.note_end(intended)
         self._observer.note_end(intended)
         self._monitor.note_end(intended)
         self.triggers.request_cycle()

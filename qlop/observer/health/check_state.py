@@ -1,11 +1,21 @@
 """Determine the state of a check from its answers."""
 
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
-from qlop.model.guest.health import Answer, Check, CheckState, Condition, Reply, check_text
+from qlop.model.guest.health import (
+    AgentCheck,
+    Answer,
+    Check,
+    CheckState,
+    Condition,
+    Reply,
+    check_text,
+)
+from qlop.model.pauses import grown
 
 STARTING = "no answer since the guest was started or changed"
+FIRST_RETRY = timedelta(milliseconds=500)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,6 +77,18 @@ def fold(check: Check, before: CheckProgress, answer: Answer, now: datetime) -> 
     if after.bad < check.failures:
         return after
     return _with_condition(after, Condition.UNHEALTHY, answer.text, now)
+
+
+def pause_after(check: Check, progress: CheckProgress) -> timedelta:
+    """Return the pause after an answer. The agent of a guest that boots is asked again sooner.
+
+    Not if the start period is short: the additional failures could then end it with a bad result.
+    """
+    is_starting = progress.condition is Condition.UNKNOWN and progress.bad > 0
+    has_time = check.start_period >= check.failures * check.interval
+    if isinstance(check, AgentCheck) and is_starting and has_time:
+        return grown(FIRST_RETRY, check.interval, progress.bad - 1)
+    return check.interval
 
 
 def state_of(check: Check, progress: CheckProgress) -> CheckState:
