@@ -58,6 +58,8 @@ class Timing:
     """Interval of each node's status daemon (``pvestatd``)."""
     detect_s: float = 7.5
     """Time until the other nodes notice that a node has failed (corosync's token timeout)."""
+    replication_round_s: float = 60.0
+    """Interval in which each node starts its due replication jobs (``pvescheduler``)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

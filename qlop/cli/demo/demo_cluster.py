@@ -38,6 +38,7 @@ def spec_for(manifests: Path) -> "ClusterSpec":
         install_s=0.5,
         copy_s_per_gib=1,
         migrate_s_per_gib_disk=1,
+        replication_round_s=3,
     )
     spec = replace(hospital(), timing=quick)
     files = (path for path in manifests.rglob("*.y*ml") if path.is_file())

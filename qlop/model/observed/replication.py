@@ -2,9 +2,12 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from qlop.model.ids import NodeName, VmId
+
+FIRST_COPY_PERIOD = timedelta(seconds=5)
+"""How often a new job is read until its first result. The protection of its guest waits for it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -29,6 +32,11 @@ class ReplicationJob:
     failures: int = 0
     """How many runs have failed since the last successful one."""
     error: str = ""
+
+    @property
+    def awaits_first_copy(self) -> bool:
+        """Return whether PVE will run this job, and no run has ended yet."""
+        return self.is_enabled and self.synced_at is None and not self.failures
 
 
 ReplicationJobs = Mapping[VmId, tuple[ReplicationJob, ...]]

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Known, Unknown
-from qlop.model.observed.replication import ReplicationJob, ReplicationJobs
+from qlop.model.observed.replication import FIRST_COPY_PERIOD, ReplicationJob, ReplicationJobs
 from qlop.ports import PveApi, PveCall
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_replication import parse_replication
@@ -27,6 +27,7 @@ class ReplicationReader:
     def __init__(self, api: PveApi) -> None:
         self._api = api
         self._read_at: datetime | None = None
+        self._awaits_first_copy = False
         self._listed: Known[tuple[ReplicationJob, ...]] | Unknown | None = None
         self.found: Known[ReplicationJobs] | Unknown | None = None
 
@@ -36,7 +37,7 @@ class ReplicationReader:
 
     def is_due(self, now: datetime) -> bool:
         """Return whether the jobs are too old for a plan."""
-        return self._read_at is None or abs(now - self._read_at) >= PERIOD
+        return self._read_at is None or abs(now - self._read_at) >= self._period()
 
     async def read_due(
         self,
@@ -52,7 +53,7 @@ class ReplicationReader:
         With the nodes of the guests, only the nodes with jobs are asked. The list of the cluster is
         then kept until ``forget``.
         """
-        period = PERIOD if wanted else SLOW_PERIOD
+        period = self._period() if wanted else SLOW_PERIOD
         if not (wanted or for_report):
             self.found = self._read_at = self._listed = None
         elif self._read_at is None or abs(now - self._read_at) >= period:
@@ -60,11 +61,14 @@ class ReplicationReader:
             if wanted or self.found is None or isinstance(found, Known):
                 self.found = found
 
+    def _period(self) -> timedelta:
+        return FIRST_COPY_PERIOD if self._awaits_first_copy else PERIOD
+
     async def _read(
         self, online: Sequence[NodeName], nodes_of: Mapping[VmId, NodeName] | None
     ) -> Known[ReplicationJobs] | Unknown:
         """Return the jobs. Only the node of a guest knows when they have last succeeded."""
-        listed = self._listed
+        listed, self._awaits_first_copy = self._listed, False
         if nodes_of is None or not isinstance(listed, Known):
             listed = self._listed = await self._ask(read_calls.replication_jobs())
         if isinstance(listed, Unknown):
@@ -75,6 +79,9 @@ class ReplicationReader:
             nodes = [node for node in nodes if node in sources]
         answers = await asyncio.gather(*map(self._ask, map(read_calls.replication_states, nodes)))
         states = {job.id: job for one in answers if isinstance(one, Known) for job in one.value}
+        self._awaits_first_copy = all(isinstance(one, Known) for one in answers) and any(
+            job.awaits_first_copy for job in states.values()
+        )
         answered = {
             node for node, one in zip(nodes, answers, strict=True) if isinstance(one, Known)
         }

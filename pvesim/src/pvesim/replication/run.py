@@ -15,7 +15,6 @@ from pvesim.messages import ApiError
 from pvesim.replication import copies
 from pvesim.storage import volumes
 
-_ROUND_S = 60.0
 _VOLUME_S = 1.0
 """Time for the connection and the snapshots of a volume, without any data."""
 _MB = 1_000_000
@@ -25,13 +24,15 @@ def begin(world: World, job: Replication) -> None:
     """Add a job. The first job starts the scheduler."""
     world.replications[job.id] = job
     if len(world.replications) == 1:
-        world.schedule(_ROUND_S, functools.partial(_run_due_jobs, world))
+        world.schedule(
+            world.spec.timing.replication_round_s, functools.partial(_run_due_jobs, world)
+        )
 
 
 def _run_due_jobs(world: World) -> None:
     if not world.replications:
         return
-    world.schedule(_ROUND_S, functools.partial(_run_due_jobs, world))
+    world.schedule(world.spec.timing.replication_round_s, functools.partial(_run_due_jobs, world))
     for node in world.nodes:
         if _has_quorum(world, node) and not any(job.pid for job in _jobs_on(world, node)):
             copies.follow_guests(world, node)

@@ -21,6 +21,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
 from qlop.model.observed import survive
 from qlop.model.observed.cluster_object import COMMENT, ObservedObject, without_mark
+from qlop.model.observed.replication import FIRST_COPY_PERIOD
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.plan.questions import Questions
@@ -271,6 +272,8 @@ class GuestProtection:
                     filter(None, (self._builder.backoff_hold(s.id) for s in added)), None
                 ):
                     return held
+            if job is not None and job.state.awaits_first_copy:
+                self._builder.replan_at(self._builder.source.now + FIRST_COPY_PERIOD)
             return waiting(f"Waiting for the first complete copy to {node}.")
         return None
 
