@@ -75,4 +75,4 @@ def test_backups_of_a_guest_from_the_manifest_to_the_report(
         (row,) = json.loads(qlop(capsys, "backups", "--json")[1])
         assert (row["guest"], row["state"], row["storage"]) == ("web", "good", "nas")
         _, out, _ = qlop(capsys, "explain", "backup-job/web")
-        assert "Converged" in out, out
+        assert "backup-job/web matches its manifest." in out, out

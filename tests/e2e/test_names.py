@@ -18,7 +18,7 @@ def test_guest_is_found_by_its_name_in_pve(
     code, out, err = qlop(capsys, "adopt", "Web.Example")
     assert code == 0, out + err
 
-    assert "Converged" in qlop(capsys, "explain", "WEB.example")[1]
+    assert "The guest matches its manifest" in qlop(capsys, "explain", "WEB.example")[1]
     assert "configure web-example" in qlop(capsys, "history", "Web.Example")[1]
     assert "suspend web-example," in qlop(capsys, "suspend", "Web.Example", "--for", "1h")[1]
     assert qlop(capsys, "resume", "100")[0] == 0

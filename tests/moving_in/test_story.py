@@ -97,7 +97,11 @@ def test_copied_server_fails_its_health_check_after_the_switch(
                 return done.stdout + done.stderr
 
             _copy_files(guide, run, real.guest("simrs"))
-            served.wait_until(lambda: "10.10.20.5: copy files" in daemon.get("/status?as=text")[1])
+            served.wait_until(
+                lambda: (
+                    "10.10.20.5: copy files" in " ".join(daemon.get("/status?as=text")[1].split())
+                )
+            )
             old.machine.sh("rm /srv/simrs/deleted /etc/deleted; echo late > /srv/simrs/late")
             before, switch = old_server.state(old.machine), guide.take("--switch")
 
