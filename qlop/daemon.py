@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import signal
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
@@ -31,6 +31,7 @@ from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.event import Event, EventKind
 from qlop.model.finding import Finding, Severity
+from qlop.model.history.records import JournalRecord
 from qlop.model.masking import Masker
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
@@ -376,11 +377,19 @@ class Daemon:
         last = self._parts.cycle_runner.last if self._parts is not None else None
         if self._parts is None or last is None:
             raise PortError(ErrorKind.NOT_FOUND, "the daemon has not read the cluster yet")
-        records, orders = self._parts.records(), self._parts.cycle_runner.order_watch.read()
+        parts, loop = self._parts, asyncio.get_running_loop()
+        orders = parts.cycle_runner.order_watch.read()
+
+        async def read() -> Sequence[JournalRecord]:
+            return parts.records()
+
+        def records() -> Iterator[JournalRecord]:  # Only the loop's thread may use the journal.
+            yield from asyncio.run_coroutine_threadsafe(read(), loop).result()
+
         async with self._planning:
             manifests = KnownManifests(await self._manifests.preview(tree))
             # In a thread, so that cycles and requests continue.
-            planning = preview.planned(manifests, last, records, SystemIds(), orders=orders)
+            planning = preview.planned(manifests, last, records(), SystemIds(), orders=orders)
             return await asyncio.to_thread(asyncio.run, planning)
 
     async def usage_series(

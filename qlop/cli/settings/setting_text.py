@@ -4,6 +4,7 @@ Commands that ask the daemon use this. Their user may not be allowed to read the
 they should start quickly.
 """
 
+import functools
 import os
 from pathlib import Path
 
@@ -49,6 +50,7 @@ def _may_have(key: str, content: bytes) -> bool:
     return any(key.encode() in line and line.lstrip()[:1] != b"#" for line in content.splitlines())
 
 
+@functools.lru_cache(1)
 def _values(file: Path, content: bytes) -> object:
     """Return the values in the file. The full reader is imported only if PyYAML refuses it."""
     import yaml

@@ -8,7 +8,7 @@ from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.sources import transfer, tree_process
 from qlop.text.duration import age_text
-from qlop.text.json_value import Plain, texts_in
+from qlop.text.json_value import Document, Plain, texts_in
 
 FETCH_S = 120.0
 """How long the daemon may take to fetch a revision and plan it."""
@@ -35,7 +35,7 @@ def ask(socket: Path, directory: Path | None, revision: str) -> DaemonReply | No
 def show(
     reply: DaemonReply, *, as_json: bool = False, markdown: bool = False, strict: bool = False
 ) -> int:
-    """Show a plan. Return 1 if it has errors, 3 if ``strict`` refuses it, 2 for changes, else 0."""
+    """Show a plan, and return the exit code."""
     document = reply.document if isinstance(reply.document, dict) else {}
     text = document.pop("markdown", "")
     if as_json:
@@ -46,6 +46,11 @@ def show(
         terminal.show(reply.lines)
         for error in texts_in(document.get("errors")):
             terminal.show_error(error)
+    return exit_code(document, strict=strict)
+
+
+def exit_code(document: Document, *, strict: bool = False) -> int:
+    """Return 1 for a plan with errors, 3 if ``strict`` refuses it, 2 for changes, else 0."""
     if document.get("error"):
         return 1
     if strict and document.get("refused"):

@@ -1,18 +1,19 @@
 """Read the cluster and make a plan, without a daemon."""
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from datetime import timedelta
 from typing import TypeVar
 
 from qlop.cli.support.site_zone import SITE_ZONE
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
-from qlop.controller.prediction.preview import problem_of
+from qlop.controller.prediction.preview import problem_of, with_future
 from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.history.records import JournalRecord
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.preview import Preview
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Hold, held_in
 from qlop.observer.observer import ObserverCache
@@ -35,32 +36,43 @@ def read(settings: Settings) -> tuple[CycleResult, ObserverCache]:
 
     Nothing is changed. Another reader can start from the data instead of reading it again.
     """
-    return asyncio.run(_read(settings, lambda parts: parts.observer.cache))
+    return asyncio.run(_read(settings, lambda parts, _: parts.observer.cache))
 
 
-def read_with_journal(
-    settings: Settings, tree: SourceTree | None = None, *, is_proposal: bool = False
-) -> tuple[CycleResult, Sequence[JournalRecord]]:
-    """Return the state of the cluster with a plan, and the journal.
+def read_with_journal(settings: Settings) -> tuple[CycleResult, Sequence[JournalRecord]]:
+    """Return the state of the cluster with a plan, and the journal."""
+    return asyncio.run(_read(settings, lambda parts, _: parts.records()))
+
+
+def read_preview(
+    settings: Settings, tree: SourceTree | None, *, is_proposal: bool
+) -> tuple[CycleResult, Preview]:
+    """Return the state of the cluster with a plan, and the plan with what follows it.
 
     With ``tree``, plan these manifests instead of those in the settings. The health checks of a
     proposal get no secrets, because its author chooses their addresses.
     """
-    return asyncio.run(
-        _read(settings, lambda parts: parts.records(), tree, is_proposal=is_proposal)
-    )
+
+    def preview(parts: Components, result: CycleResult) -> Preview:
+        def records() -> Iterator[JournalRecord]:
+            yield from parts.records()
+
+        return with_future(result, records())
+
+    return asyncio.run(_read(settings, preview, tree, is_proposal=is_proposal))
 
 
 async def _read(
     settings: Settings,
-    also: Callable[[Components], Extra],
+    also: Callable[[Components, CycleResult], Extra],
     tree: SourceTree | None = None,
     *,
     is_proposal: bool = False,
 ) -> tuple[CycleResult, Extra]:
     async with for_commands.read_only(settings, tree) as parts:
         parts.secrets.is_locked = is_proposal
-        return await observe(parts), also(parts)
+        result = await observe(parts)
+        return result, also(parts, result)
 
 
 def read_complete(settings: Settings) -> tuple[PlanInput, ObserverCache]:

@@ -106,6 +106,11 @@ def look_ahead(source: PlanInput, plan: Plan, records: Iterable[JournalRecord]) 
     return Lookahead(actions=_later_actions(future, plan), whole=False, observed=future.observed)
 
 
+def has_future(plan: Plan) -> bool:
+    """Return whether ``plan`` has actions, or may be followed by some."""
+    return bool(plan.actions or plan.trial_results) or _has_short_hold(plan)
+
+
 def _later_actions(future: _Prediction, plan: Plan) -> tuple[Planned, ...]:
     first = {planned.id for planned in plan.actions}
     return tuple(planned for id_, planned in future.done.items() if id_ not in first)

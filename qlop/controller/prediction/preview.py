@@ -4,7 +4,7 @@ This uses the same checks, planner and audit as a cycle. It reads and changes no
 cluster.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
@@ -12,7 +12,7 @@ from qlop.controller.cycle import CycleResult, CycleRunner, wanted_reads
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
 from qlop.controller.prediction import unread
-from qlop.controller.prediction.lookahead import Lookahead, look_ahead
+from qlop.controller.prediction.lookahead import Lookahead, has_future, look_ahead
 from qlop.features.drain.plan.node_failures import node_failures
 from qlop.features.drain.run.failure_check import FailureCheck
 from qlop.model.active_orders import Orders
@@ -31,7 +31,7 @@ from qlop.pve.reads.limits import WantedReads
 async def planned(
     manifests: ManifestSource,
     seen: CycleResult,
-    records: Sequence[JournalRecord],
+    records: Iterable[JournalRecord],
     ids: Ids,
     *,
     orders: Orders | None = None,
@@ -67,11 +67,20 @@ async def planned(
         last=replace(seen, source=source),
     )
     result = await cycle_runner.cycle(read_manifests=True, act=False)
-    if result.plan is None or result.source is None or problem_of(result):
-        return preview_of(result, Lookahead(), records)
-    asked = seen.plan.questions if seen.plan is not None else result.plan.questions
-    unread.check(result.plan.questions, asked, source.observed)
-    return preview_of(result, look_ahead(result.source, result.plan, records), records)
+    if result.plan is not None and not problem_of(result):
+        asked = seen.plan.questions if seen.plan is not None else result.plan.questions
+        unread.check(result.plan.questions, asked, source.observed)
+    return with_future(result, records)
+
+
+def with_future(result: CycleResult, records: Iterable[JournalRecord]) -> Preview:
+    """Return the plan of a cycle with what follows it. An empty plan does not read ``records``."""
+    plan, source = result.plan, result.source
+    if plan is None or source is None or not has_future(plan):
+        return preview_of(result, Lookahead(), ())
+    journal = [*records]
+    later = Lookahead() if problem_of(result) else look_ahead(source, plan, journal)
+    return preview_of(result, later, journal)
 
 
 def preview_of(result: CycleResult, later: Lookahead, records: Sequence[JournalRecord]) -> Preview:

@@ -80,6 +80,7 @@ class _Draft:
     full: dict[str, Yaml]
     not_overridden: set[Path] = field(default_factory=set)
     left_out: list[str] = field(default_factory=list)
+    _text: str = ""
 
     def own(self) -> dict[str, Yaml]:
         """Return the settings that are not inherited."""
@@ -91,6 +92,7 @@ class _Draft:
 
     def leave_out(self, path: Path, why: str) -> bool:
         """Remove the value at ``path``. Return whether this changes the manifest."""
+        self._text = ""
         if value_at(self.full, path) is not None:
             self.left_out.append(f"{label_of(self.full, path)}: {why}")
             # Even without keys, cloudInit is needed for dns and for addresses.
@@ -102,9 +104,12 @@ class _Draft:
         return is_new
 
     def text(self) -> str:
-        return document_text("Service", self.name, self.own(), self._comments())
+        if not self._text:
+            own = self.own()
+            self._text = document_text("Service", self.name, own, self._comments(own))
+        return self._text
 
-    def _comments(self) -> Iterable[str]:
+    def _comments(self, own: dict[str, Yaml]) -> Iterable[str]:
         kind = "VM" if self.guest.kind is GuestKind.VM else "Container"
         guest_name = self.exported.spec.get("guestName")
         shown = f" ({guest_name})" if guest_name else ""
@@ -128,8 +133,7 @@ class _Draft:
         if isinstance(cloud_init, dict) and "storage" not in cloud_init:
             yield "The guest has no cloud-init drive. A guest built from this manifest gets one."
         different = [
-            f"{path} (from {label})"
-            for path, label in inherit.unwanted(self.full, self.own(), self.base)
+            f"{path} (from {label})" for path, label in inherit.unwanted(self.full, own, self.base)
         ]
         if different:
             yield (

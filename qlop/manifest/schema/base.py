@@ -24,7 +24,12 @@ class ManifestModel(BaseModel):
     """A mapping of a manifest: strict, closed, frozen, with camelCase keys."""
 
     model_config = ConfigDict(
-        strict=True, extra="forbid", frozen=True, alias_generator=to_camel, use_enum_values=True
+        strict=True,
+        extra="forbid",
+        frozen=True,
+        alias_generator=to_camel,
+        use_enum_values=True,
+        defer_build=True,  # Only the kinds in use are compiled, each with all its parts at once.
     )
 
     @classmethod

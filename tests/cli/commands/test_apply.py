@@ -4,9 +4,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from qlop.cli.commands.manifests import apply
-from qlop.cli.commands.manifests import plan as plan_command
 from qlop.cli.commands.manifests.apply import Activity, ApplyResult
-from qlop.cli.support import read_cluster
+from qlop.cli.support import daemon_plan, read_cluster
 from qlop.cli.support.applying import plan_file
 from qlop.cli.support.applying.apply_state import ApplyState
 from qlop.cli.support.applying.plan_file import SavedPlan
@@ -34,7 +33,7 @@ async def run(script: Script, saved: SavedPlan | None = None) -> ApplyResult:
 
 def exit_code(found: CycleResult) -> int:
     """Return the exit code of `qlop plan` for this result of a cycle."""
-    return plan_command.exit_code(preview_document(preview.preview_of(found, Lookahead(), ())))
+    return daemon_plan.exit_code(preview_document(preview.preview_of(found, Lookahead(), ())))
 
 
 def text(applied: ApplyResult) -> str:

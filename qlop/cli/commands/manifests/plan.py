@@ -95,18 +95,12 @@ def _new_plan(
     """Read the cluster, and return a plan. Also write it to the file ``out``."""
     from qlop.cli.support import read_cluster
     from qlop.cli.support.applying import plan_file
-    from qlop.controller.prediction.lookahead import Lookahead, look_ahead
-    from qlop.controller.prediction.preview import preview_of, problem_of
     from qlop.render.preview import preview_document, preview_lines
 
     settings = options.settings_of(config, overrides).with_directory(directory)
     tree = manifests_at(settings, revision) if revision else None
     is_proposal = tree is not None or directory is not None
-    result, records = read_cluster.read_with_journal(settings, tree, is_proposal=is_proposal)
-    later = Lookahead()
-    if result.plan is not None and result.source is not None and not problem_of(result):
-        later = look_ahead(result.source, result.plan, records)
+    result, preview = read_cluster.read_preview(settings, tree, is_proposal=is_proposal)
     if out is not None and result.plan is not None:
-        plan_file.write(out, result.plan, later.actions, now=result.status.at)
-    preview = preview_of(result, later, records)
+        plan_file.write(out, result.plan, preview.later, now=result.status.at)
     return DaemonReply(document=preview_document(preview), lines=tuple(preview_lines(preview)))
