@@ -13,7 +13,7 @@ from typing import NoReturn
 
 from qlop.model.action.action import Verb
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import AnyIntended, ObjectIntended
+from qlop.model.history.records import EXPECTS_PATHS, AnyIntended, ObjectIntended
 from qlop.model.ids import VmId
 from qlop.model.observed.firewall import service_of
 from qlop.model.observed.reading import Known, Unknown
@@ -103,7 +103,9 @@ class Observer:
         if intended.verb is Verb.CONFIGURE and intended.impact is Impact.NONE:
             self._reader.memory.mark_due(intended.vmid)
             return
-        if intended.verb is Verb.SET_SERVERS:
+        if paths := intended.expects.get(EXPECTS_PATHS, "").split():
+            self._answers.guest_files.forget_written(intended.vmid, paths)
+        if paths or intended.verb is Verb.SET_SERVERS:
             self._answers.balancers.forget(intended.vmid)
             return
         if intended.verb in _ON_BACKUPS:

@@ -1,6 +1,5 @@
 """Show what the manifests declare for a guest, with their own keys."""
 
-from qlop.manifest.convert import option_map
 from qlop.model.desired.features.healing import HealingRule
 from qlop.model.desired.state import (
     DesiredDisk,
@@ -8,6 +7,7 @@ from qlop.model.desired.state import (
     DesiredService,
     Placement,
 )
+from qlop.model.guest import manifest_keys
 from qlop.model.guest.guest import GuestKind, Properties
 from qlop.model.guest.health import check_text
 from qlop.model.guest.option import base_of, render_properties
@@ -83,7 +83,7 @@ def _disk_text(disk: DesiredDisk) -> str:
 
 def _option_fields(want: DesiredGuest) -> dict[str, str]:
     """Return the options with the keys and values of a manifest, as far as it has such keys."""
-    known = {**option_map.SHARED[want.kind], **option_map.OWN[want.kind], **option_map.DNS}
+    known = {**manifest_keys.SHARED[want.kind], **manifest_keys.DNS}
     found: dict[str, str] = {}
     for key, value in want.options.items():
         if key == "lxc" or base_of(key) in want.declared_devices:
@@ -102,14 +102,14 @@ def _option_fields(want: DesiredGuest) -> dict[str, str]:
 
 
 def _nic_text(properties: Properties, kind: GuestKind) -> str:
-    known = {**option_map.NIC[kind], **option_map.ADDRESSES}
+    known = {**manifest_keys.NIC[kind], **manifest_keys.ADDRESSES}
     pairs = (_as_declared(name, text, known) for name, text in properties.items())
     return ", ".join(f"{key}: {text}" for key, text in pairs)
 
 
-def _as_declared(name: str, raw: str, known: option_map.Table) -> tuple[str, str]:
+def _as_declared(name: str, raw: str, known: manifest_keys.Table) -> tuple[str, str]:
     """Return an option of PVE as a manifest has it: ``onboot 1`` is ``onBoot true``."""
-    key, value_format = known.get(name, (name, option_map.TEXT))
+    key, value_format = known.get(name, (name, manifest_keys.TEXT))
     value = value_format.read(raw) if raw else None
     if isinstance(value, bool):
         return key, str(value).lower()

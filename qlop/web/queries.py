@@ -39,10 +39,12 @@ def _name(view: View, name: str) -> Answer:
     return json_value(found), [line.line(found.name)]
 
 
-def _status(view: View) -> Answer:
+def _status(view: View, *, is_whole: bool = False) -> Answer:
     if view.status is None:
         raise NoAnswerError(503)
-    lines = status.status_lines(view.status, now=view.now, stale_after=health.stale_after(view))
+    lines = status.status_lines(
+        view.status, now=view.now, stale_after=health.stale_after(view), is_whole=is_whole
+    )
     return status.status_document(view.status), lines
 
 
@@ -137,6 +139,7 @@ def _fleet(view: View) -> Answer:
 
 ROUTES: Routes = {
     "GET /status": _status,
+    "GET /status/all": lambda view: _status(view, is_whole=True),
     "GET /time-zone": _time_zone,
     "GET /names/{name}": _name,
     "GET /plan": _plan,

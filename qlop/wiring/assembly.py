@@ -91,6 +91,7 @@ def _add_executor(
         metrics.action_finished(intended.verb, finished.outcome, seconds)
         if parts.cycle_runner.trail is not None:
             parts.cycle_runner.trail.note_end(intended, finished)
+        parts.agents.note_end(intended)
         parts.observer.note_end(intended)
         parts.health_monitor.note_end(intended)
         parts.triggers.request_cycle()

@@ -25,6 +25,7 @@ from qlop.observer.health.network import NetworkProber
 from qlop.observer.observer import Observer
 from qlop.ports import PathProber
 from qlop.pve.http.client import ProxmoxerApi
+from qlop.pve.reads.booting_agents import BootingAgents
 from qlop.secrets.store import SecretStore
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock, SystemIds
@@ -47,6 +48,7 @@ class Components:
 
     cycle_runner: CycleRunner
     observer: Observer
+    agents: BootingAgents
     triggers: Triggers
     clock: SystemClock
     ids: SystemIds

@@ -23,12 +23,14 @@ from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.event import Event
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.renamed_records import renamed_records
+from qlop.model.ids import VmId
 from qlop.model.plan.questions import Questions
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.health.network import NetworkProber
 from qlop.observer.observer import Observer
 from qlop.ports import ErrorKind, GuestLogins, Method, PortError, PveApi
 from qlop.pve.http.client import ProxmoxerApi
+from qlop.pve.reads.booting_agents import BootingAgents
 from qlop.secrets.store import SecretStore
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock, SystemIds
@@ -73,7 +75,13 @@ def assemble(
     ids, triggers, cluster_clock = SystemIds(), Triggers(), ClusterClock(clock)
     api.on_date = cluster_clock.note
     shell = _read_only_shell(settings)
-    observer = Observer(api, clock, shell=shell, logins=_logins(api, settings))
+
+    def read_again(vmid: VmId) -> None:
+        observer.touch(vmid)
+        triggers.request_cycle()
+
+    agents = BootingAgents(api, clock, ledger.history, read_again)
+    observer = Observer(agents, clock, shell=shell, logins=_logins(api, settings))
     prober = NetworkProber(settings.simulated_network)
     secrets = SecretStore(settings.secrets)
     health_monitor = HealthMonitor(
@@ -102,9 +110,11 @@ def assemble(
     )
     orders = partial(cycle_runner.order_watch.watch, triggers.request_cycle, clock)
     runs: list[Work] = [observer.refresh_forever, observer.usage.run, health_monitor.run, orders]
+    runs.append(agents.run)
     return Components(
         cycle_runner=cycle_runner,
         observer=observer,
+        agents=agents,
         triggers=triggers,
         clock=clock,
         ids=ids,

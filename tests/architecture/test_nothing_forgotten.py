@@ -56,7 +56,8 @@ NOT_CONVERTED_BY_NAME = {
 
 def test_every_key_of_a_manifest_is_converted():
     source = text(
-        *(f"manifest/{part}*.py" for part in ("", "convert/", "inherit/r", "generated/**/"))
+        *(f"manifest/{part}*.py" for part in ("", "convert/", "inherit/r", "generated/**/")),
+        "model/guest/manifest_keys.py",
     )
     words = {*re.findall(r'[."](\w+)', source), "api_version"}
     found = {
@@ -123,19 +124,19 @@ def test_every_key_of_a_service_says_whether_it_makes_a_new_revision():
 
 
 NOT_EXPLAINED = """
-    kind source networks_declared create_options snapshots when_missing exporters
+    source networks_declared create_options snapshots when_missing exporters
     update load_test rollback balancer backup files provision os_updates fingerprint secrets vpn
     waf_modes labels annotations profiles survive
 """
 
 
 def test_every_field_of_a_guest_or_service_is_explained_or_left_out():
-    source = text("render/explain.py")
+    source = text("render/explain*.py")
 
     assert_only(
         unread(DesiredGuest, source, "want") | unread(DesiredService, source, "service"),
         NOT_EXPLAINED.split(),
-        "show it in render/explain.py, or add it to NOT_EXPLAINED in this test",
+        "show it in render/explain_manifest.py, or add it to NOT_EXPLAINED in this test",
     )
 
 

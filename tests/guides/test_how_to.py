@@ -136,7 +136,7 @@ def test_guests_of_a_dead_node_run_again(guide: Guide, hospital: Hospital) -> No
     assert "nothing to do. 3/3 guests match" in guide.run(shell, "qlop plan")
 
 
-@pytest.mark.guide("backups.md#restore", "Go back to an earlier day")
+@pytest.mark.guide("emergencies.md#lost-guests-and-data", "Go back to an earlier day")
 def test_backup_is_tried_as_a_copy_and_replaces_the_guest(
     guide: Guide, hospital: Hospital
 ) -> None:
@@ -161,12 +161,12 @@ def test_backup_is_tried_as_a_copy_and_replaces_the_guest(
 @pytest.mark.guide("changes.md#removing-a-service")
 def test_guests_are_restarted_and_kept(guide: Guide, hospital: Hospital) -> None:
     shell = replace(hospital.shell, replace={"simrs-2": "web", "NAME": "lab"})
-    guide.run(shell, "heal report")
+    guide.run(shell, "qlop healing")
     guide.run(shell, "qlop restart")
     hospital.wait(lambda: any("10001/status" in one for one in hospital.site.cluster.routes()))
 
     hospital.edit(service("lab", power="running"), "")
     hospital.wait_for("removed from the manifests")
-    guide.run(shell, "undelete")
+    guide.run(shell, "qlop keep")
 
     hospital.wait_for("billing still needs it")

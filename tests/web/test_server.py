@@ -77,6 +77,7 @@ def ask(
         ("/status?as=text", "Nodes"),
         ("/backups?as=text", "No manifest declares backups"),
         ("/plan", '"fingerprint": "'),
+        ("/status/all?as=text", "Guests"),
         ("/plan?as=text", "Plan: 1 to create"),
         ("/explain/web-1?as=text", "What will change"),
         ("/history", '"ending": "failed"'),

@@ -11,6 +11,7 @@ from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values.placeholder import fill
 from qlop.manifest.yaml.positions import Path
 from qlop.model.desired.state import DesiredDisk, DesiredNic
+from qlop.model.guest import manifest_keys
 from qlop.model.guest.device import ANY_MEDIUM, CLOUD_INIT_VOLUME, NO_MEDIUM
 from qlop.model.guest.guest import GuestKind, Properties
 from qlop.model.ids import StorageId
@@ -148,11 +149,13 @@ def nics(spec: ServiceSpec, *, index: int, name: str, service: str) -> tuple[Des
             mac = fill(mac, index=index, name=name, service=service).upper()
         if spec.type == "vm":
             properties = {"model": "virtio"}
-            properties |= option_map.to_options(values_of(network), option_map.NIC[GuestKind.VM])
+            properties |= option_map.to_options(
+                values_of(network), manifest_keys.NIC[GuestKind.VM]
+            )
         else:
             properties = {"name": f"eth{position}"}
             properties |= option_map.to_options(
-                values_of(network), option_map.NIC[GuestKind.CONTAINER]
+                values_of(network), manifest_keys.NIC[GuestKind.CONTAINER]
             )
             properties |= ip_config(network, index=index, name=name, service=service)
         found.append(DesiredNic(slot=nic_slot(network, position), mac=mac, properties=properties))
@@ -167,7 +170,7 @@ def ip_config(network: Network, *, index: int, name: str, service: str) -> dict[
             of_guest[key] = value_for(values, index)
     return {
         key: fill(value, index=index, name=name, service=service)
-        for key, value in option_map.to_options(of_guest, option_map.ADDRESSES).items()
+        for key, value in option_map.to_options(of_guest, manifest_keys.ADDRESSES).items()
     }
 
 
@@ -186,7 +189,7 @@ def values_of(part: ManifestModel) -> dict[str, Any]:
 def _disk(
     slot: str,
     part: ManifestModel,
-    table: option_map.Table,
+    table: manifest_keys.Table,
     storage: str | None,
     size_bytes: int | None = None,
 ) -> DesiredDisk:

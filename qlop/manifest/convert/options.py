@@ -9,6 +9,7 @@ from qlop.manifest.convert import devices, option_map, user_data
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.schema.values.placeholder import fill
+from qlop.model.guest import manifest_keys
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.option import canonical
 from qlop.model.ids import GuestName
@@ -22,9 +23,9 @@ def shared_options(spec: ServiceSpec) -> dict[str, OptionValue]:
         values.setdefault("tags", [])
     if spec.agent is not None:
         values["agent"] = {"enabled": True, **devices.values_of(spec.agent)}
-    found = option_map.to_options(values, option_map.SHARED[kind])
+    found = option_map.to_options(values, manifest_keys.SHARED[kind])
     if kind is GuestKind.CONTAINER or spec.cloud_init is not None:
-        found |= option_map.to_options(values, option_map.DNS)
+        found |= option_map.to_options(values, manifest_keys.DNS)
     found |= {f"serial{position}": port for position, port in enumerate(spec.serial_ports or ())}
     if values.get("serialPorts") == "":
         found |= {f"serial{position}": "" for position in range(pve_limits.SERIAL_PORTS)}

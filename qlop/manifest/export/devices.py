@@ -6,12 +6,13 @@ from typing import TypeVar
 
 from qlop.manifest.convert import option_map
 from qlop.manifest.convert.devices import CLOUD_INIT_SLOT
-from qlop.manifest.convert.option_map import Table
 from qlop.manifest.export.option_reader import OptionReader
 from qlop.manifest.yaml.paths import put
 from qlop.manifest.yaml.positions import Yaml
+from qlop.model.guest import manifest_keys
 from qlop.model.guest.device import NO_MEDIUM, is_cloud_init_drive, is_local_path
 from qlop.model.guest.guest import Disk, GuestKind, OptionValue
+from qlop.model.guest.manifest_keys import Table
 from qlop.model.guest.node_device import owner_of
 from qlop.model.guest.option import base_of, merged
 from qlop.model.observed.state import GuestConfig
@@ -19,7 +20,7 @@ from qlop.model.units import format_size
 
 _Device = TypeVar("_Device")
 
-_FORMAT: Table = {"format": ("format", option_map.TEXT)}
+_FORMAT: Table = {"format": ("format", manifest_keys.TEXT)}
 _FILE_FORMAT = re.compile(r"\.(qcow2|raw|vmdk)$")
 
 
@@ -96,12 +97,12 @@ def export_networks(reader: OptionReader, config: GuestConfig, *, has_cloud_init
     kind = reader.guest.kind
     for slot, nic in _sorted(config.nics):
         network: dict[str, Yaml] = {"slot": slot, **({"mac": nic.mac} if nic.mac else {})}
-        table, option = option_map.NIC[kind], slot.replace("net", "ipconfig")
+        table, option = manifest_keys.NIC[kind], slot.replace("net", "ipconfig")
         if kind is GuestKind.CONTAINER and _is_valid(kind, slot, nic.properties):
-            table = {**table, **option_map.ADDRESSES}
+            table = {**table, **manifest_keys.ADDRESSES}
         reader.note(slot, nic.properties, option_map.from_options(nic.properties, table, network))
         if has_cloud_init and _is_valid(kind, option, reader.left.get(option, {})):
-            reader.take_option(option, option_map.ADDRESSES, network)
+            reader.take_option(option, manifest_keys.ADDRESSES, network)
         found.append(network)
     if found:
         reader.spec["networks"] = found

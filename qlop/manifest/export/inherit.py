@@ -10,6 +10,7 @@ from qlop.manifest.schema.base import NONE, ManifestModel, OptionsModel
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.paths import put, value_at
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
+from qlop.model.guest import manifest_keys
 from qlop.model.units import parse_size
 
 _DEFAULTS: Mapping[str, Yaml] = {
@@ -70,7 +71,7 @@ _OF_GUEST = frozenset(
     | {path_text(path) for path, _ in option_map.DEVICES.values()}
     | {
         key
-        for table in (*option_map.SHARED.values(), *option_map.OWN.values(), option_map.DNS)
+        for table in (*manifest_keys.SHARED.values(), *option_map.OWN.values(), manifest_keys.DNS)
         for key, _ in table.values()
     }
 )

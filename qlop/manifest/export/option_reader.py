@@ -4,9 +4,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from qlop.manifest.convert import option_map
-from qlop.manifest.convert.option_map import Row, Table
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.guest.guest import OptionValue, Properties
+from qlop.model.guest.manifest_keys import Row, Table
 from qlop.model.guest.option import property_default
 from qlop.model.observed.state import ObservedGuest
 

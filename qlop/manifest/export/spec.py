@@ -12,6 +12,7 @@ from qlop.manifest.export import devices
 from qlop.manifest.export.option_reader import OptionReader
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Yaml
+from qlop.model.guest import manifest_keys
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.guest.option import base_of
 from qlop.model.observed.state import GuestConfig, ObservedGuest
@@ -70,8 +71,8 @@ def export_spec(guest: ObservedGuest, config: GuestConfig) -> ExportedSpec:
         left={key: value for key, value in options.items() if key not in _INTERNAL},
         spec=spec,
     )
-    reader.take({**option_map.OWN[guest.kind], **option_map.SHARED[guest.kind]})
-    reader.take(option_map.DNS)
+    reader.take({**option_map.OWN[guest.kind], **manifest_keys.SHARED[guest.kind]})
+    reader.take(manifest_keys.DNS)
     spec.setdefault("memory", DEFAULT_MEMORY)
     if isinstance(agent := spec.get("agent"), dict):
         agent.setdefault("enabled", False)  # In manifests it is enabled by default.

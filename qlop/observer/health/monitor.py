@@ -220,7 +220,8 @@ class HealthMonitor:
         if self._guests.get(checked.vmid) is not checked or checked.turn != turn:
             return  # The guest was started or changed in the meantime, so this answer is too old.
         self._note_answer(checked, number, check, answer)
-        due = self._clock.now() + max(check.interval, timedelta(milliseconds=100))
+        pause = check_state.pause_after(check, checked.progress[number])
+        due = self._clock.now() + max(pause, timedelta(milliseconds=100))
         heapq.heappush(self._due, (due, checked.vmid, number, turn))
         self._is_changed.set()
 

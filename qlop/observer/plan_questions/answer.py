@@ -57,7 +57,7 @@ class AnswerReader:
         self._objects = ObjectReader(api)
         self._archives = ArchiveReader(api)
         self._backup_contents = BackupContentReader(api)
-        self._guest_files = GuestFileReader(api)
+        self.guest_files = GuestFileReader(api)
         self._replication = ReplicationReader(api)
         self._protection = ProtectionReader(api)
         self._token_rights = TokenRightsReader(api)
@@ -65,7 +65,7 @@ class AnswerReader:
 
     def forget_files(self, vmid: VmId) -> None:
         """Read the files of a guest again in the next observation."""
-        self._guest_files.forget(vmid)
+        self.guest_files.forget(vmid)
         self._guest_runs.forget(vmid)
         self._boots.forget(vmid)
 
@@ -124,7 +124,7 @@ class AnswerReader:
         await self._guest_runs.read_due(now, asked.guest_runs)
         await self._boots.read_due(now, asked.boots)
         await self._images.read_due(now, asked, overview)
-        await self._guest_files.read_due(now, asked.guest_files)
+        await self.guest_files.read_due(now, asked.guest_files)
         await self._migrations.read_due(now, asked.migrations)
         await self.balancers.read_due(now, asked.load_balancers)
         await self._migrations.read_balancer(wanted=asked.balancer)
@@ -184,7 +184,7 @@ class AnswerReader:
             guest_runs=self._guest_runs.found,
             boots=self._boots.found,
             images=self._images.found,
-            guest_files=self._guest_files.found,
+            guest_files=self.guest_files.found,
             pruned=self._archives.pruned,
             backup_contents=self._backup_contents.found,
             replication=self._replication.found,

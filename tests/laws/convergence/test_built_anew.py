@@ -20,6 +20,7 @@ from qlop.manifest.convert import option_map
 from qlop.manifest.export.write_manifests import export
 from qlop.manifest.load import load
 from qlop.model.finding import Severity
+from qlop.model.guest import manifest_keys
 from qlop.model.guest.guest import GuestKind
 from qlop.model.plan.verdict import Held, Hold, Verdict
 from tests.laws.convergence.test_import_round_trip import ExistingCluster
@@ -115,13 +116,13 @@ class Imported:
 
 def _keys(kind: GuestKind, option: str, name: str) -> list[str]:
     """Return the keys with which the import names a fact that manifests refuse."""
-    table = {**option_map.SHARED[kind], **option_map.OWN[kind], **option_map.DNS}
+    table = {**manifest_keys.SHARED[kind], **option_map.OWN[kind], **manifest_keys.DNS}
     row = table.get(f"{option}.{name}" if name else option)
     if row is not None:
         return [row[0]]
     slot = option.replace("ipconfig", "net")
     if slot.startswith("net"):
-        own = {**option_map.NIC[kind], **option_map.ADDRESSES}.get(name, ("mac",))[0]
+        own = {**manifest_keys.NIC[kind], **manifest_keys.ADDRESSES}.get(name, ("mac",))[0]
         return [f"{slot}.{own}", f"networks.{own}"]
     if option.startswith("serial"):
         return ["serialPorts"]

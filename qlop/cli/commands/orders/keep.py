@@ -8,7 +8,7 @@ import typer
 from qlop.cli.support import options, order_options
 from qlop.cli.support.order_options import EndOptions, OrderOptions, State
 from qlop.cli.support.terminal import CommandError
-from qlop.model.ids import ServiceName
+from qlop.model.ids import GuestName, ServiceName
 from qlop.model.orders import Undelete
 
 UNDELETED_FOR = timedelta(days=7)
@@ -43,7 +43,9 @@ def keep(
             )
         service, index = orphans[name]
         head = order_options.head(given, end, default=UNDELETED_FOR)
-        orders.append(Undelete(**head, service=ServiceName(service), index=index))
+        orders.append(
+            Undelete(**head, service=ServiceName(service), index=index, name=GuestName(name))
+        )
     return order_options.give(orders, given, as_json=as_json)
 
 

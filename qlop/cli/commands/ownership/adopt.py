@@ -132,6 +132,7 @@ def release(
             vmid=guest.vmid,
             service=guest.service,
             index=guest.index,
+            name=guest.name,
         )
         for guest in chosen
     ]

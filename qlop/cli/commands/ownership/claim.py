@@ -73,6 +73,7 @@ def claim(name: Name, vmid: Vmid, *, given: OrderOptions) -> int:
         hardware_id=hardware_id_of(guest),
         service=want.service,
         index=want.index,
+        name=want.name,
     )
     order_options.give([order], given, as_json=False)
     verb = ("claiming", "claimed")

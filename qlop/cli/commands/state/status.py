@@ -13,6 +13,10 @@ from qlop.text.line import line
 Unmanaged = Annotated[
     bool, typer.Option("--unmanaged", help="Only list unmanaged guests, with the reason.")
 ]
+Whole = Annotated[
+    bool,
+    typer.Option("--all", help="List every guest and object, and what happens if a node fails."),
+]
 Watch = Annotated[
     bool, typer.Option("--watch", help="Show the daemon's status every two seconds, until Ctrl-C.")
 ]
@@ -20,6 +24,7 @@ Watch = Annotated[
 
 def status(
     *,
+    is_whole: Whole = False,
     unmanaged: Unmanaged = False,
     watch: Watch = False,
     fresh: options.Fresh = False,
@@ -27,26 +32,29 @@ def status(
     overrides: options.Overrides = None,
     as_json: options.Json = False,
 ) -> int:
-    """Show the cluster, its nodes and every guest. Asks the daemon if one is running."""
+    """Show whether all is well, and what needs you. Asks the daemon if one is running."""
+    path = ("status", "all") if is_whole else ("status",)
     if watch:
         if unmanaged or fresh or as_json:
             raise typer.BadParameter("--watch can't be used with --unmanaged, --fresh or --json")
         socket = options.socket_of(config, overrides)
         with contextlib.suppress(KeyboardInterrupt):
-            status_watch.watch(lambda: daemon_client.ask(socket, "status"))
+            status_watch.watch(lambda: daemon_client.ask(socket, *path))
         return 0
     reply, code = None, 0
     if not fresh:
-        reply = daemon_client.ask(options.socket_of(config, overrides), "status")
+        reply = daemon_client.ask(options.socket_of(config, overrides), *path)
     if reply is None:
-        reply, code = _status_now(config, overrides)
+        reply, code = _status_now(config, overrides, is_whole=is_whole)
         if not (fresh or as_json):
             terminal.show_note("no daemon answers, so the cluster was read now")
     daemon_client.show(_unmanaged_part(reply) if unmanaged else reply, as_json=as_json)
     return code
 
 
-def _status_now(config: Path | None, overrides: list[str] | None) -> tuple[DaemonReply, int]:
+def _status_now(
+    config: Path | None, overrides: list[str] | None, *, is_whole: bool
+) -> tuple[DaemonReply, int]:
     """Read the cluster, and return its status and the exit code."""
     from qlop.cli.support import read_cluster
     from qlop.controller.loop import DEFAULT_INTERVAL
@@ -55,7 +63,7 @@ def _status_now(config: Path | None, overrides: list[str] | None) -> tuple[Daemo
 
     result, _ = read_cluster.read(options.settings_of(config, overrides))
     found = result.status
-    lines = status_lines(found, now=found.at, stale_after=DEFAULT_INTERVAL)
+    lines = status_lines(found, now=found.at, stale_after=DEFAULT_INTERVAL, is_whole=is_whole)
     reply = DaemonReply(document=status_document(found), lines=tuple(lines))
     return reply, options.ERROR if problem_of(result) else 0
 
