@@ -1,7 +1,8 @@
-"""Say how far an ordered restore, restore test or backup is, and how it has ended."""
+"""Say how far an ordered restore, copy, backup, restart or creation is, and how it has ended."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from enum import Enum
 from typing import Final, assert_never
 
@@ -11,18 +12,18 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.restore_test_copy import Purpose, name_of_copy, service_of_copy
-from qlop.model.history.records import EXPECTS_ORDER, JournalRecord, Outcome
+from qlop.model.history.records import EXPECTS_ORDER, Finished, JournalRecord, Outcome
 from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
-from qlop.model.orders import BackUp, MakeCopy, Restore, UndoRestore
+from qlop.model.orders import BackUp, DeleteCopy, MakeCopy, Recreate, Restart, Restore, UndoRestore
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import TEMPORARY_HOLDS, Act, Hold, held_in
 from qlop.model.status import Status, SubjectStatus
 from qlop.render import history
 from qlop.text.duration import duration_text
 
-Followed = Restore | UndoRestore | MakeCopy | BackUp
+Followed = Restore | UndoRestore | MakeCopy | DeleteCopy | BackUp | Restart | Recreate
 Records = Callable[[], Sequence[JournalRecord]]
 
 ROUTINE: Final = frozenset({Verb.BACK_UP, Verb.DELETE_BACKUP, Verb.PROTECT_BACKUP})
@@ -55,7 +56,7 @@ class OrderProgress:
 REVOKED: Final = OrderProgress(Stage.FAILED, "The order was revoked, or a later one replaced it.")
 
 
-def progress(
+def progress(  # noqa: C901 - a case for each order
     order: Followed, source: PlanInput | None, status: Status, records: Records
 ) -> OrderProgress:
     """Return the progress of an order that was not revoked."""
@@ -70,8 +71,14 @@ def progress(
             found = _backup(order, want, source, status, records)
         case MakeCopy():
             found = _copy(order, want, source, status)
-        case Restore() | UndoRestore():
-            found = _restore(order, want, source, status)
+        case DeleteCopy():
+            found = OrderProgress(Stage.DONE, f"{want.name} has no test copy any more.")
+            if order in status.orders:
+                found = _unfinished(status.guest_named(name_of_copy(Purpose.TEST_COPY, want.name)))
+        case Restart():
+            found = _restart(order, want, source, status, records)
+        case Restore() | UndoRestore() | Recreate():
+            found = _working(order, want, source, status)
         case _:
             assert_never(order)
     if found.stage in {Stage.DONE, Stage.FAILED}:
@@ -85,6 +92,38 @@ def _backup(
     order: BackUp, want: DesiredGuest, source: PlanInput, status: Status, records: Records
 ) -> OrderProgress:
     guest = status.guest_named(want.name)
+    if attempt := _attempt(order, source, records):
+        began_at, finished = attempt
+        if finished.outcome is not Outcome.SUCCEEDED:
+            message = f"The backup of {want.name} has failed: {finished.message}"
+            remedy = "Correct the cause in PVE, or choose another --storage. Then try again."
+            return OrderProgress(Stage.FAILED, message, remedy)
+        took = duration_text(finished.at - began_at)
+        return OrderProgress(
+            Stage.DONE, f"{want.name} was backed up to {order.storage} in {took}."
+        )
+    if guest is not None and guest.vmid not in {None, order.vmid}:
+        message = f"No backup was made: {want.name} is guest {guest.vmid} now, not {order.vmid}."
+        return OrderProgress(Stage.FAILED, message)
+    return _unfinished(guest)
+
+
+def _restart(
+    order: Restart, want: DesiredGuest, source: PlanInput, status: Status, records: Records
+) -> OrderProgress:
+    attempt = _attempt(order, source, records)
+    if attempt is None:
+        return _unfinished(status.guest_named(want.name))
+    if attempt[1].outcome is not Outcome.SUCCEEDED:
+        message = f"The restart of {want.name} has failed: {attempt[1].message}"
+        return OrderProgress(Stage.FAILED, message, f"See `qlop explain {want.name}`.")
+    return _working(order, want, source, status)
+
+
+def _attempt(
+    order: BackUp | Restart, source: PlanInput, records: Records
+) -> tuple[datetime, Finished] | None:
+    """Return the beginning and the end of the action for an order, None if it has not ended."""
     if order.id in source.history.restarted:
         for entry in reversed(history.entries(records(), order.service)):
             if (
@@ -92,19 +131,8 @@ def _backup(
                 and entry.finished is not None
                 and getattr(entry.intended, "expects", {}).get(EXPECTS_ORDER) == order.id
             ):
-                if entry.finished.outcome is not Outcome.SUCCEEDED:
-                    message = f"The backup of {want.name} has failed: {entry.finished.message}"
-                    remedy = (
-                        "Correct the cause in PVE, or choose another --storage. Then try again."
-                    )
-                    return OrderProgress(Stage.FAILED, message, remedy)
-                took = duration_text(entry.finished.at - entry.intended.at)
-                message = f"{want.name} was backed up to {order.storage} in {took}."
-                return OrderProgress(Stage.DONE, message)
-    if guest is not None and guest.vmid not in {None, order.vmid}:
-        message = f"No backup was made: {want.name} is guest {guest.vmid} now, not {order.vmid}."
-        return OrderProgress(Stage.FAILED, message)
-    return _unfinished(guest)
+                return entry.intended.at, entry.finished
+    return None
 
 
 def _copy(order: MakeCopy, want: DesiredGuest, source: PlanInput, status: Status) -> OrderProgress:
@@ -129,12 +157,16 @@ def _checked(result: TestResult, message: str) -> OrderProgress:
     return OrderProgress(Stage.DONE if result is TestResult.PASSED else Stage.FAILED, message)
 
 
-def _restore(
-    order: Restore | UndoRestore, want: DesiredGuest, source: PlanInput, status: Status
+def _working(
+    order: Restore | UndoRestore | Recreate | Restart,
+    want: DesiredGuest,
+    source: PlanInput,
+    status: Status,
 ) -> OrderProgress:
-    """Return that a restore is done only if the right guest is in use, and works."""
+    """Return that an order is done only if the right guest is in use, and works."""
     guest = status.guest_named(want.name)
-    old = order.vmid if isinstance(order, UndoRestore) else order.replaces
+    old = order.replaces if isinstance(order, Restore) else None
+    old = order.vmid if isinstance(order, UndoRestore) else old
     if guest is None or _is_being_changed(guest):
         return _unfinished(guest)
     is_restored = order not in status.orders and guest.power is not None and guest.vmid != old

@@ -1,5 +1,6 @@
 """``backup``, ``restore`` and ``restore-test`` wait for their results, with or without a daemon."""
 
+import contextlib
 import json
 import re
 import signal
@@ -74,3 +75,32 @@ def test_terminal_waits_for_the_daemon_and_ctrl_c_keeps_the_order(site: Site) ->
     assert re.search(r"(?s)root@pam deleted app \(10000\).*order: restore app from", history)
     assert "done: app is guest 10000" in restored.text
     assert site.cluster.world.guests[10000].is_running
+
+
+def test_long_work_on_a_service_says_how_it_has_ended(tmp_path: Path) -> None:
+    update = "{readyAfter: 1s}"
+    web = served.service("web", GuestKind.CONTAINER, power="running", replicas="2", update=update)
+    with contextlib.ExitStack() as stack:
+        # In faster time, the uptime after a restart would be too long to prove it.
+        site = stack.enter_context(served.serve_site(tmp_path, served.spec()))
+        site.declare(web)
+        daemon = stack.enter_context(served.run_daemon(site))
+        served.wait_until(lambda: daemon.is_converged() and "web-2" in daemon.get("/status")[1])
+        assert "name one: web-1, web-2" in site.qlop("restart", "web", "--reset").stderr
+
+        restarted = site.qlop("restart", "web", "--wait")
+
+        assert re.fullmatch(
+            r"done: web-1 is guest .*\ndone: web-2 is guest .*\n", restarted.stdout
+        )
+        balanced = site.qlop("rebalance", "--wait")
+        assert (balanced.returncode, "done: Nothing to move" in balanced.stderr) == (0, True), (
+            balanced
+        )
+        site.do("guest 10000 delete")
+        served.wait_until(lambda: '"reason": "missing"' in daemon.get("/status")[1])
+        assert "done: web-1 is guest" in site.qlop("recreate", "web-1", "--yes", "--wait").stdout
+
+    tasks = site.cluster.world.tasks.values()
+    first, second = (task for task in tasks if task.upid.split(":")[5] == "vzreboot")
+    assert first.end_at <= second.start_at

@@ -22,7 +22,7 @@ from qlop.model.history.records import (
 from qlop.model.history.restore_tests import CopyChecked, CopyRun, RestoreTested, TestResult
 from qlop.model.ids import ActionId, GuestName, OrderId, ServiceName, VmId
 from qlop.model.order_head import Head
-from qlop.model.orders import BackUp, MakeCopy, Restore
+from qlop.model.orders import BackUp, DeleteCopy, MakeCopy, Restart, Restore
 from qlop.model.plan.verdict import Act, Converged, Held, Hold
 from qlop.model.status import BEFORE_FIRST_CYCLE, SubjectStatus
 from qlop.render.order_progress import Followed, OrderProgress, Stage, progress
@@ -155,3 +155,33 @@ def test_copy_is_done_only_if_its_checks_have_passed(result: TestResult) -> None
     assert found(TEST, history=history).stage is stage
     assert found(copy, history=replace(history, restore_tests={})).stage is stage
     assert found(replace(TEST, id=OrderId("o2")), history=history).stage is Stage.UNSURE
+
+
+@pytest.mark.parametrize(
+    ("outcome", "condition", "stage"),
+    [
+        (Outcome.SUCCEEDED, Condition.HEALTHY, Stage.DONE),
+        (Outcome.SUCCEEDED, Condition.UNKNOWN, Stage.WORKING),
+        (Outcome.FAILED, Condition.HEALTHY, Stage.FAILED),
+    ],
+)
+def test_restart_is_done_when_it_has_succeeded_and_the_guest_is_healthy(outcome, condition, stage):
+    order = Restart(**HEAD, service=b.WEB, index=1, vmid=b.WEB_VMID)
+    intended = replace(INTENDED, service=b.WEB, expects={EXPECTS_ORDER: order.id})
+    finished = Finished(
+        at=b.NOW, action=intended.action, attempt=intended.attempt, outcome=outcome
+    )
+    guest, history = (
+        replace(GUEST, health=health(condition)),
+        History(restarted=frozenset({order.id})),
+    )
+
+    assert found(order, guest).stage is Stage.UNSURE
+    assert found(order, guest, history, (intended, finished)).stage is stage
+
+
+def test_deletion_of_a_copy_is_done_when_its_order_is_used():
+    order = DeleteCopy(**HEAD, service=b.WEB, index=1)
+
+    assert found(order, orders=(order,)).stage is Stage.UNSURE
+    assert found(order).stage is Stage.DONE

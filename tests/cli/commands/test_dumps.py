@@ -148,3 +148,9 @@ def test_database_is_replaced_only_with_its_name(tmp_path: Path) -> None:
     request = restored(tmp_path, *wanted, "--confirm", "lis2")
     assert request is not None
     assert (request.databases, request.replace) == ((("lis", "lis2"),), True)
+
+
+def test_yes_replaces_only_a_database_that_the_command_names(tmp_path: Path) -> None:
+    assert restored(tmp_path, "lis", "--yes") is not None
+    assert restored(tmp_path, "lis", "--replace", "--yes") is None
+    assert restored(tmp_path, "lis", "--replace", "--yes", "--database", "lis").replace

@@ -1,5 +1,6 @@
 """``approve``, ``suspend`` and ``revoke`` do all that their old forms do, and never guess."""
 
+import contextlib
 import json
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -7,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from qlop.cli import main
+from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model import orders as kind
 from qlop.model.guest.guest import Power
@@ -18,6 +20,7 @@ from tests.cli.support.test_order_options import (
     recorded,
     run,
 )
+from tests.features.drain.run.test_maintenance_file import RUN
 from tests.render import worlds
 
 pytestmark = pytest.mark.real
@@ -230,3 +233,31 @@ def test_healing_is_heal_report(tmp_path, capsys):
     ]
 
     assert results[0] == results[1]
+
+
+@pytest.mark.parametrize(
+    ("node", "is_running", "is_kept"),
+    [("pve1", False, False), ("pve2", False, True), ("pve1", True, True)],
+)
+def test_revoke_gives_up_the_maintenance_that_has_stopped_at_the_node(
+    tmp_path, node, is_running, is_kept
+):
+    file = MaintenanceFile(tmp_path / "maintenance.json")
+    file.save(RUN)
+    qlop(tmp_path, f"drain {node} --no-wait")
+
+    with file.locked() if is_running else contextlib.nullcontext():
+        assert qlop(tmp_path, f"revoke {node} --no-wait") == 0
+
+    assert (file.path.exists(), active_orders().drains) == (is_kept, ())
+
+
+def test_restart_of_a_service_is_an_order_for_each_running_guest(tmp_path, capsys):
+    stopped = replace(GUEST, name="web-3", index=3, power=Power.STOPPED)
+
+    assert qlop(tmp_path, "restart web", replace(SITE, subjects=(*WEB, stopped, ONLY))) == 0
+    assert [(order.name, order.vmid) for order in recorded(tmp_path)] == [
+        ("web-1", 101),
+        ("web-2", 102),
+    ]
+    assert "not restarted: web-3" in capsys.readouterr().err

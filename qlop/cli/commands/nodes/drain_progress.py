@@ -39,11 +39,12 @@ class _Guest(BaseModel):
 
 
 class DaemonStatus(BaseModel):
-    """The part of the daemon's status that is about drains."""
+    """The part of the daemon's status that is about drains and rebalancing."""
 
     cycle: str
     stalled: str
     acting: bool = True
+    balance: str = ""
     orders: list[_Order]
     drains: list[NodeDrain]
     asks: list[_Ask]

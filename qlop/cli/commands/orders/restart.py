@@ -4,14 +4,17 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, order_options
+from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.support.recovery import follow_order
 from qlop.cli.support.terminal import CommandError
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.order_head import RESTART_WITHIN
 from qlop.model.orders import Restart
 
-Name = Annotated[str, typer.Argument(help="A running guest.")]
+Name = Annotated[
+    str, typer.Argument(help="A running guest, or a service for all its running guests.")
+]
 Reset = Annotated[
     bool,
     typer.Option(
@@ -22,27 +25,39 @@ Reset = Annotated[
 
 
 def restart(
-    name: Name, *, reset: Reset = False, given: OrderOptions, as_json: options.Json = False
+    name: Name,
+    *,
+    reset: Reset = False,
+    wait: follow_order.Wait = None,
+    given: OrderOptions,
+    as_json: options.Json = False,
 ) -> int:
     """Restart a guest: shut it down and start it again.
 
-    The order is valid for one restart, within ten minutes.
+    The guests of a service restart in turn, as its `maxUnavailable` allows.
+    The order is valid for one restart, within ten minutes for each guest.
     """
     state = order_options.read_state(given)
-    name, running = state.name_of(name), state.running
-    if name not in running:
+    name = state.one_guest(name) if reset else state.name_of(name)
+    named = [name] if name in state.guests else state.guests_of(name)
+    running = {one: state.running[one] for one in named if one in state.running}
+    if not running:
         raise CommandError(
             f"{name} is not a running guest that qlop manages",
             "`qlop status` lists all guests. A stopped guest is started by itself, unless its"
             " manifest says power: stopped.",
         )
-    service, index, vmid = running[name]
-    order = Restart(
-        **order_options.head(given, default=RESTART_WITHIN),
-        service=ServiceName(service),
-        index=index,
-        name=GuestName(name),
-        vmid=VmId(vmid),
-        reset=reset,
-    )
-    return order_options.give([order], given, as_json=as_json)
+    if stopped := [one for one in named if one not in running]:
+        terminal.show_note(f"Not running, so not restarted: {', '.join(stopped)}.")
+    orders = [
+        Restart(
+            **order_options.head(given, default=RESTART_WITHIN * len(running)),
+            service=ServiceName(service),
+            index=index,
+            name=GuestName(guest),
+            vmid=VmId(vmid),
+            reset=reset,
+        )
+        for guest, (service, index, vmid) in running.items()
+    ]
+    return follow_order.give(orders, given, wait=wait, as_json=as_json)

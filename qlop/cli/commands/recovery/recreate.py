@@ -7,6 +7,7 @@ import typer
 
 from qlop.cli.support import options, order_options, read_cluster, terminal, typed_name
 from qlop.cli.support.order_options import EndOptions, OrderOptions
+from qlop.cli.support.recovery import follow_order
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
@@ -35,6 +36,7 @@ def recreate(
     *,
     yes: options.Yes = False,
     build_empty: OldYes = False,
+    wait: follow_order.Wait = None,
     end: EndOptions,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -83,7 +85,7 @@ def recreate(
         index=want.index,
         missing_since=vanished.since,
     )
-    return order_options.give([order], given, as_json=as_json)
+    return follow_order.give([order], given, wait=wait, as_json=as_json)
 
 
 def disappearance(source: PlanInput, want: DesiredGuest) -> VanishedGuest | None:

@@ -10,7 +10,7 @@ import typer
 from qlop.cli.commands.manifests import plan
 from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import EndOptions, OrderOptions
-from qlop.cli.support.recovery import chosen_backup
+from qlop.cli.support.recovery import chosen_backup, follow_order
 from qlop.cli.support.terminal import CommandError
 from qlop.controller import restore_orders
 from qlop.features.restore_tests.plan import try_commit
@@ -43,6 +43,7 @@ def copy_guest(
     at: chosen_backup.At = None,
     revision: Revision = "",
     delete: Delete = False,
+    wait: follow_order.Wait = None,
     end: EndOptions,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -63,7 +64,7 @@ def copy_guest(
             )
             for want in guests
         ]
-        return order_options.give(deletions, given, as_json=as_json)
+        return follow_order.give(deletions, given, wait=wait, as_json=as_json)
     assert seen.source is not None, "the cluster was read"
     commits = (
         _settings_in(plan.manifests_at(settings, revision), seen.source.desired, guests)
@@ -76,7 +77,7 @@ def copy_guest(
         seen, backup = chosen_backup.read(settings, want.name, at)
         copy = restore_orders.make_copy(head, seen, want, backup, Purpose.TEST_COPY)
         copies.append(replace(copy, name=want.name, commit=commits.get(want.name)))
-    return order_options.give(copies, given, as_json=as_json)
+    return follow_order.give(copies, given, wait=wait, as_json=as_json)
 
 
 def _settings_in(

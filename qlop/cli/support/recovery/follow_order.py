@@ -18,9 +18,9 @@ from qlop.cli.support.progress import step_bar
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.model.action.action import BackUpGuest, verb_of
-from qlop.model.guest.restore_test_copy import service_of_copy
+from qlop.model.guest.restore_test_copy import Purpose, service_of_copy
 from qlop.model.ids import OrderId
-from qlop.model.orders import BackUp, MakeCopy
+from qlop.model.orders import BackUp, DeleteCopy, MakeCopy
 from qlop.model.plan.plan import Plan, PlannedAction
 from qlop.render import order_progress
 from qlop.render.order import order_document
@@ -46,13 +46,16 @@ Wait = Annotated[
 _TONES: Final = {Stage.DONE: Tone.GOOD, Stage.HELD: Tone.WARN, Stage.FAILED: Tone.BAD}
 
 
+def should_wait(*, wait: bool | None, as_json: bool) -> bool:
+    """Return whether a command waits for its result. By default it does so on a terminal."""
+    return (sys.stdin.isatty() and sys.stdout.isatty() and not as_json) if wait is None else wait
+
+
 def give(
     orders: Sequence[Followed], given: OrderOptions, *, wait: bool | None, as_json: bool
 ) -> int:
     """Give orders, wait for their results if that is wanted, and return the exit code."""
-    if wait is None:
-        wait = sys.stdin.isatty() and sys.stdout.isatty() and not as_json
-    if not wait:
+    if not should_wait(wait=wait, as_json=as_json):
         return order_options.give(orders, given, as_json=as_json)
     recorded = [one for one in order_options.deliver(orders, given) if isinstance(one, Followed)]
     terminal.show_on_stderr(order_options.confirmation(recorded))
@@ -89,7 +92,12 @@ class _Results:
         """Show the progress of an order. End the waiting if it has not moved for too long."""
         now = time.monotonic()
         before, since = self._last.get(order.id, (None, now))
-        if before is None or before.stage is not found.stage:
+        is_queued = found.stage is Stage.UNSURE and any(
+            self._last[one.id][0].stage is Stage.WORKING
+            for one in self.open
+            if one.id in self._last
+        )
+        if before is None or before.stage is not found.stage or is_queued:
             since = now
         self._last[order.id] = found, since
         limit = {Stage.HELD: HELD_S, Stage.UNSURE: apply_state.TIMEOUT.total_seconds()}
@@ -158,8 +166,9 @@ def _is_for(planned: PlannedAction, orders: Sequence[Followed]) -> bool:
         if isinstance(order, BackUp):
             is_part = isinstance(action, BackUpGuest) and action.due == order.id
         else:
-            if isinstance(order, MakeCopy):
-                service = service_of_copy(order.purpose, service)
+            if isinstance(order, MakeCopy | DeleteCopy):
+                purpose = order.purpose if isinstance(order, MakeCopy) else Purpose.TEST_COPY
+                service = service_of_copy(purpose, service)
             is_part = (planned.service, planned.index) == (service, order.index)
             is_part = is_part and verb_of(action) not in order_progress.ROUTINE
         if is_part:

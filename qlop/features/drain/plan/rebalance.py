@@ -30,6 +30,8 @@ from qlop.model.units import GIB
 COST_UNIT = 100 * GIB
 CANDIDATES_MAX = 10
 """Each candidate costs a call to PVE, and a check of all nodes."""
+NOTHING_TO_MOVE = "Nothing to move: no allowed live migration gains enough (policy.rebalance)."
+BUSY = "Waiting for running tasks and changes."
 
 
 def plan_move(builder: PlanBuilder) -> str:
@@ -59,7 +61,7 @@ def plan_move(builder: PlanBuilder) -> str:
         builder.add_actions(move.name, move.guest.vmid, move.replica, Proposal(steps=(step,)))
         builder.rebalanced = move.name
         return f"Next move: {move.name} to {target}, because {reason}."
-    return "Nothing to move: no allowed live migration gains enough (policy.rebalance)."
+    return NOTHING_TO_MOVE
 
 
 def _reason_to_wait(builder: PlanBuilder) -> str:
@@ -81,7 +83,7 @@ def _reason_to_wait(builder: PlanBuilder) -> str:
     ):
         return "Waiting, because a node is offline, in maintenance, or can't be read."
     if builder.actions or history.inflight or builder.tasks:
-        return "Waiting for running tasks and changes."
+        return BUSY
     return ""
 
 
