@@ -8,8 +8,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from packaging.version import Version
 
+from pvesim.cluster_spec import DEFAULT_TOKEN
 from qlop.cli import main
+from tests.e2e import served
 from tests.guides import blocks
 from tests.guides.guide import Guide
 from tests.packaging.machine import HAS_SYSTEMD, Machine
@@ -28,7 +31,7 @@ mv dist old; mkdir dist
 dpkg-deb --raw-extract old/*.deb next
 sed -i 's/^Version: .*/Version: 99/' next/DEBIAN/control
 cd next/usr/lib/qlop/lib/*/site-packages/qlop
-sed -i 's/^__version__ = .*/__version__ = "99"/' __init__.py
+echo 99 >built_version.txt
 sed -i 's/^FORMAT = .*/FORMAT = 99/; s/{"format": version,/{"format": 99,/' journal/record_json.py
 cd; dpkg-deb -Znone --build next dist; rm -r next
 """
@@ -47,9 +50,14 @@ def test_wheel_has_all_files_of_the_program(package: Path) -> None:
 
 
 @pytest.mark.guide("install.md", "1. Install the program")
-def test_package_is_complete_and_leaves_nothing(guide: Guide, machine: Machine) -> None:
+def test_package_is_complete_and_leaves_nothing(
+    guide: Guide, machine: Machine, node: Callable[[list[str]], str], package: Path
+) -> None:
     assert "qlop setup NODE" in machine.run(guide.take(BUILD).removeprefix(BUILD))
 
+    assert machine.run("qlop --version") == f"qlop {version_of(package)}\n"
+    assert machine.run("dpkg-query -W -f '${Version}' qlop") == version_of(package)
+    check_guest_is_created(machine, node, "qlop", 10000)
     machine.run("! systemctl is-active qlop")
     assert "/var/lib/qlop:/usr/sbin/nologin" in machine.run("getent passwd qlop")
     manual = machine.run("man --warnings qlop qlop-setup")
@@ -69,6 +77,32 @@ def test_package_is_complete_and_leaves_nothing(guide: Guide, machine: Machine) 
     assert machine.run(f"find {places} -maxdepth 2 -name 'qlop*' 2>/dev/null", code=None) == ""
 
 
+def version_of(package: Path) -> str:
+    """Return the version in the name of the wheel."""
+    (wheel,) = package.parent.glob("*.whl")
+    return wheel.name.split("-")[1]
+
+
+def check_guest_is_created(
+    machine: Machine, node: Callable[[list[str]], str], program: str, vmid: int
+) -> None:
+    """Apply a manifest with the installed program. The machine has no source directory."""
+    token_id, _, secret = DEFAULT_TOKEN.partition("=")
+    machine.run("mkdir -p site")
+    machine.path("/root/ca.pem").write_text(node(["cat /etc/pve/pve-root-ca.pem"]))
+    machine.path("/root/site/cluster.yaml").write_text(served.PREAMBLE)
+    machine.path(f"/root/site/{vmid}.yaml").write_text(served.service(f"new{vmid}"))
+
+    machine.run(
+        f"export QLOP_API_TOKEN_ID='{token_id}' QLOP_API_TOKEN_SECRET={secret}"
+        " QLOP_API_ENDPOINTS=https://pve1:8006 QLOP_API_CA_FILE=/root/ca.pem"
+        " QLOP_DESIRED_STATE=/root/site QLOP_JOURNAL=/root/state/journal.sqlite3\n"
+        f"{program} apply; {program} plan"
+    )
+
+    assert f"name: new{vmid}\n" in node([f"cat /etc/pve/{vmid}.conf"])
+
+
 def completed(machine: Machine, words: str) -> list[str]:
     return machine.run(
         f". /usr/share/bash-completion/completions/qlop; COMP_WORDS=({words});"
@@ -80,10 +114,12 @@ def completed(machine: Machine, words: str) -> list[str]:
 @pytest.mark.guide("install.md", "Who may use the commands")
 @pytest.mark.guide("install.md", "The page and the metrics", "Upgrade", "Downgrade", "Uninstall")
 def test_journal_survives_upgrade_and_downgrade_and_dumps_survive_a_purge(
-    guide: Guide, machine: Machine, node: Callable[[list[str]], str]
+    guide: Guide, machine: Machine, node: Callable[[list[str]], str], package: Path
 ) -> None:
     machine.run("dpkg --install dist/*.deb")
     connect_by_hand(guide, machine, node)
+    for route in ("metrics", "page/overview"):
+        assert f'"{version_of(package)}"' in machine.run(f"curl --silent 127.0.0.1:9650/{route}")
     machine.run(guide.take("qlop token").replace("systemctl edit qlop", ""))
     machine.run(guide.take("usermod"))
     if HAS_SYSTEMD:  # Otherwise the machine has only one user.
@@ -97,9 +133,14 @@ def test_journal_survives_upgrade_and_downgrade_and_dumps_survive_a_purge(
 
     refusal = machine.run("dpkg --install old/*.deb")
     assert f"{JOURNAL} was written by a newer version of qlop" in refusal
+    machine.run("test -s /var/backups/qlop-before-downgrade/journal.sqlite3")
     guests = node(["cat /etc/pve/*.conf"])
     machine.run(guide.take("qlop-before-upgrade"))
     assert "configure web" in machine.run("qlop history")
+    configure = "/var/lib/dpkg/info/qlop.postinst configure"
+    assert "A copy" not in machine.run(f"{configure} {version_of(package)}")
+    machine.run(f"{configure} 0.1.0+20261225.211255+debian12")
+    machine.run("test -s /var/backups/qlop-before-upgrade.1/journal.sqlite3")
 
     machine.run("mkdir /var/lib/qlop/dumps; touch /var/lib/qlop/dumps/1 /etc/qlop/dump-test.key")
     machine.run(guide.take("apt remove"))
@@ -135,11 +176,42 @@ def connect_by_hand(guide: Guide, machine: Machine, node: Callable[[list[str]], 
 
 
 @pytest.mark.guide("install.md", "On other systems")
-def test_wheel_is_installed_with_pip(guide: Guide, machine: Machine, package: Path) -> None:
+def test_qlop_is_installed_with_pip_from_the_wheel_and_from_git(
+    guide: Guide, machine: Machine, node: Callable[[list[str]], str], package: Path
+) -> None:
     shutil.copy(next(package.parent.glob("*.whl")), machine.path("/root/dist"))
     for folder in (ROOT / "requirements", ROOT / ".venv" / "wheels"):
         shutil.copytree(folder, machine.path(f"/root/{folder.name}"))
+    offline = (
+        "export PIP_NO_INDEX=1 PIP_FIND_LINKS='/root/wheels /root/wheels/build' PIP_COMPILE=0"
+    )
+    program = "/usr/local/bin/qlop"
 
-    machine.run(f"export PIP_NO_INDEX=1 PIP_FIND_LINKS=wheels PIP_COMPILE=0\n{guide.take()}")
+    machine.run(f"{offline}\n{guide.take('venv')}")
 
-    machine.run("/opt/qlop/bin/pip check; /usr/local/bin/qlop setup --help")
+    machine.run(f"/opt/qlop/bin/pip check; {program} setup --help")
+    assert machine.run(f"{program} --version") == f"qlop {version_of(package)}\n"
+    check_guest_is_created(machine, node, program, 10000)
+
+    commit = commit_source(machine, "/srv/qlop")
+    machine.run(f"{offline}\n{guide.take('git+').replace('URL', 'file:///srv/qlop')}")
+    machine.run("rm -rf /srv/qlop")
+
+    version = machine.run(f"{program} --version").split()[1]
+    assert version.endswith(f".g{commit[:8]}")
+    assert Version(version) > Version(version_of(package))
+    assert f"qlop=={version}\n" in machine.run("/opt/qlop/bin/pip list --format freeze")
+    check_guest_is_created(machine, node, program, 10001)
+
+
+def commit_source(machine: Machine, directory: str) -> str:
+    """Create a repository with the files that a build needs, and return its commit."""
+    for name in ("qlop", "systemd", "prometheus"):
+        caches = shutil.ignore_patterns("__pycache__")
+        shutil.copytree(ROOT / name, machine.path(f"{directory}/{name}"), ignore=caches)
+    for name in ("pyproject.toml", "hatch_build.py", "README.md", "LICENSE", ".gitignore"):
+        shutil.copy(ROOT / name, machine.path(directory))
+    return machine.run(
+        f"cd {directory}; git init -q; git add .\n"
+        "git -c user.name=Ani -c user.email=ani@example.org commit -qm qlop; git rev-parse HEAD"
+    )
