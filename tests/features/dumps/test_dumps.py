@@ -23,6 +23,7 @@ from tests.features.dumps import servers, site
 from tests.features.dumps.servers import Server
 from tests.features.dumps.site import OFFLINE_KEY, Pair, dumps_in, restorer
 from tests.guides.guide import Guide
+from tests.upgrades import WRITTEN_BY
 
 pytestmark = [
     pytest.mark.real,
@@ -250,6 +251,23 @@ def test_dump_of_an_earlier_version_is_verified_and_restored_on_a_newer_server(p
     pair.test.using(restore)
 
     assert test.sql("SELECT name FROM names ORDER BY 1", "archived") == "Ani\nBudi"
+
+
+def test_dump_that_a71be8c5_wrote_is_verified_and_restored(pair: Pair) -> None:
+    stored, test = WRITTEN_BY / "a71be8c5" / "dumps", pair.test.server
+    root, key = stored / test.engine, (stored / "key").read_text()
+    (written,) = dumps_in(root)
+
+    async def restore(server: DatabaseServer) -> None:
+        dump = replace(written, server_version=await server.version())
+        passed = await restorer(root, dump, server, key).test()
+        assert passed.problem == ""
+        verified = restorer(root, replace(dump, test=passed), server, key)
+        await verified.restore([(dump.databases[0], "earlier")], accounts=True)
+
+    pair.test.using(restore)
+
+    assert test.sql("SELECT name FROM names ORDER BY 1", "earlier") == "Ani\nBudi"
 
 
 def test_test_needs_a_server_of_the_same_major_version(

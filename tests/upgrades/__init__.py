@@ -1,0 +1,12 @@
+"""What earlier releases stored keeps opening.
+
+Each folder in ``written_by`` has the files that qlop wrote at this commit, with the manifests and
+settings that it read. ``pve.yaml`` has the simulated guests as it left them. Never write these
+files again: add a folder for a later release.
+
+ecd46e65 had only the journal, and no commands. cdb9d628 had no dumps, and wrote no settings.
+"""
+
+from pathlib import Path
+
+WRITTEN_BY = Path(__file__).parent / "written_by"

@@ -1,0 +1,6 @@
+apiVersion: qlop/v1
+kind: Service
+metadata: {name: print}
+spec:
+  profiles: [debian]
+  power: stopped
