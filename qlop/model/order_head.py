@@ -7,6 +7,10 @@ from qlop.model.ids import OrderId
 
 APPROVED_FOR = timedelta(hours=24)
 """How long an approval lasts by default."""
+REFUSED_FOR = timedelta(days=30)
+"""If the manifests still have the change then, qlop asks again."""
+RESTORE_WITHIN = timedelta(days=1)
+"""If a restore fails for that long (no space, no node), it needs a new order."""
 RESTART_WITHIN = timedelta(minutes=10)
 """A restart that was not possible until then would come as a surprise."""
 REVOKED_FOR = timedelta(minutes=1)

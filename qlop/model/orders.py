@@ -34,6 +34,7 @@ class OrderKind(Enum):
     """The kinds of order, as they appear in stored orders, metrics and messages."""
 
     APPROVE = "approve"
+    REFUSE = "refuse"
     SUSPEND = "suspend"
     FREEZE = "freeze"
     BREAK_GLASS = "break-glass"
@@ -122,6 +123,14 @@ class Approve(_Order):
 
     action: ActionId
     since: datetime | None = None
+
+    @property
+    def is_refusal(self) -> bool:
+        """Return whether the approval never begins. Such an order only ends the request.
+
+        A refusal is stored in this form, so that older versions of qlop read it and do nothing.
+        """
+        return self.since == NO_END
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -430,7 +439,8 @@ KINDS: Mapping[type[Order], OrderKind] = {
 
 def kind_of(order: Order) -> OrderKind:
     """Return the kind of an order."""
-    return KINDS[type(order)]
+    is_refusal = isinstance(order, Approve) and order.is_refusal
+    return OrderKind.REFUSE if is_refusal else KINDS[type(order)]
 
 
 def with_proven_user(order: Order, proven: str) -> Order:

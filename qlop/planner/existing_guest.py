@@ -296,6 +296,7 @@ def _merged(holds: list[Held]) -> Held | None:
         reason=holds[0].reason,
         message=" ".join(held.message for held in holds),
         remedy=" ".join(held.remedy for held in holds if held.remedy),
+        is_refused=all(held.is_refused for held in holds),
     )
 
 

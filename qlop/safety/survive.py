@@ -27,7 +27,8 @@ def check_survive(
     """Yield the findings of an action whose object is as the plan expects."""
     action, have, observed = planned.action, planned.found, source.observed
     approvals = in_force(source.orders, source.now).approvals
-    is_approved = not approvals.keys().isdisjoint({approval_key(action), action_id(action)})
+    given = (approvals.get(key) for key in (approval_key(action), action_id(action)))
+    is_approved = any(one is not None and not one.is_refusal for one in given)
     is_adopted = is_approved and not isinstance(action, RemoveObject)
     if have is not None and not (is_adopted or is_ours(have, names)):
         yield broken("not-ours", f"{planned.id} changes an object that qlop does not manage")

@@ -224,4 +224,4 @@ def test_old_files_have_every_kind_of_record_and_order() -> None:
     } == set(JournalRecord.__args__)
     assert {kind_of(one) for one in (*ORDERS, RESTART, BACK_UP, *DRAINS, *restores.ORDERS)} == set(
         OrderKind
-    )
+    ) - {OrderKind.REFUSE}  # It is stored as an approval.

@@ -67,8 +67,16 @@ def approval_hold(builder: PlanBuilder, planned: Planned, what: str) -> Held | N
 
 
 def later_hold(approval: Approve, what: str) -> Held:
-    """Return the hold of an action that is approved for a later time."""
+    """Return the hold of an action that is approved for a later time, or refused."""
     assert approval.since is not None, "an approval without a start is valid immediately"
+    if approval.is_refusal:
+        return Held(
+            reason=Hold.APPROVAL,
+            message=sentence(f"Not approved: {approval.by} has refused {what}"),
+            remedy="To drop the change, undo it in the manifest."
+            f" To be asked again: `qlop revoke {approval.id}`.",
+            is_refused=True,
+        )
     return Held(
         reason=Hold.WINDOW,
         message=sentence(f"Waiting until {utc_text(approval.since)}, as approved, {what}"),

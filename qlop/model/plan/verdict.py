@@ -137,6 +137,8 @@ class Held:
     """The hold only repeats the request for an approval that the plan has for the same guest."""
     approval: str = field(default="", repr=False)
     """The id for ``qlop approve``, if a change or move of a guest waits for nothing else."""
+    is_refused: bool = field(default=False, repr=False)
+    """A person has refused the change, and nothing else is held. So the guest is still healed."""
     is_outage: bool = field(default=False, repr=False)
     """The subject is a route through which no request works, and no down guest explains this."""
 

@@ -120,7 +120,7 @@ def _was_restarted(builder: PlanBuilder, vmid: VmId, case: HealingCase) -> bool:
 
 
 def _unhealthy_guests(builder: PlanBuilder) -> list[UnhealthyGuest]:
-    """Return the unhealthy guests that run, match their manifests, and have rules."""
+    """Return the unhealthy guests that run, have no change to come, and have rules."""
     source, found = builder.source, []
     for service in source.desired.services.values():
         for name in service.guests if service.healing else ():
@@ -136,7 +136,8 @@ def _unhealthy_guests(builder: PlanBuilder) -> list[UnhealthyGuest]:
             acting = tuple(rule for rule in rules if rule.mode is HealingMode.ACT)
             rules = acting or rules
             is_converged = isinstance(builder.verdicts[name].verdict, Converged)
-            if not (rules and is_converged and guest.power is want.power is Power.RUNNING):
+            is_settled = is_converged or _is_refused(builder, want)
+            if not (rules and is_settled and guest.power is want.power is Power.RUNNING):
                 continue
             case = source.history.healing.get(want.replica)
             steps = next_step.steps_in(case, rules[0].mode, health.since)
@@ -144,6 +145,12 @@ def _unhealthy_guests(builder: PlanBuilder) -> list[UnhealthyGuest]:
                 UnhealthyGuest(want=want, guest=guest, health=health, rules=rules, steps=steps)
             )
     return found
+
+
+def _is_refused(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    """Return whether a guest differs from its manifest only by changes that a person has refused."""
+    verdict = builder.verdicts[want.name].verdict
+    return isinstance(verdict, Held) and verdict.is_refused
 
 
 def _being_healed(builder: PlanBuilder, found: Sequence[UnhealthyGuest]) -> GuestName | None:
@@ -268,10 +275,9 @@ def _step_hold(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep
     if chosen.step.kind is StepKind.RESTART:
         pending = sorted(config_of(unhealthy.guest).pending)
         if pending:
-            why = (
-                f"A restart would also apply pending changes of {', '.join(pending)}, which are"
-                " not in its manifest"
-            )
+            is_refused = _is_refused(builder, unhealthy.want)
+            which = "were refused" if is_refused else "are not in its manifest"
+            why = f"A restart would also apply pending changes of {', '.join(pending)}, which {which}"
             return _for_people(unhealthy, why)
     if chosen.step.kind is StepKind.RESET:
         silent_s = builder.source.observed.silent_s.get(unhealthy.guest.vmid)
@@ -340,6 +346,8 @@ def _note_due(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep)
 
 
 def _add_note(builder: PlanBuilder, want: DesiredGuest, text: str) -> None:
+    if _is_refused(builder, want):
+        return  # The hold says more.
     verdict = builder.verdicts[want.name]
     builder.verdicts[want.name] = replace(
         verdict, verdict=Converged(note=f"{text}, but heal.mode is observe")

@@ -51,7 +51,7 @@ def second_attempt(
 ) -> Proposal:
     """Return the run if a person has approved it, else the hold of the guest on which it failed."""
     proposal = allowed_changes.require_approval(builder, one.want, step)
-    if proposal.held is None or proposal.held.reason is not Hold.APPROVAL:
+    if proposal.held is None or not proposal.held.approval:
         return proposal
     key = approval_id(approval_key(step.action))
     name, history = one.want.name, builder.source.history
