@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import structlog
 
 from qlop.audit_trail.writer import Trail
+from qlop.controller import restore_orders
 from qlop.controller.background import Tasks
 from qlop.controller.cycle import CycleResult
 from qlop.controller.git.git_watch import GitWatch
@@ -26,16 +27,21 @@ from qlop.controller.manifests.active import KnownManifests
 from qlop.controller.manifests.reader_process import ManifestProcess
 from qlop.controller.prediction import preview
 from qlop.controller.prediction.unread import UnreadError
+from qlop.controller.uptime_file import UptimeFile
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
+from qlop.model.backup_status import OfferedRestore
+from qlop.model.command_error import CommandError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.event import Event, EventKind
 from qlop.model.finding import Finding, Severity
 from qlop.model.history.records import JournalRecord
+from qlop.model.ids import GuestName
 from qlop.model.masking import Masker
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
+from qlop.model.order_head import Head
 from qlop.model.orders import Order
 from qlop.model.plan.preview import Preview
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
@@ -55,7 +61,7 @@ from qlop.telemetry import systemd
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.telemetry.metrics import CycleOutcome, Metrics
 from qlop.version import full_version
-from qlop.web import secret_requests, server, standby_requests
+from qlop.web import health, secret_requests, server, standby_requests
 from qlop.web.listening import Listener, LocalSocket, Port, listening
 from qlop.web.tokens import Tokens
 from qlop.web.uptime_kuma import UptimeKuma
@@ -121,6 +127,7 @@ class Daemon:
         self._comments: PullRequestComments | None = None
         self._listeners = (Listener(name="socket"), Listener(name="port"))
         self._uptime_kuma = UptimeKuma(settings.uptime_kuma, self.view)
+        self._uptime = UptimeFile(settings.journal.with_name("uptime.json"), saves=act)
         self._stopping = asyncio.Event()
         self._planning = asyncio.Lock()
         self._last: CycleResult | None = None
@@ -150,7 +157,7 @@ class Daemon:
                 return
             self._is_past_file_lease = True
             try:
-                async with self._tasks.running(self._notifier):
+                async with self._tasks.running(self._notifier), self._tasks.running(self._uptime):
                     await self._run_with_cluster_lease()
             finally:
                 lease.release()
@@ -290,7 +297,16 @@ class Daemon:
             metrics=self._metrics.render,
             cycle_error=self._cycle_error,
             fleet=self._fleet.status if self._fleet is not None else None,
+            uptime=self._uptime.counted,
+            pve_url=self._pve_url(),
+            found_address=parts.health_monitor.found_address if parts else lambda _: "",
         )
+
+    def _pve_url(self) -> str:
+        answers = self._parts.api.endpoints.answering() if self._parts is not None else {}
+        return min(
+            self._settings.api.endpoints, key=lambda one: not answers.get(one.authority)
+        ).url
 
     def trigger(self) -> None:
         """Request a cycle that reads the manifests. Do not wait for it."""
@@ -316,6 +332,12 @@ class Daemon:
         if self._parts is not None:
             self._parts.triggers.request_cycle()
         await self._standby.confirm_orders()
+
+    def offer_restore(self, head: Head, name: GuestName) -> OfferedRestore:
+        """Return the order that would restore a missing guest."""
+        if self._last is None:
+            raise CommandError("qlop has not read the cluster yet.")
+        return restore_orders.offer(head, self._last, name)
 
     def _promote(self, by: str, commit: str) -> str:
         if self._fleet is None:
@@ -419,6 +441,7 @@ class Daemon:
             status = add(status, result.source.desired if result.source is not None else None)
         result = replace(result, status=status)
         self._last, self._cycle_error = result, ""
+        self._uptime.note(result, gap_max=health.stale_after(self.view()))
         if self._act:
             name = result.source.desired.cluster.name if result.source is not None else "qlop"
             self._notifier.note(status, name)

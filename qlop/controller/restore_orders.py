@@ -1,14 +1,16 @@
 """Choose a backup, and create the order that restores it."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from qlop.controller.cycle import CycleResult
+from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import own_backups
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import previous
+from qlop.model.backup_status import OfferedRestore
 from qlop.model.command_error import CommandError
 from qlop.model.desired.source_name import may_return_to
 from qlop.model.desired.state import DesiredGuest
@@ -17,7 +19,7 @@ from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import VanishedGuest
-from qlop.model.observed.reading import Unknown
+from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedBackup, ObservedGuest
 from qlop.model.order_head import Head
 from qlop.model.orders import MakeCopy, Restore, UndoRestore
@@ -274,4 +276,30 @@ def restore_missing(
         volume=volume,
         storage=storage,
         missing_since=vanished_guest(seen, want).since,
+    )
+
+
+def offer(head: Head, seen: CycleResult, name: GuestName) -> OfferedRestore:
+    """Return what ``qlop restore NAME`` would order for a missing guest.
+
+    Raises:
+        CommandError: if the guest is not missing, or if that command would refuse.
+    """
+    if problem := problem_of(seen):
+        raise CommandError(f"{name} can't be restored now: {problem}.")
+    assert seen.source is not None, "the cluster was read"
+    want = wanted_guest(seen, name)
+    if not is_missing(seen, name):
+        raise CommandError(
+            f"{name} is not missing, or qlop holds it for another reason.",
+            f"see: qlop explain {name}",
+        )
+    chosen = choose(seen, want)
+    warnings, content = chosen.warnings, seen.source.observed.backup_contents[chosen.backup.volume]
+    if isinstance(content, Known) and content.value.left_out:
+        warnings += (f"The data of {', '.join(content.value.left_out)} is not in this backup.",)
+    return OfferedRestore(
+        order=replace(restore_missing(head, seen, want, chosen.backup.volume, ""), name=name),
+        taken_at=chosen.backup.taken_at - seen.status.cluster_ahead,
+        warnings=warnings,
     )

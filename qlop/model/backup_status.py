@@ -6,6 +6,7 @@ from enum import Enum
 
 from qlop.model.history.restore_tests import RestoreTested
 from qlop.model.ids import GuestName, StorageId, VmId
+from qlop.model.orders import Restore
 
 
 class BackupState(Enum):
@@ -66,6 +67,15 @@ class ListedBackup:
     """``qlop restore`` takes this backup, unless it is given a time."""
     restore_test: RestoreTested | None
     """The last restore test of this backup."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OfferedRestore:
+    """The order that would restore a missing guest, and what a person has to know before."""
+
+    order: Restore
+    taken_at: datetime
+    warnings: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,23 +1,27 @@
 """Describe the data that the web server shows, and the requests that it passes to the daemon."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Protocol
 
+from qlop.model.backup_status import OfferedRestore
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.dump_status import DumpStatus, DumpWork
 from qlop.model.event import Event
 from qlop.model.fleet.report import FleetStatus
 from qlop.model.guest_names import Named, resolve
 from qlop.model.history.records import JournalRecord
+from qlop.model.ids import GuestName, VmId
 from qlop.model.local_time import with_local_times
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
+from qlop.model.order_head import Head
 from qlop.model.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.preview import Preview
+from qlop.model.service_uptime import ServiceUptime
 from qlop.model.status import Status
 
 
@@ -57,6 +61,11 @@ class View:
     """None if this daemon takes no dumps."""
     cycle_error: str = ""
     """The type of the error that has ended the last cycle, empty if that cycle has finished."""
+    uptime: ServiceUptime = field(default_factory=ServiceUptime)
+    pve_url: str = ""
+    """The web interface of PVE, on an endpoint that answers if there is one."""
+    found_address: Callable[[VmId], str] = lambda _: ""
+    """Returns the address of a guest with DHCP, if its health checks have needed it."""
 
     @property
     def zone(self) -> str | None:
@@ -93,6 +102,13 @@ class Control(Protocol):
 
         Raises:
             PortError: if they can't be stored. Then none is.
+        """
+
+    def offer_restore(self, head: Head, name: GuestName) -> OfferedRestore:
+        """Return the order that would restore a missing guest. It is not stored.
+
+        Raises:
+            CommandError: if the guest can't be restored.
         """
 
     async def preview(self, tree: SourceTree) -> Preview:

@@ -3,19 +3,22 @@
 import asyncio
 import json
 from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 
 from aiohttp import web
 
 from qlop.model.guest_names import AmbiguousNameError
+from qlop.model.ids import OrderId, ServiceName
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.usage import PERIODS
+from qlop.model.order_head import Head
 from qlop.model.status import SubjectStatus
 from qlop.model.view import Control, View
 from qlop.ports import PortError
 from qlop.render import event, history, plan
-from qlop.render.page import decisions, fleet, guests, overview
+from qlop.render.page import approvals, fleet, guests, overview, services
 from qlop.render.page.situation import Fields, Situation, first_rows, situation_of
 from qlop.text import line
 from qlop.text.json_value import Plain, json_value
@@ -73,9 +76,10 @@ class Page:
             web.get("/", self._file, name="public.index"),
             web.get("/static/{name:.+}", self._file, name="public.file"),
             web.get("/page/caller", self._caller, name="public.caller"),
-            web.get("/page/{view:overview|guest|plan|events|fleet}", self._view),
+            web.get("/page/{view:overview|guest|services|service|plan|events|fleet}", self._view),
             web.get("/page/changes", self._changes),
             web.get("/page/plots", self._plots),
+            web.get("/page/restore", self._restore),
             web.post("/page/orders", self._give),
         ]
 
@@ -92,7 +96,7 @@ class Page:
     async def _view(self, request: web.Request) -> web.Response:
         caller, view = await self._find_caller(request), self._control.view()
         hangs = bool(health.why_not_alive(view))
-        situation = situation_of(view.status, now=view.now, is_old=hangs)
+        situation = situation_of(view.status, view.source, now=view.now, is_old=hangs)
         site = {
             **overview.headline(situation),
             "cluster": view.source.desired.cluster.name if view.source is not None else "",
@@ -141,6 +145,18 @@ class Page:
         answer.enable_compression()
         return answer
 
+    async def _restore(self, request: web.Request) -> web.Response:
+        """Answer with the backup that a restore would use. No order is stored."""
+        view = self._control.view()
+        head = Head(id=OrderId(""), at=view.now, by="", reason="", until=view.now)
+        try:
+            found = page_orders.offered_restore(self._control, request.query.get("name", ""), head)
+        except ValueError as error:
+            return _answer(view, problem=str(error))
+        return _answer(
+            view, volume=found.order.volume, taken_at=found.taken_at, warnings=found.warnings
+        )
+
     async def _give(self, request: web.Request) -> web.Response:
         caller = await self._find_caller(request)
         if not isinstance(caller, Caller) or not caller.name:
@@ -149,10 +165,12 @@ class Page:
         if view.status is None or health.why_not_alive(view):
             raise web.HTTPConflict(text=f"qlop can't take orders: {health.why_not_ready(view)}.")
         try:
-            orders = page_orders.orders_of(form, view.status, by=caller.name, now=view.now)
+            orders = page_orders.orders_of(
+                form, self._control, view.status, by=caller.name, now=view.now
+            )
             await self._control.give(orders)
         except ValueError as error:
-            raise web.HTTPConflict(text=line.printable(str(error))) from None
+            raise web.HTTPConflict(text=view.local(line.printable(str(error)))) from None
         except PortError as error:
             raise web.HTTPConflict(text=f"The order was not stored: {error}") from None
         return _answer(view, orders=[order.id for order in orders])
@@ -182,15 +200,27 @@ def _guest_in(view: View, query: Mapping[str, str]) -> SubjectStatus | None:
     return status.guest_named(name) or status.guest_named(view.named(name).name)
 
 
-def _overview(view: View, situation: Situation, query: Mapping[str, str]) -> Fields:
+def _filter_in(query: Mapping[str, str]) -> guests.Filter:
     first = query.get("first", "")[:9]
-    wanted = guests.Filter(
-        search=_searched(view, query.get("search", "")[:200]),
+    return guests.Filter(
+        search=query.get("search", "")[:200],
         node=query.get("node", ""),
         only_problems="problems" in query,
         first=int(first) if first.isdecimal() else 0,
     )
-    return overview.overview(situation, wanted)
+
+
+def _overview(view: View, situation: Situation, query: Mapping[str, str]) -> Fields:
+    wanted = _filter_in(query)
+    return overview.overview(situation, replace(wanted, search=_searched(view, wanted.search)))
+
+
+def _services(view: View, situation: Situation, query: Mapping[str, str]) -> Fields:
+    return {"services": services.service_list(view, situation, _filter_in(query))}
+
+
+def _service(view: View, situation: Situation, query: Mapping[str, str]) -> Fields:
+    return services.service_view(view, situation, ServiceName(query.get("name", "")))
 
 
 def _searched(view: View, text: str) -> str:
@@ -206,13 +236,13 @@ def _guest(view: View, situation: Situation, query: Mapping[str, str]) -> Fields
     if guest is None:
         return {}
     last_event = max((one.at for one in view.events if one.subject == guest.name), default=None)
-    return {**guests.guest_view(situation, guest), "last_event": last_event}
+    return {**guests.guest_view(view, situation, guest), "last_event": last_event}
 
 
 def _plan(view: View, situation: Situation, _: Mapping[str, str]) -> Fields:
     lines = plan.plan_lines(view.plan) if view.plan is not None else []
     return {
-        "approvals": decisions.approval_rows(situation.status.awaiting_approval),
+        "approvals": approvals.approval_rows(situation, situation.status.awaiting_approval),
         "lines": first_rows(line.document(lines), limit=PLAN_LINES_SHOWN),
     }
 
@@ -233,6 +263,8 @@ def _fleet(view: View, _situation: Situation, _: Mapping[str, str]) -> Fields:
 _VIEWS: Mapping[str, Callable[[View, Situation, Mapping[str, str]], Fields]] = {
     "overview": _overview,
     "guest": _guest,
+    "services": _services,
+    "service": _service,
     "plan": _plan,
     "events": _events,
     "fleet": _fleet,

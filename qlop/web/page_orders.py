@@ -1,19 +1,30 @@
 """Turn a confirmed dialog of the page into orders, if they still fit the state of the cluster."""
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.model.action.action_id import approval_key
+from qlop.model.backup_status import OfferedRestore
+from qlop.model.command_error import CommandError
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.ids import NodeName, OrderId
-from qlop.model.order_head import APPROVED_FOR, RESTART_WITHIN, REVOKED_FOR, Head
+from qlop.model.ids import ActionId, GuestName, NodeName, OrderId
+from qlop.model.order_head import (
+    APPROVED_FOR,
+    REFUSED_FOR,
+    RESTART_WITHIN,
+    RESTORE_WITHIN,
+    REVOKED_FOR,
+    Head,
+)
 from qlop.model.orders import (
     NO_END,
     Approve,
     Drain,
     Order,
     Restart,
+    Restore,
     Revoke,
     Scope,
     ScopeKind,
@@ -21,7 +32,10 @@ from qlop.model.orders import (
 )
 from qlop.model.status import Status
 from qlop.model.units import parse_span
+from qlop.model.view import Control
+from qlop.render.page.approvals import tonight
 from qlop.telemetry.clock import SystemIds
+from qlop.text.json_value import iso_text
 
 REASON_LENGTH_MAX = 200
 SUSPENDED_FOR_MAX = timedelta(days=3)
@@ -29,7 +43,9 @@ SUSPENDED_FOR_MAX = timedelta(days=3)
 Form = Mapping[str, str]
 
 
-def orders_of(form: Form, status: Status, *, by: str, now: datetime) -> Sequence[Order]:
+def orders_of(
+    form: Form, control: Control, status: Status, *, by: str, now: datetime
+) -> Sequence[Order]:
     """Return the orders that the person ``by`` has asked for.
 
     Raises:
@@ -45,8 +61,10 @@ def orders_of(form: Form, status: Status, *, by: str, now: datetime) -> Sequence
         return Head(id=OrderId(SystemIds().cycle_id()), at=now, by=by, reason=reason, until=until)
 
     match form.get("kind"):
-        case "approve":
-            return [_approval(target, form.get("confirmation"), status, head(now + APPROVED_FOR))]
+        case "approve" | "tonight" | "refuse":
+            return [_decision(form, status, head(now + APPROVED_FOR))]
+        case "restore":
+            return [_restore(target, form.get("volume"), control, head(now + RESTORE_WITHIN))]
         case "restart":
             return [_restart(target, form.get("vmid"), status, head(now + RESTART_WITHIN))]
         case "suspend":
@@ -58,23 +76,50 @@ def orders_of(form: Form, status: Status, *, by: str, now: datetime) -> Sequence
                 Revoke(**head(now + REVOKED_FOR), order=one) for one in _drains(target, status)
             ]
         case "revoke":
-            if all(order.id != target for order in status.orders):
-                raise ValueError("This order is no longer in force.")
-            return [Revoke(**head(now + REVOKED_FOR), order=OrderId(target))]
+            return [_revocation(target, status, head(now + REVOKED_FOR))]
         case _:
             raise ValueError("This kind of order is not valid. Reload the page.")
 
 
-def _approval(key: str, confirmation: str | None, status: Status, head: Head) -> Approve:
-    """Return the approval of exactly the change that the person has seen."""
+def offered_restore(control: Control, name: str, head: Head) -> OfferedRestore:
+    """Return the order that would restore a missing guest.
+
+    Raises:
+        ValueError: if the guest can't be restored.
+    """
+    try:
+        return control.offer_restore(head, GuestName(name))
+    except CommandError as error:
+        raise ValueError(f"{error} ({error.remedy})" if error.remedy else str(error)) from None
+
+
+def _restore(name: str, volume: str | None, control: Control, head: Head) -> Restore:
+    """Return the restore of exactly the backup that the person has seen."""
+    order = offered_restore(control, name, head).order
+    if order.volume != volume:
+        raise ValueError("The newest backup is another one now. Open this dialog again.")
+    return order
+
+
+def _decision(form: Form, status: Status, head: Head) -> Approve:
+    """Return the approval or refusal of exactly the change that the person has seen."""
+    key = ActionId(form.get("target", ""))
     found = next(
         (one for one in status.awaiting_approval if approval_key(one.action) == key), None
     )
     if found is None:
         raise ValueError("This change no longer waits for approval, or it is different now.")
-    if found.impact is Impact.DATA_LOSS and confirmation != found.action.subject:
+    approval = Approve(**head, action=key)
+    if form["kind"] == "refuse":
+        return replace(approval, since=NO_END, until=approval.at + REFUSED_FOR)
+    if found.impact is Impact.DATA_LOSS and form.get("confirmation") != found.action.subject:
         raise ValueError(f"Data may be lost. To confirm, type {found.action.subject}.")
-    return Approve(**head, action=approval_key(found.action))
+    if form["kind"] == "approve":
+        return approval
+    since, until = tonight(approval.at, status.zone)
+    if form.get("since") != iso_text(since):
+        raise ValueError("This time has passed. Close this dialog, and choose again.")
+    return replace(approval, since=since, until=until)
 
 
 def _restart(name: str, vmid: str | None, status: Status, head: Head) -> Restart:
@@ -103,6 +148,12 @@ def _drain(name: str, status: Status, head: Head) -> Drain:
     if not any(node.name == name and node.online for node in status.nodes):
         raise ValueError("This node is not online, so its guests can't move.")
     return Drain(**head, node=NodeName(name))
+
+
+def _revocation(order: str, status: Status, head: Head) -> Revoke:
+    if all(one.id != order for one in status.orders):
+        raise ValueError("This order is no longer in force.")
+    return Revoke(**head, order=OrderId(order))
 
 
 def _drains(node: str, status: Status) -> list[OrderId]:

@@ -1,5 +1,6 @@
 """People use the page of a real daemon, and their orders change the simulated cluster."""
 
+import json
 import signal
 from collections.abc import Iterator
 
@@ -34,6 +35,11 @@ def order(page: Page, button: str, reason: str) -> None:
     page.get_by_label("Reason").fill(reason)
     page.keyboard.press("Enter")
     expect(page.get_by_role("dialog")).to_be_hidden()
+
+
+def order_id(hospital: Hospital, kind: str) -> str:
+    orders = json.loads(hospital.site.qlop("status", "--json").stdout)["orders"]
+    return next(one["id"] for one in orders if one["kind"] == kind)
 
 
 def press_by_keyboard(page: Page, target: Locator) -> None:
@@ -97,7 +103,9 @@ def test_guest_is_found_and_restarted_by_keyboard(ani: Visit, hospital: Hospital
     wait_until(lambda: guest.run is not None and guest.run is not before)
 
 
-def test_approved_reboot_is_made(ani: Visit, hospital: Hospital) -> None:
+def test_reboot_is_refused_then_approved_for_tonight_then_made_now(
+    ani: Visit, hospital: Hospital
+) -> None:
     page, guest = ani.page, hospital.site.cluster.world.guests[VMIDS["simrs"]]
     declare(hospital.site, simrs=6)
     page.get_by_role("link", name="Plan").click()
@@ -107,13 +115,26 @@ def test_approved_reboot_is_made(ani: Visit, hospital: Hospital) -> None:
     ani.check_accessibility()
     assert guest.config["memory"] == "4096"
 
-    order(page, "Approve: simrs", "agreed with the ward")
+    expect(page.get_by_role("region", name="Waiting for approval")).to_contain_text("4 → 6 GiB")
+
+    order(page, "Refuse: simrs", "not in this week")
+    wait_until(lambda: "ani has refused" in hospital.site.qlop("explain", "simrs").stdout)
+    assert "refuse reboot of simrs" in hospital.site.qlop("status").stdout
+    assert hospital.site.qlop("revoke", order_id(hospital, "refuse")).returncode == 0
+
+    order(page, "Tonight, 01:00 WIB: simrs", "after the late shift")
+    wait_until(lambda: "01:00 WIB, as approved" in hospital.site.qlop("explain", "simrs").stdout)
+    assert guest.config["memory"] == "4096"
+    assert hospital.site.qlop("revoke", order_id(hospital, "approve")).returncode == 0
+
+    order(page, "Approve now: simrs", "agreed with the ward")
 
     wait_until(lambda: guest.config["memory"] == "6144")
     page.get_by_role("link", name="Events").click()
     expect(page.get_by_role("main")).to_contain_text("agreed with the ward")
     ani.check_accessibility()
-    assert "by ani" in hospital.site.qlop("history", "simrs").stdout
+    history = hospital.site.qlop("history", "simrs").stdout
+    assert all(text in history for text in ("refuse reboot", "01:00 WIB on", "by ani"))
 
 
 def test_suspended_guest_stays_down_until_the_order_ends(ani: Visit, hospital: Hospital) -> None:
@@ -139,6 +160,22 @@ def test_node_is_drained_and_gets_its_guests_back(ani: Visit, hospital: Hospital
     order(page, "End drain: pve3", "done")
 
     wait_until(lambda: sum(guests[vmid].node == "pve3" for vmid in VMIDS.values()) == 3)
+
+
+def test_deleted_guest_is_restored(ani: Visit, hospital: Hospital) -> None:
+    page, vmid, guests = ani.page, VMIDS["billing"], hospital.site.cluster.world.guests
+    hospital.site.do(f"guest {vmid} delete")
+
+    page.get_by_role("button", name="Restore: billing").click()
+    expect(page.get_by_role("dialog")).to_contain_text(f"hours ago)nas:backup/vzdump-qemu-{vmid}-")
+    ani.check_accessibility()
+    page.get_by_label("Reason").fill("deleted by mistake")
+    page.keyboard.press("Enter")
+
+    wait_until(lambda: vmid in guests and guests[vmid].is_running)
+    page.goto(f"{hospital.url}#/service/billing")
+    expect(page.get_by_role("img", name="Down")).to_be_visible()
+    assert "by ani" in hospital.site.qlop("history", "billing").stdout
 
 
 def test_other_site_can_not_give_orders(ani: Visit, hospital: Hospital) -> None:

@@ -51,6 +51,11 @@ def post(url: str, form: object, token: str = "act") -> str:
     [
         (APPROVE, "To confirm, type db"),
         ({**APPROVE, "target": "db/reboot/0000"}, "no longer waits"),
+        ({**APPROVE, "kind": "tonight"}, "To confirm, type db"),
+        ({**APPROVE, "kind": "tonight", "confirmation": "db", "since": "22:00"}, "has passed"),
+        ({**APPROVE, "kind": "refuse", "target": "db/reboot/0000"}, "no longer waits"),
+        ({**RESTART, "kind": "restore"}, "No manifest has a guest db"),
+        ({**RESTART, "kind": "restore", "target": "web-1"}, "web-1 is not missing"),
         ({**RESTART, "vmid": "10001"}, "removed or replaced"),
         ({**RESTART, "reason": " "}, "A reason is required"),
         ({**RESTART, "kind": "suspend", "duration": "4d"}, "up to three days"),
@@ -88,7 +93,10 @@ def test_daemon_that_does_not_work_refuses_orders(daemon: Obedient, url: str) ->
     assert "no cycle has finished for 1h" in post(url, RESTART)
 
 
-@pytest.mark.parametrize("view", ["overview", "guest", "plan", "events", "changes", "plots"])
+@pytest.mark.parametrize(
+    "view",
+    ["overview", "guest", "services", "service", "plan", "events", "changes", "plots", "restore"],
+)
 def test_data_requires_a_token(view: str) -> None:
     assert ask(f"/page/{view}?name=db", headers={}).status == 401
 

@@ -4,6 +4,7 @@
 """
 
 import os
+import re
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
@@ -13,6 +14,9 @@ from playwright.sync_api import Browser, expect
 
 from qlop.model.desired.commit import Commit
 from qlop.model.fleet.report import ClusterReport, FleetStatus, Reports
+from qlop.web.authorization import Right
+from qlop.web.tokens import line_of
+from tests.page import clinic
 from tests.page.browser import PHONE, Visit, visiting
 from tests.page.fixed_daemon import large_cluster, serving
 from tests.page.hospital import VMIDS, declare, running_hospital
@@ -46,15 +50,18 @@ def test_page_follows_a_day_without_a_reload(
         save_screenshot(visit, images / "page-light.png")
 
         declare(hospital.site, simrs=6)
-        expect(page.get_by_role("button", name="Approve: simrs")).to_be_visible()
+        expect(page.get_by_role("button", name="Approve now: simrs")).to_be_visible()
         page.get_by_role("button", name="Dark colors").click()
-        save_screenshot(visit, images / "page-dark.png", height=1000)
+        save_screenshot(visit, tmp_path / "dark.png")
         page.get_by_role("button", name="Dark colors").click()
 
         page.get_by_role("link", name="simrs", exact=True).click()
         expect(page.locator("canvas")).to_have_count(3)
         expect(page.get_by_role("region", name="Last changes")).to_contain_text("succeeded")
-        save_screenshot(visit, images / "page-guest.png")
+        expect(page.get_by_role("link", name="Open in PVE")).to_have_attribute(
+            "href", re.compile(r"^https://127.0.0.1:\d+/#v1:0:=qemu%2F10000$")
+        )
+        save_screenshot(visit, tmp_path / "guest.png")
 
         hospital.site.do("node pve3 down")
         hospital.site.do(f"guest {VMIDS['pharmacy']} hang")
@@ -81,17 +88,58 @@ def test_page_follows_a_day_without_a_reload(
         expect(title).to_have_text("qlop does not answer")
         expect(page.get_by_role("cell", name="Unknown", exact=True)).to_have_count(12)
         expect(page.get_by_text("Online", exact=True)).to_have_count(0)
-        expect(page.get_by_role("button", name="Approve: simrs")).to_be_disabled()
+        expect(page.get_by_role("button", name="Approve now: simrs")).to_be_disabled()
         save_screenshot(visit, tmp_path / "gone.png")
 
 
-def test_large_cluster_is_searched_with_small_updates(browser: Browser, images: Path) -> None:
+def test_service_is_shown_with_its_uptime_and_an_approval(
+    browser: Browser, tmp_path: Path, images: Path
+) -> None:
+    (tmp_path / "tokens").mkdir()
+    (tmp_path / "tokens" / "ani").write_text(line_of("act", Right.OPERATE))
+    daemon = Obedient(seen=clinic.view())
+    with serving(daemon, tmp_path / "tokens") as url, visiting(browser, url) as visit:
+        page = visit.page
+        visit.sign_in("act")
+        page.get_by_role("link", name="Services").click()
+        expect(page.get_by_role("listitem")).to_have_count(4)
+        save_screenshot(visit, tmp_path / "services.png")
+        page.get_by_role("searchbox").fill("example.org")
+        expect(page.get_by_role("listitem")).to_have_count(1)
+        page.get_by_role("link", name="lab", exact=True).click()
+        for region, text in {
+            "Uptime in 30 days": "99.89% of 27 days",
+            "Waiting for approval": "5d3c1f0e9a Give the laboratory more memory by Ani Wijaya",
+            "Published as": "https://lab.example.org",
+            "Who may reach it": "wards 10.10.30.0/24",
+            "Dependencies": "Depends onlab-db Needed bybilling",
+            "Backups": "02:30 → nas",
+            "If its node dies": "lab-1 starts on pve2",
+        }.items():
+            expect(page.get_by_role("region", name=region)).to_contain_text(text)
+        save_screenshot(visit, images / "page-service.png")
+
+        page.get_by_role("button", name="Dark colors").click()
+        page.get_by_role("button", name="Tonight, 01:00 WIB: lab-1").click()
+        expect(page.get_by_role("dialog")).to_contain_text("between 25 Nov, 01:00 and 05:00 WIB")
+        save_screenshot(visit, images / "page-approval.png", height=900)
+        page.keyboard.press("Escape")
+
+        page.get_by_role("button", name="Indonesia").click()
+        page.set_viewport_size(PHONE["viewport"])
+        save_screenshot(visit, tmp_path / "phone-service.png")
+        page.get_by_role("link", name="Layanan").click()
+        expect(page.get_by_role("searchbox")).to_be_visible()
+        save_screenshot(visit, tmp_path / "phone-services.png")
+
+
+def test_large_cluster_is_searched_with_small_updates(browser: Browser, tmp_path: Path) -> None:
     with serving(Obedient(seen=large_cluster())) as url, visiting(browser, url) as visit:
         page, names = visit.page, visit.page.get_by_role("rowheader").get_by_role("link")
         expect(page.get_by_role("heading", level=1)).to_have_text(
             "1 node is offline, 150 guests are down"
         )
-        save_screenshot(visit, images / "page-3000-guests.png", height=1800)
+        save_screenshot(visit, tmp_path / "3000-guests.png", height=1800)
         assert len(page.request.get(f"{url}page/overview").body()) < 50_000
 
         page.get_by_role("button", name="Next").click()

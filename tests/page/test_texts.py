@@ -2,15 +2,19 @@
 
 import inspect
 import re
+from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
 
 from qlop.model import outage
+from qlop.model.event import EventKind
 from qlop.model.local_time import with_local_times
 from qlop.model.plan.verdict import Hold
+from qlop.render.event import event_document
 from qlop.render.plan import IMPACT_WORDS
 from qlop.web.page import STATIC
+from tests.render import worlds
 
 SCRIPTS = {path.name: path.read_text(encoding="utf-8") for path in STATIC.glob("*.js")}
 INDONESIAN = dict(re.findall(r'"(.+)": "(.+)",', SCRIPTS["indonesian.js"]))
@@ -22,6 +26,7 @@ def test_each_text_is_in_indonesian_js() -> None:
         *re.findall(r'remedy="(.+)"', inspect.getsource(outage)),
         *(hold.value for hold in Hold),
         *IMPACT_WORDS.values(),
+        *(event_document(replace(worlds.EVENTS[0], kind=kind))["title"] for kind in EventKind),
     }
 
     assert english - set(INDONESIAN) == set()

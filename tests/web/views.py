@@ -4,11 +4,16 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
+from qlop.controller import restore_orders
+from qlop.controller.cycle import CycleResult
+from qlop.model.backup_status import OfferedRestore
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.dump_status import DumpRequest, DumpTask
+from qlop.model.ids import GuestName
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
+from qlop.model.order_head import Head
 from qlop.model.orders import Order
 from qlop.model.plan.preview import Preview
 from qlop.model.view import View
@@ -63,6 +68,10 @@ class Obedient:
         if self.error is not None:
             raise self.error
         self.given += orders
+
+    def offer_restore(self, head: Head, name: GuestName) -> OfferedRestore:
+        seen = CycleResult(status=self.seen.status, plan=self.seen.plan, source=self.seen.source)
+        return restore_orders.offer(head, seen, name)
 
     async def manifests_at(self, revision: str) -> SourceTree:
         if self.error is not None:

@@ -117,6 +117,11 @@ class HealthMonitor:
                 self._shown = now
         return self._shown
 
+    def found_address(self, vmid: VmId) -> str:
+        """Return the address that PVE has reported for the checks of a guest, or ""."""
+        checked = self._guests.get(vmid)
+        return checked.found if checked is not None else ""
+
     def touch(self, vmid: VmId, acted_at: datetime | None = None) -> None:
         """Check a guest again, because it was started or changed.
 

@@ -1,25 +1,30 @@
 """Describe guests for the page: as rows of a list, and one in detail."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
+from ipaddress import ip_address
 
 from qlop.features.backups.show.backups import HARMLESS
 from qlop.features.survive.show.outlook import outlook_document
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest_addresses import desired_addresses, observed_addresses
 from qlop.model.orders import BreakGlass, Freeze, Order, Suspend
 from qlop.model.plan.verdict import Converged, Held, held_in
 from qlop.model.status import SubjectStatus
+from qlop.model.view import View
 from qlop.render import history
 from qlop.render.order import subject_of
-from qlop.render.page.decisions import approval_rows, order_rows
+from qlop.render.page.approvals import approval_rows
+from qlop.render.page.decisions import order_rows
 from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation
 from qlop.render.plan import short
 from qlop.text import line
 
 GUESTS_SHOWN = 50
 CHANGES_SHOWN = 12
-REASON_LENGTH_MAX = 200
+REASON_LENGTH_MAX = 400
 """In the list. The view of one guest has the whole text."""
 
 RatedGuest = tuple[GuestState, SubjectStatus]
@@ -39,6 +44,10 @@ class Filter:
         text = " ".join(str(fact) for fact in facts if fact).casefold()
         return all(word in text for word in self.search.casefold().split())
 
+    def first_of(self, total: int) -> int:
+        """Return the first row to show. If the list has become too short, its last page counts."""
+        return max(0, min(self.first, total - 1)) // GUESTS_SHOWN * GUESTS_SHOWN
+
 
 def by_urgency(situation: Situation) -> list[RatedGuest]:
     """Return all guests with their states, the most urgent first."""
@@ -48,7 +57,7 @@ def by_urgency(situation: Situation) -> list[RatedGuest]:
 
 
 def guest_list(situation: Situation, guests: Sequence[RatedGuest], wanted: Filter) -> Fields:
-    """Return the wanted rows. If the list has become too short for them, return its last ones."""
+    """Return the wanted rows."""
     found = [
         guest
         for state, guest in guests
@@ -61,12 +70,12 @@ def guest_list(situation: Situation, guests: Sequence[RatedGuest], wanted: Filte
             )
         )
     ]
-    first = max(0, min(wanted.first, len(found) - 1)) // GUESTS_SHOWN * GUESTS_SHOWN
-    rows = [_row(situation, guest) for guest in found[first : first + GUESTS_SHOWN]]
+    first = wanted.first_of(len(found))
+    rows = [guest_row(situation, guest) for guest in found[first : first + GUESTS_SHOWN]]
     return {"rows": rows, "total": len(found), "first": first, "step": GUESTS_SHOWN}
 
 
-def guest_view(situation: Situation, guest: SubjectStatus) -> Fields:
+def guest_view(view: View, situation: Situation, guest: SubjectStatus) -> Fields:
     """Return everything about one guest, except its plots and changes."""
     status, held, load = situation.status, held_in(guest.verdict), situation.load_of(guest)
     waiting = [one for one in status.awaiting_approval if one.action.subject == guest.name]
@@ -75,9 +84,12 @@ def guest_view(situation: Situation, guest: SubjectStatus) -> Fields:
     survive = (one for one in status.survive if one.guest == guest.name)
     return {
         "guest": {
-            **_row(situation, guest),
+            **guest_row(situation, guest),
             "service": guest.service,
             "may_restart": guest.power is Power.RUNNING,
+            "may_restore": situation.may_restore(guest.name),
+            "addresses": _addresses(view, guest),
+            "pve_url": _pve_url(view, guest),
         },
         "outage": situation.outages.get(guest.name),
         "verdict": {"messages": _messages(guest), "remedy": remedy},
@@ -85,9 +97,30 @@ def guest_view(situation: Situation, guest: SubjectStatus) -> Fields:
         "backup": situation.backups.get(guest.name),
         "survive": next((outlook_document(one, situation.now) for one in survive), None),
         "disks": [(disk.mountpoint, disk.used_bytes, disk.total_bytes) for disk in disks],
-        "approvals": approval_rows(waiting),
+        "approvals": approval_rows(situation, waiting),
         "orders": order_rows([order for order in status.orders if applies_to(order, guest)]),
     }
+
+
+def _addresses(view: View, guest: SubjectStatus) -> list[str]:
+    """Return the IP addresses of a guest. A missing guest has those of its manifest."""
+    source, found = view.source, []
+    have = source.observed.guests.get(guest.vmid) if source and guest.vmid else None
+    want = source.desired.guests.get(guest.name) if source else None
+    claims = observed_addresses(have) if have is not None else desired_addresses(want)
+    for text in (*(claim[0] for claim in claims), view.found_address(have.vmid) if have else ""):
+        with suppress(ValueError):  # A MAC address, or none.
+            found.append(str(ip_address(text)))
+    return [*dict.fromkeys(found)]
+
+
+def _pve_url(view: View, guest: SubjectStatus) -> str:
+    """Return the link to a guest in PVE's web interface (``www/manager6/StateProvider.js``)."""
+    if not view.pve_url or guest.kind is None:
+        return ""
+    return (
+        f"{view.pve_url}/#v1:0:={'qemu' if guest.kind is GuestKind.VM else 'lxc'}%2F{guest.vmid}"
+    )
 
 
 def applies_to(order: Order, guest: SubjectStatus) -> bool:
@@ -108,7 +141,8 @@ def change_rows(entries: Sequence[history.Entry], now: datetime) -> list[Fields]
     return rows
 
 
-def _row(situation: Situation, guest: SubjectStatus) -> Fields:
+def guest_row(situation: Situation, guest: SubjectStatus) -> Fields:
+    """Return a guest as a row of a list."""
     held, load = held_in(guest.verdict), situation.load_of(guest)
     backup = situation.backups.get(guest.name)
     return {

@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Sequence
 from datetime import datetime, timedelta
+from functools import partial
 
 from qlop.features.dumps.show.dumps import summary_rows
 from qlop.features.gateways.show import gateways
@@ -14,7 +15,8 @@ from qlop.model.plan.drain import DrainState, MoveState, NodeDrain
 from qlop.model.status import NodeStatus
 from qlop.render.commit import commit_text, short_revision
 from qlop.render.page import attention
-from qlop.render.page.decisions import approval_rows, order_rows
+from qlop.render.page.approvals import approval_rows, tonight
+from qlop.render.page.decisions import order_rows
 from qlop.render.page.guests import Filter, RatedGuest, by_urgency, guest_list
 from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation, first_rows
 from qlop.text import line
@@ -32,6 +34,7 @@ def headline(situation: Situation) -> Fields:
     return {
         "now": situation.now,
         "zone": status.zone,
+        "tonight": tonight(situation.now, status.zone),
         "observed_at": status.observed_at,
         "is_current": situation.is_current,
         "revision": short_revision(status),
@@ -60,9 +63,11 @@ def overview(situation: Situation, wanted: Filter) -> Fields:
         if wanted.node in {"", guest.node} and wanted.finds(guest.name, guest.vmid, guest.node)
     ]
     return {
-        "outages": first_rows(with_guests(situation.outages.values()), _outage),
+        "outages": first_rows(
+            with_guests(situation.outages.values()), partial(_outage, situation)
+        ),
         "totals": _totals(situation),
-        "approvals": approval_rows(status.awaiting_approval),
+        "approvals": approval_rows(situation, status.awaiting_approval),
         "warnings": first_rows(attention.items(situation)),
         "orders": order_rows(status.orders),
         "nodes": [_node(situation, node, on_node[node.name]) for node in status.nodes],
@@ -74,7 +79,7 @@ def overview(situation: Situation, wanted: Filter) -> Fields:
     }
 
 
-def _outage(group: tuple[Outage, Sequence[str]]) -> Fields:
+def _outage(situation: Situation, group: tuple[Outage, Sequence[str]]) -> Fields:
     outage, guests = group
     return {
         "subject": outage.subject,
@@ -85,6 +90,7 @@ def _outage(group: tuple[Outage, Sequence[str]]) -> Fields:
         "detail": outage.detail,
         "remedy": outage.remedy,
         "since": outage.since,
+        "may_restore": situation.may_restore(outage.subject),
         "guests": first_rows(guests),
     }
 

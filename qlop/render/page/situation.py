@@ -12,7 +12,9 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import GuestName
 from qlop.model.observed.usage import Load
+from qlop.model.orders import Restore
 from qlop.model.outage import CLUSTER, Cause, Outage, outages
+from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import Converged, Held, Hold, held_in
 from qlop.model.status import BEFORE_FIRST_CYCLE, ObjectStatus, Status, SubjectStatus
 
@@ -55,6 +57,7 @@ class Situation:
     """The status shows the cluster as it is now."""
     outages: Mapping[str, Outage]
     backups: Mapping[GuestName, BackupStatus]
+    source: PlanInput | None
 
     def state_of(self, guest: SubjectStatus) -> GuestState:
         """Return the state of a guest."""
@@ -78,6 +81,15 @@ class Situation:
         is_healthy = guest.health is None or guest.health.condition is Condition.HEALTHY
         return GuestState.RUNNING if is_healthy else GuestState.UNKNOWN
 
+    def may_restore(self, name: str) -> bool:
+        """Return whether a guest is missing, and no order restores it yet."""
+        outage = self.outages.get(name)
+        guest = self.status.guest_named(name) if outage and outage.cause is Cause.MISSING else None
+        return guest is not None and not any(
+            isinstance(one, Restore) and one.replica == (guest.service, guest.index)
+            for one in self.status.orders
+        )
+
     def load_of(self, guest: SubjectStatus) -> Load | None:
         """Return the usage of a guest, None if it is unknown."""
         return self.status.usage.guests.get(guest.vmid) if guest.vmid is not None else None
@@ -100,7 +112,9 @@ def lasting_hold(subject: SubjectStatus | ObjectStatus) -> Held | None:
     return None if is_in_backup and held.reason is Hold.LOCKED else held
 
 
-def situation_of(status: Status | None, *, now: datetime, is_old: bool) -> Situation:
+def situation_of(
+    status: Status | None, source: PlanInput | None = None, *, now: datetime, is_old: bool
+) -> Situation:
     """Return the situation. ``status`` is None before the first cycle."""
     found = {outage.subject: outage for outage in outages(status)} if status is not None else {}
     is_read = CLUSTER not in found or found[CLUSTER].cause is Cause.NO_GUEST_ANSWERS
@@ -110,6 +124,7 @@ def situation_of(status: Status | None, *, now: datetime, is_old: bool) -> Situa
         now=now,
         is_current=status is not None and is_read and not is_old,
         outages=found,
+        source=source,
         backups={backup.guest: backup for backup in known.backups},
     )
 

@@ -42,10 +42,11 @@ export function Badge({ of }) {
 }
 
 export const guestLink = (name) => `#/guest/${encodeURIComponent(name)}`;
+export const serviceLink = (name) => `#/service/${encodeURIComponent(name)}`;
 
-export function GuestChip({ name, of }) {
+export function Chip({ name, of, href = guestLink(name) }) {
   const [tone, word] = describe(of);
-  return html`<a class="chip ${tone}" href=${guestLink(name)} aria-label="${name}: ${word}">
+  return html`<a class="chip ${tone}" href=${href} aria-label="${name}: ${word}">
     <${Icon} name=${tone} />${name}
   </a>`;
 }
@@ -78,6 +79,13 @@ export function Section({ title, count, children }) {
   return html`<section aria-label=${title}>
     <h2>${title} ${count > 0 && html`<span class="count">${number(count)}</span>`}</h2>
     ${children}
+  </section>`;
+}
+
+// A card with one value, and details below it.
+export function Fact({ title, tone = "dim", value, children }) {
+  return html`<section class="card fact" aria-label=${title}>
+    <h2>${title}</h2>${value && html`<p class="value text ${isCurrent() ? tone : "dim"}">${value}</p>`}${children}
   </section>`;
 }
 

@@ -40,20 +40,32 @@ function inZone(at, options) {
 export const clock = (at) => inZone(at, { hour: "2-digit", minute: "2-digit" });
 export const day = (at) => inZone(at, { day: "numeric", month: "short" });
 
+export const date = (at) => format("DateTimeFormat", { day: "numeric", month: "short", timeZone: "UTC" }).format(at);
+
+// Return a number of seconds in its largest unit that occurs at least twice: "36 hours".
+export function duration(seconds) {
+  const [unit, length] = unitFor(seconds);
+  return format("NumberFormat", { style: "unit", unit, unitDisplay: "long", maximumFractionDigits: seconds < 10 * length ? 1 : 0 }).format(seconds / length);
+}
+
+const unitFor = (seconds) => SECONDS.find(([, length]) => seconds >= 2 * length) ?? SECONDS.at(-1);
+
 export function time(at) {
   const isOtherYear = new Date(at).getFullYear() !== new Date(state.site.now).getFullYear();
-  const date = isOtherYear ? inZone(at, { dateStyle: "medium" }) : day(at);
+  return `${isOtherYear ? inZone(at, { dateStyle: "medium" }) : day(at)}, ${inZone(at, { timeStyle: "medium" })} ${zoneName(at)}`;
+}
+
+export function zoneName(at) {
   // Only the Indonesian format knows the names WIB, WITA and WIT. It is the same elsewhere: GMT+1.
   const zoneOptions = { timeZone: state.site.zone, timeZoneName: "short" };
   if (!formats.has(state.site.zone)) formats.set(state.site.zone, new Intl.DateTimeFormat("id", zoneOptions));
-  const zone = formats.get(state.site.zone).formatToParts(new Date(at)).at(-1).value;
-  return `${date}, ${inZone(at, { timeStyle: "medium" })} ${zone}`;
+  return formats.get(state.site.zone).formatToParts(new Date(at)).at(-1).value;
 }
 
 // Ages use the daemon's clock, because the clock of a phone or a wall display may be wrong.
 export function ago(at) {
   if (state.isLost) return time(at);
   const seconds = Math.max(0, (new Date(state.site.now) - new Date(at)) / 1000);
-  const [unit, length] = SECONDS.find(([, length]) => seconds >= 2 * length) ?? SECONDS.at(-1);
+  const [unit, length] = unitFor(seconds);
   return format("RelativeTimeFormat", {}).format(-Math.floor(seconds / length), unit);
 }

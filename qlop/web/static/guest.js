@@ -1,26 +1,30 @@
 // Show one guest: its verdict, health, backup, plots and last changes.
 
-import { Badge, Message, Meter, Reason, Remedy, Section, Spans, html } from "./elements.js";
+import { Badge, Fact, Message, Meter, Reason, Remedy, Section, Spans, html, serviceLink } from "./elements.js";
 import { size, t, time } from "./format.js";
 import { backupAge, verdictText } from "./guest_list.js";
 import { Approvals, OrderButton, Orders } from "./orders.js";
 import { Plots } from "./plots.js";
-import { ask, isCurrent } from "./state.js";
+import { ask } from "./state.js";
 import { outageTitle } from "./summary.js";
 import { Component } from "./vendor/preact.js";
 
 export function Guest({ guest, outage, verdict, health, backup, survive, disks, approvals, orders, last_event: lastEvent }) {
   if (!guest) return html`<h1>${t("Guest not found")}</h1><p><a href="#/">${t("Show all guests")}</a></p>`;
   const { name, vmid, node, service } = guest;
-  const facts = [vmid && `VMID ${vmid}`, node && `${t("Node")} ${node}`, `${t("Service")} ${service}`];
+  const facts = [vmid && `VMID ${vmid}`, node && `${t("Node")} ${node}`, ...guest.addresses];
   return html`
     <div class="title">
       <div>
         <div class="name"><h1>${name}</h1><${Badge} of=${guest.state} /></div>
-        <p class="minor">${facts.filter(Boolean).join(" · ")}</p>
+        <p class="minor">
+          ${t("Service")} <a href=${serviceLink(service)}>${service}</a>${facts.filter(Boolean).map((fact) => ` · ${fact}`)}
+        </p>
         ${outage && html`<p class="text bad"><b>${outageTitle(outage)}</b></p>`}
       </div>
       <div class="buttons">
+        ${guest.pve_url && html`<a class="button" href=${guest.pve_url} target="_blank" rel="noreferrer">${t("Open in PVE")}</a>`}
+        ${guest.may_restore && html`<${OrderButton} kind="restore" target=${name} />`}
         ${guest.may_restart && html`<${OrderButton} kind="restart" target=${name} vmid=${vmid} />`}
         <${OrderButton} kind="suspend" target=${name} />
       </div>
@@ -39,9 +43,7 @@ export function Guest({ guest, outage, verdict, health, backup, survive, disks, 
 }
 
 function card(title, tone, value, details) {
-  return html`<section class="card fact" aria-label=${title}>
-    <h2>${title}</h2><p class="value text ${isCurrent() ? tone : "dim"}">${value}</p>${details}
-  </section>`;
+  return html`<${Fact} title=${title} tone=${tone} value=${value}>${details}<//>`;
 }
 
 function verdictCard(guest, { messages, remedy }) {
@@ -73,15 +75,18 @@ function backupCard(guest, backup) {
   `);
 }
 
-function surviveCard({ state, message, remedy }) {
-  const words = {
+export function surviveWords(state) {
+  return {
     ready: ["good", t("Ready")],
     preparing: ["warn", t("Not ready yet")],
     unknown: ["warn", t("Unknown")],
     late: ["bad", t("The copy is old")],
     broken: ["bad", t("Not ready")],
-  };
-  return card(t("If its node dies"), ...words[state], html`<p><${Message} text=${message} /></p><${Remedy} text=${remedy} />`);
+  }[state];
+}
+
+function surviveCard({ state, message, remedy }) {
+  return card(t("If its node dies"), ...surviveWords(state), html`<p><${Message} text=${message} /></p><${Remedy} text=${remedy} />`);
 }
 
 // The daemon reads its whole journal for this list. So it is asked again only after a change.

@@ -12,19 +12,22 @@ export function showGuests(chosen) {
 }
 
 export function GuestList({ list, nodes }) {
-  const heads = [t("Guest"), t("State"), t("Node"), "CPU", t("Memory"), t("Last backup"), t("Details")];
   return html`<${Section} title=${t("Guests")} count=${list.total}>
     <div class="card guests">
       ${filters(state.route.query, nodes)}
-      ${list.total
-        ? html`<table>
-            <thead><tr>${heads.map((head) => html`<th>${head}</th>`)}</tr></thead>
-            <tbody>${list.rows.map(row)}</tbody>
-          </table>`
-        : html`<p class="empty" role="status">${t("No guests found.")}</p>`}
+      ${guestTable(list)}
       ${list.total > list.rows.length && pages(list)}
     </div>
   <//>`;
+}
+
+export function guestTable(list) {
+  if (!list.total) return html`<p class="empty" role="status">${t("No guests found.")}</p>`;
+  const heads = [t("Guest"), t("State"), t("Node"), "CPU", t("Memory"), t("Last backup"), t("Details")];
+  return html`<table>
+    <thead><tr>${heads.map((head) => html`<th>${head}</th>`)}</tr></thead>
+    <tbody>${list.rows.map(row)}</tbody>
+  </table>`;
 }
 
 function filters(query, nodes) {
@@ -61,7 +64,7 @@ export function backupAge({ backup_at: at, backup }) {
   return html`<span class=${isHarmless ? "" : "text warn"} title=${at && time(at)}>${at ? ago(at) : without}</span>`;
 }
 
-function pages({ first, step, rows, total }) {
+export function pages({ first, step, rows, total }) {
   const last = first + rows.length;
   return html`<div class="pages">
     <span class="minor" role="status">${t("{first}–{last} of {total}", { first: first + 1, last, total })}</span>

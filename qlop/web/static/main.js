@@ -6,11 +6,12 @@ import { ago, t, time } from "./format.js";
 import { Guest } from "./guest.js";
 import { Approvals, OrderDialog } from "./orders.js";
 import { Overview } from "./overview.js";
+import { Service, Services } from "./service.js";
 import { isCurrent, isDark, prefer, signIn, signOut, start, state, storedToken, update } from "./state.js";
 import { ShortSummary, headline } from "./summary.js";
 import { Component, render } from "./vendor/preact.js";
 
-const VIEWS = { overview: Overview, guest: Guest, plan: Plan, events: Events, fleet: Fleet };
+const VIEWS = { overview: Overview, guest: Guest, services: Services, service: Service, plan: Plan, events: Events, fleet: Fleet };
 
 function Page() {
   const skip = () => document.querySelector("main").focus();
@@ -42,7 +43,8 @@ function navigation() {
     ${label} ${count > 0 && html`<span class="count">${count}</span>`}
   </a>`;
   return html`<nav>
-    ${link("overview", "#/", t("Overview"))} ${link("plan", "#/plan", t("Plan"), state.site.planned)}
+    ${link("overview", "#/", t("Overview"))} ${link("services", "#/services", t("Services"))}
+    ${link("plan", "#/plan", t("Plan"), state.site.planned)}
     ${link("events", "#/events", t("Events"))} ${state.site.has_fleet && link("fleet", "#/fleet", t("Clusters"))}
   </nav>`;
 }
@@ -116,7 +118,7 @@ function Events({ events }) {
   const row = (event) => html`<li>
     <time title=${ago(event.at)}>${time(event.at)}</time>
     <div>
-      <b>${event.subject}</b> <span lang="en" class="badge ${event.tone}">${event.kind}</span>
+      <b>${event.subject}</b> <span class="badge ${event.tone}">${t(event.title)}</span>
       <p><${Message} text=${event.message} /></p>
     </div>
   </li>`;

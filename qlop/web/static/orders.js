@@ -1,7 +1,7 @@
 // Give orders. Each one is confirmed in a dialog that says what will happen.
 
-import { Lines, ListSection, Message, html } from "./elements.js";
-import { t, time } from "./format.js";
+import { ListSection, Message, html } from "./elements.js";
+import { ago, clock, day, t, time, zoneName } from "./format.js";
 import { Refusal, ask, refresh, state, update } from "./state.js";
 import { Component, createRef } from "./vendor/preact.js";
 
@@ -9,9 +9,16 @@ const NOTICE_MS = 8000;
 let noticeTimer;
 
 // Return the label of an order's button, and the effect of the order.
-function wordsFor(kind) {
+function wordsFor({ kind, night = state.site.tonight }) {
+  const [since, until] = night;
   return {
-    approve: [t("Approve"), t("qlop makes this change as soon as possible. The approval is valid for one attempt within 24 hours.")],
+    tonight: [
+      t("Tonight, {time}", { time: `${clock(since)} ${zoneName(since)}` }),
+      t("qlop makes this change between {since} and {until}. If that is not possible, qlop asks again.", { since: `${day(since)}, ${clock(since)}`, until: `${clock(until)} ${zoneName(until)}` }),
+    ],
+    refuse: [t("Refuse"), t("qlop does not make this change, and does not ask again for 30 days. Healing and backups continue. Files and software of the guest wait until you undo the change in the manifest.")],
+    restore: [t("Restore"), t("qlop restores the guest with its old VMID, and starts it. Data that is newer than the backup is lost.")],
+    approve: [t("Approve now"), t("qlop makes this change as soon as possible. The approval is valid for one attempt within 24 hours.")],
     restart: [t("Restart"), t("The guest is shut down and started again. Its users are disconnected meanwhile.")],
     suspend: [t("Suspend changes"), t("qlop does not change, start or heal this guest for the chosen time. The guest itself is not paused.")],
     drain: [t("Drain"), t("qlop moves the guests of this node to other nodes, and places no new guests on it.")],
@@ -21,25 +28,40 @@ function wordsFor(kind) {
 }
 
 export function OrderButton(order) {
-  const [label] = wordsFor(order.kind);
-  return state.caller.may_order && html`<button class=${order.kind === "approve" ? "primary" : ""} disabled=${state.isLost}
+  const [label] = wordsFor(order);
+  return state.caller.may_order && html`<button class=${["approve", "restore"].includes(order.kind) ? "primary" : ""} disabled=${state.isLost}
     aria-label="${label}: ${order.name ?? order.target}" onClick=${() => update({ order, notice: "" })}>${label}</button>`;
 }
 
 export function Approvals({ list }) {
   const row = (approval) => html`
     ${change(approval)}
-    <${OrderButton} kind="approve" target=${approval.action} name=${approval.subject} approval=${approval} />
-    ${!state.caller.may_order && html`<code>qlop approve ${approval.id}</code>`}
+    <span class="buttons">
+      ${["approve", "tonight", "refuse"].map((kind) => html`<${OrderButton} kind=${kind} target=${approval.action}
+        name=${approval.subject} approval=${approval} night=${state.site.tonight} />`)}
+      ${!state.caller.may_order && html`<code>qlop approve ${approval.id}</code>`}
+    </span>
   `;
   return html`<${ListSection} title=${t("Waiting for approval")} list=${list} row=${row} tone="change" />`;
 }
 
-function change({ summary, impact, tone, reason, changes }) {
+function change({ summary, impact, tone, reason, changes, commit }) {
+  const [id, author, subject] = commit ?? [];
   return html`<div>
     <p><b lang="en">${summary}</b> <span class="badge ${tone}">${t("Impact:")} ${t(impact)}</span></p>
+    ${changes.map(([field, text]) => html`<p class="values" lang="en"><span class="minor">${field}</span> <b>${text}</b></p>`)}
     <p class="minor"><${Message} text=${reason} /></p>
-    <${Lines} of=${changes} />
+    ${commit && html`<p><code>${id}</code> ${subject} <span class="minor">${t("by {name}", { name: author })}</span></p>`}
+  </div>`;
+}
+
+function offeredBackup(offer) {
+  if (!offer) return html`<p class="minor" role="status">${t("Looking for the backup…")}</p>`;
+  if (offer.problem) return html`<p role="alert" class="text bad"><${Message} text=${offer.problem} /></p>`;
+  return html`<div>
+    <p><b>${t("Backup from {time}", { time: time(offer.taken_at) })}</b> (${ago(offer.taken_at)})</p>
+    <p class="minor">${offer.volume}</p>
+    ${offer.warnings.map((text) => html`<p class="text warn"><${Message} text=${text} /></p>`)}
   </div>`;
 }
 
@@ -58,14 +80,18 @@ export class OrderDialog extends Component {
   dialog = createRef();
   close = () => this.dialog.current?.close();
 
-  componentDidMount() {
+  async componentDidMount() {
     this.dialog.current.showModal();
+    const { kind, target: name } = this.props.order;
+    if (kind !== "restore") return;
+    this.setState({ offer: await ask(`restore?${new URLSearchParams({ name })}`).catch(() => ({ problem: t("qlop does not answer") })) });
   }
 
   submit = async (event) => {
     event.preventDefault();
-    const { kind, target, vmid = "" } = this.props.order;
-    const body = { kind, target, vmid: String(vmid), ...Object.fromEntries(new FormData(event.target)) };
+    const { kind, target, vmid = "", night } = this.props.order;
+    const seen = { vmid: String(vmid), since: night?.[0], volume: this.state.offer?.volume };
+    const body = { kind, target, ...seen, ...Object.fromEntries(new FormData(event.target)) };
     this.setState({ isSent: true, error: "" });
     try {
       await ask("orders", { body });
@@ -82,23 +108,25 @@ export class OrderDialog extends Component {
     refresh();
   };
 
-  render({ order }, { isSent, error }) {
+  render({ order }, { isSent, error, offer }) {
     const { kind, approval, name = order.target } = order;
-    const [label, effect] = wordsFor(kind);
+    const [label, effect] = wordsFor(order);
     const hours = (count) => html`<option value="${count}h">${t("{count} hour|{count} hours", { count })}</option>`;
     return html`<dialog ref=${this.dialog} class="card" aria-labelledby="order" onClose=${() => update({ order: null })}>
       <form onSubmit=${this.submit}>
         <h2 id="order">${label}: ${name}</h2>
         ${approval && change(approval)}
+        ${kind === "restore" && offeredBackup(offer)}
         <p>${effect}</p>
+        ${kind === "refuse" && approval.is_pending && html`<p class="text warn">${t("PVE has the new values already. Any restart applies them. So qlop alerts you instead of healing this guest by a restart.")}</p>`}
         <label>${t("Reason")}<input name="reason" maxlength="200" autocomplete="off" required /></label>
         ${kind === "suspend" && html`<label>${t("Duration")}<select name="duration">${[1, 4, 8, 24, 72].map(hours)}</select></label>`}
-        ${approval?.loses_data && html`<label>${t("Data may be lost. To confirm, type {name}", { name })}<input name="confirmation" autocomplete="off" required /></label>`}
+        ${approval?.loses_data && kind !== "refuse" && html`<label>${t("Data may be lost. To confirm, type {name}", { name })}<input name="confirmation" autocomplete="off" required /></label>`}
         <p class="minor">${t("The order is recorded under the name {name}.", { name: state.caller.name })}</p>
         ${error && html`<p role="alert" class="text bad"><${Message} text=${error} /></p>`}
         <div class="buttons">
           <button type="button" onClick=${this.close}>${t("Cancel")}</button>
-          <button class="primary" disabled=${isSent}>${label}</button>
+          <button class="primary" disabled=${isSent || (kind === "restore" && !offer?.volume)}>${label}</button>
         </div>
       </form>
     </dialog>`;

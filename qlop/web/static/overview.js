@@ -1,6 +1,6 @@
-// Show the whole cluster: what is down, what waits for a person, the nodes and the guests.
+// Show the whole cluster: what is down, what waits for a person, the guests and the nodes.
 
-import { Badge, GuestChip, ListSection, Message, Meter, Reason, Remedy, Section, Spans, html, moreText } from "./elements.js";
+import { Badge, Chip, ListSection, Message, Meter, Reason, Remedy, Section, Spans, html, moreText } from "./elements.js";
 import { number, size, t } from "./format.js";
 import { GuestList, showGuests } from "./guest_list.js";
 import { Approvals, OrderButton, Orders } from "./orders.js";
@@ -17,11 +17,11 @@ export function Overview({ outages, totals, approvals, warnings, orders, nodes, 
     </dl>
     <${Approvals} list=${approvals} />
     <${ListSection} title=${t("Needs attention")} list=${warnings} row=${warningRow} tone="warn" />
+    <${GuestList} list=${guests} nodes=${nodes} />
     <${Orders} list=${orders} />
     <${Section} title=${t("Nodes")} count=${nodes.length}>
       <div class="grid ${nodes.length > 6 ? "dense" : ""}">${nodes.map(nodeCard)}</div>
     <//>
-    <${GuestList} list=${guests} nodes=${nodes} />
     ${storages.total > 0 && html`<${Section} title=${t("Storage")} count=${storages.total}>
       <div class="card grid dense storages">
         ${storages.rows.map((storage) => usedMeter(storage.name, storage.space))}
@@ -71,7 +71,7 @@ function nodeCard(node) {
     <${Meter} label="CPU" share=${node.cpu} />
     ${usedMeter(t("Memory"), node.memory)}
     ${drain && isCurrent() && drainProgress(drain)}
-    <div class="chips">${guests.rows.map(([guest, of]) => html`<${GuestChip} key=${guest} name=${guest} of=${of} />`)}</div>
+    <div class="chips">${guests.rows.map(([guest, of]) => html`<${Chip} key=${guest} name=${guest} of=${of} />`)}</div>
     <div class="title">
       <button class="link" onClick=${() => showGuests({ node: name })}>${t("{count} guest|{count} guests", { count: guests.total })}</button>
       ${isCurrent() && !guests.rows.length && node.problems > 0 && html`<span class="badge warn">

@@ -107,11 +107,11 @@ export async function refresh() {
   update(changes);
 }
 
-// Change which guests are listed. The address has the filter, so it can be bookmarked.
+// Change which guests or services are listed. The address has the filter, so it can be bookmarked.
 export function filter(changes) {
   const all = { ...Object.fromEntries(state.route.query), first: 0, ...changes };
   const query = new URLSearchParams(Object.entries(all).filter(([, value]) => value));
-  history.replaceState(null, "", `#/?${query}`);
+  history.replaceState(null, "", `#/${state.route.view === "services" ? "services" : ""}?${query}`);
   update({ route: currentRoute() });
   refresh();
 }
@@ -126,6 +126,6 @@ function followLink() {
 function currentRoute() {
   const [path, parameters] = location.hash.slice(2).split("?");
   const [view, name = ""] = path.split("/");
-  if (view === "guest") return { view, query: new URLSearchParams(`name=${name}`) };
-  return { view: ["plan", "events", "fleet"].includes(view) ? view : "overview", query: new URLSearchParams(parameters) };
+  if (view === "guest" || view === "service") return { view, query: new URLSearchParams(`name=${name}`) };
+  return { view: ["services", "plan", "events", "fleet"].includes(view) ? view : "overview", query: new URLSearchParams(parameters) };
 }

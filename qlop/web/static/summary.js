@@ -1,8 +1,9 @@
 // Say at the top of the page what is down, and why.
 
-import { GuestChip, Icon, Message, Remedy, guestLink, html, moreText } from "./elements.js";
+import { Chip, Icon, Message, Remedy, guestLink, html, moreText } from "./elements.js";
 import { t, time } from "./format.js";
 import { showGuests } from "./guest_list.js";
+import { OrderButton } from "./orders.js";
 import { state } from "./state.js";
 
 // Return the most important fact. Problems of qlop itself come first: they make all else doubtful.
@@ -79,11 +80,12 @@ function outageRow(outage) {
       ${title !== headline().title && html`<h2>${isGuest ? html`<a href=${guestLink(outage.subject)}>${title}</a>` : title}</h2>`}
       ${outage.detail && html`<p><${Message} text=${outage.detail} /></p>`}
       ${guests.total > 0 && html`<div class="chips">
-        ${t("Guests on this node:")} ${guests.rows.map((name) => html`<${GuestChip} name=${name} of="down" />`)}
+        ${t("Guests on this node:")} ${guests.rows.map((name) => html`<${Chip} name=${name} of="down" />`)}
         ${guests.total > guests.rows.length && html`<button class="chip" onClick=${() => showGuests({ node: outage.node })}>${moreText(guests)}</button>`}
       </div>`}
       <${Remedy} text=${isGuest ? outage.remedy : t(outage.remedy)} lang=${isGuest ? "en" : state.language} />
     </div>
+    ${outage.may_restore && html`<${OrderButton} kind="restore" target=${outage.subject} />`}
     ${outage.since && html`<span class="minor">${t("since {time}", { time: time(outage.since) })}</span>`}
   </li>`;
 }

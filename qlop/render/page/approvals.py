@@ -1,0 +1,78 @@
+"""Describe the changes that wait for approval, with all that a person must know to decide."""
+
+import re
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime, time, timedelta
+from zoneinfo import ZoneInfo
+
+from qlop.model.action.action import RebootGuest
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.option import render_properties
+from qlop.model.ids import ServiceName
+from qlop.model.observed.reading import Known
+from qlop.model.plan.plan import PlanInput, Planned, PlannedAction
+from qlop.model.units import MIB, format_size
+from qlop.render.page.situation import Fields, Situation, first_rows
+from qlop.render.plan import EMPTY, IMPACT_TONES, IMPACT_WORDS, approval_document
+
+NIGHT_BEGINS, NIGHT_ENDS = time(1), time(5)
+_IN_MIB = frozenset({"memory", "balloon", "swap"})
+_SIZE = re.compile(r"([\d.]+) ?([KMGT]iB)")
+
+
+def tonight(now: datetime, zone: str) -> tuple[datetime, datetime]:
+    """Return the beginning and the end of the next night of the site that has not begun."""
+    site = ZoneInfo(zone)
+    local = now.astimezone(site)
+    day = local.date() + timedelta(days=local.time() >= NIGHT_BEGINS)
+    since, until = (datetime.combine(day, one, site) for one in (NIGHT_BEGINS, NIGHT_ENDS))
+    return since.astimezone(UTC), until.astimezone(UTC)
+
+
+def approval_rows(situation: Situation, waiting: Sequence[Planned]) -> Fields:
+    """Return the first actions that wait for approval."""
+    return first_rows(waiting, lambda planned: _approval(planned, situation.source))
+
+
+def change_text(field: str, old: str, new: str) -> str:
+    """Return the old and the new value of a field: ``4 → 6 GiB``."""
+    if field in _IN_MIB:
+        old, new = (_size(one) for one in (old, new))
+    before, after = _SIZE.fullmatch(old), _SIZE.fullmatch(new)
+    if before and after:
+        old = before[1] if before[2] == after[2] else f"{before[1]} {before[2]}"
+        new = f"{after[1]} {after[2]}"
+    return f"{old} → {new or EMPTY}".lstrip()
+
+
+def _size(mib: str) -> str:
+    return format_size(int(mib) * MIB) if mib.isdecimal() and int(mib) else mib
+
+
+def _approval(planned: Planned, source: PlanInput | None) -> Fields:
+    name = planned.service if isinstance(planned, PlannedAction) else planned.action.about.name
+    active = source.history.incomplete_commits.values() if source is not None else ()
+    commit = next((one.commit for one in active if ServiceName(name) in one.services), None)
+    values = {field: (old, new) for field, old, new in _applied_values(planned, source)}
+    values |= {change.field: (change.old, change.new) for change in planned.changes}
+    return {
+        **approval_document(planned),
+        "impact": IMPACT_WORDS[planned.impact],
+        "tone": IMPACT_TONES[planned.impact],
+        "loses_data": planned.impact is Impact.DATA_LOSS,
+        "is_pending": isinstance(planned.action, RebootGuest) and bool(planned.action.applies),
+        "changes": [(field, change_text(field, *both)) for field, both in values.items()],
+        "commit": commit and (commit.short_id, commit.author, commit.subject),
+    }
+
+
+def _applied_values(planned: Planned, source: PlanInput | None) -> Iterator[tuple[str, str, str]]:
+    """Yield each option that a reboot applies, its running value if that is known, and the new one."""
+    action = planned.action
+    if not isinstance(action, RebootGuest):
+        return
+    guest = source.observed.guests.get(action.vmid) if source is not None else None
+    running = guest.config.value.in_effect if guest and isinstance(guest.config, Known) else {}
+    for field, _, new in (applied.partition("=") for applied in action.applies):
+        old = running.get(field, "")
+        yield field, old if isinstance(old, str) else render_properties(old), new
