@@ -63,7 +63,8 @@ def _common_options(
 
 def main() -> None:
     """Run the command line and exit."""
-    gc.set_threshold(10_000)  # Imports and plans create many objects, and little garbage.
+    # Imports and plans create many objects, and little garbage. The daemon must pause only briefly.
+    gc.set_threshold(10_000 if "run" in sys.argv[1:3] else 200_000)
     arguments = [argument for argument in sys.argv[1:] if argument != DEBUG]
     if len(arguments) == len(sys.argv) - 1:
         sys.excepthook = report_bug
