@@ -60,6 +60,10 @@ class Timing:
     """Time until the other nodes notice that a node has failed (corosync's token timeout)."""
     replication_round_s: float = 60.0
     """Interval in which each node starts its due replication jobs (``pvescheduler``)."""
+    agent_answer_s: float = 0.1
+    """Time for one call of a guest agent."""
+    unit_start_s: float = 1.0
+    """Time from the start of a service in a guest until it answers."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

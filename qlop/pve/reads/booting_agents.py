@@ -19,7 +19,7 @@ from qlop.model.pauses import grown
 from qlop.ports import Clock, ErrorKind, Json, PortError, PveApi, PveCall
 from qlop.pve.calls import read_calls
 
-BOOT_MIN = timedelta(seconds=2)
+BOOT_MIN = timedelta(seconds=1)
 """No agent answers earlier, and the question would block a worker of PVE."""
 BOOT_MAX = timedelta(minutes=2)
 """After this time a VM is read like every other one."""

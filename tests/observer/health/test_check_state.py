@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from qlop.model.guest.health import GOOD, Answer, Condition, Reply, TcpCheck
+from qlop.model.guest.health import GOOD, AgentCheck, Answer, Condition, Reply, TcpCheck
 from qlop.observer.health import check_state
 
 NOW = datetime(2026, 11, 24, 8, 0, tzinfo=UTC)
@@ -120,3 +120,20 @@ def test_failures_since_the_start_of_an_action_do_not_count(
     assert (
         check_state.fold(CHECK, reset, SILENT, NOW + timedelta(seconds=50)).condition is condition
     )
+
+
+@pytest.mark.parametrize(
+    ("check", "answers", "pause_s"),
+    [
+        pytest.param(AgentCheck(), [SILENT], 0.5, id="boots"),
+        pytest.param(AgentCheck(), [SILENT] * 9, 10, id="boots-for-long"),
+        pytest.param(AgentCheck(), [GOOD, SILENT], 10, id="was-healthy"),
+        pytest.param(AgentCheck(start_period=timedelta(seconds=20)), [SILENT], 10, id="no-time"),
+    ],
+)
+def test_only_the_agent_of_a_starting_guest_is_asked_sooner(check, answers, pause_s) -> None:
+    progress = check_state.begin(NOW)
+    for answer in answers:
+        progress = check_state.fold(check, progress, answer, NOW)
+
+    assert check_state.pause_after(check, progress) == timedelta(seconds=pause_s)

@@ -17,7 +17,6 @@ from pvesim.outside import Json
 from pvesim.qemu import options as qemu_options
 
 _SILENT_S = 3.0
-_ANSWER_S = 0.1
 _COMMAND_S = 5.0
 """How long PVE waits for the answer to most commands."""
 
@@ -99,7 +98,8 @@ def reach(call: Call) -> tuple[Guest, Run]:
         raise ApiError(_NOT_RUNNING)
     if not power.agent_answers(call.world, guest):
         raise ApiError(_NOT_RUNNING, delay_s=_SILENT_S)
-    call.delay_s += _ANSWER_S + max(0.0, guest.run.agent_busy_until - call.world.now)
+    busy_s = max(0.0, guest.run.agent_busy_until - call.world.now)
+    call.delay_s += call.world.spec.timing.agent_answer_s + busy_s
     return guest, guest.run
 
 

@@ -5,9 +5,6 @@ from pvesim.guests import files, power, units
 from pvesim.shell import effects, packages
 from pvesim.shell.session import Session, Streams
 
-_START_S = 1.0
-"""Time from the start of a service until it answers."""
-
 _NOT_RUNNING = 3
 _UNKNOWN = 4
 _NOT_FOUND = 5
@@ -145,7 +142,7 @@ def _change(session: Session, verb: str, name: str, streams: Streams) -> int:
     if (verb in {"start", "enable"} and is_active) or (verb == "try-restart" and not is_active):
         return 0
     session.set_unit(unit.name, UnitState.INACTIVE)
-    session.seconds += _START_S
+    session.seconds += session.world.spec.timing.unit_start_s
     session.set_unit(unit.name, None)
     if unit.app is App.DOWN:
         streams.complain(

@@ -19,7 +19,7 @@ from qlop.text.line import Span, Tone, line
 
 POLL_S = 1.0
 ONCE_LIMIT_S = 900.0
-"""With ``--once`` the demo takes a few minutes."""
+"""With ``--once`` the demo takes a minute, and much longer on a busy machine or with real guests."""
 HELD_TIMEOUT_S = 90.0
 """If nothing happens for so long, the remaining guests are held until a person acts."""
 EMPTY_START = (
