@@ -42,7 +42,7 @@ class SubjectStatus:
     """None if the guest does not exist."""
     verdict: Verdict
     warnings: tuple[str, ...] = ()
-    """Differences that are reported and not corrected (``changes: warn``)."""
+    """Differences that are reported and not corrected (``changes: report``)."""
     inflight: Inflight | None = None
     health: Health | None = None
     """None if the guest has no health checks, or was not checked yet."""

@@ -3,6 +3,7 @@
 from typing import assert_never
 
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
+from qlop.model.desired.features.healing import HealingMode
 from qlop.model.desired.maintenance_window import WEEKDAYS, CalendarWindow, CronWindow, Window
 from qlop.model.units import format_span
 
@@ -17,15 +18,16 @@ def change_policy_text(change_policy: ChangePolicy) -> str:
         "downtime": change_policy.downtime,
         "data loss": change_policy.data_loss,
     }
-    parts = ", ".join(f"{name} {_word(mode)}" for name, mode in impacts.items())
+    parts = ", ".join(f"{name} {mode_word(mode)}" for name, mode in impacts.items())
     fields = ", ".join(
-        f"{name} {_word(mode)}" for name, mode in sorted(change_policy.fields.items())
+        f"{name} {mode_word(mode)}" for name, mode in sorted(change_policy.fields.items())
     )
     return f"{parts}; {fields}" if fields else parts
 
 
-def _word(mode: ChangeMode) -> str:
-    return "report" if mode is ChangeMode.WARN else mode.value
+def mode_word(mode: ChangeMode | HealingMode) -> str:
+    """Return a mode as manifests write it. Its value may be an older word."""
+    return "report" if mode in {ChangeMode.WARN, HealingMode.OBSERVE} else mode.value
 
 
 def window_text(window: Window) -> str:

@@ -8,6 +8,7 @@ from qlop.model.guest.template_mark import template_of
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
+from qlop.render.change_policy import mode_word
 
 
 def built_from_text(given: PlanInput, have: ObservedGuest | None) -> str:
@@ -34,7 +35,7 @@ def follow_text(want: DesiredGuest) -> str:
     if not isinstance(want.source, CloneSource) or not want.source.follows:
         return ""
     mode = want.change_policy.for_new_version().fields[REPLACE]
-    return f"{source_text(source_name(want.source))} (changes: {mode.value})"
+    return f"{source_text(source_name(want.source))} (changes: {mode_word(mode)})"
 
 
 def _mark(guest: ObservedGuest) -> OwnerMark | None:

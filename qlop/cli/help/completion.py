@@ -36,11 +36,7 @@ def answer(shell: str) -> int | None:
 
 def completions(before: list[str], begun: str) -> dict[str, str]:
     """Return the words that begin with ``begun`` and may follow ``before``, with descriptions."""
-    words: dict[str, dict[str, str]] = {}
-    with open(WORDS_FILE, encoding="utf-8") as file:  # noqa: PTH123 - as above
-        for row in file:
-            typed, word, text = row.rstrip("\n").split("\t")
-            words.setdefault(typed, {})[word] = text
+    words = read_words()
     if begun.startswith("-") and "=" in begun:
         option, _, begun = begun.partition("=")
         before = [*before, option]
@@ -59,6 +55,16 @@ def completions(before: list[str], begun: str) -> dict[str, str]:
         if word.startswith(begun.removeprefix("="))
         and word.startswith("-") == begun.startswith("-")
     }
+
+
+def read_words() -> dict[str, dict[str, str]]:
+    """Return the words that may follow each command, with their descriptions."""
+    words: dict[str, dict[str, str]] = {}
+    with open(WORDS_FILE, encoding="utf-8") as file:  # noqa: PTH123 - as above
+        for row in file:
+            typed, word, text = row.rstrip("\n").split("\t")
+            words.setdefault(typed, {})[word] = text
+    return words
 
 
 def _typed(shell: str) -> tuple[list[str], str]:

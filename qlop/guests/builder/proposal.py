@@ -23,7 +23,7 @@ class Proposal:
     held: Held | None = None
     note: str = ""
     warnings: tuple[str, ...] = ()
-    """Differences that the manifest only reports (``changes: warn``)."""
+    """Differences that the manifest only reports (``changes: report``)."""
 
     @staticmethod
     def hold(reason: Hold, message: str, remedy: str = "") -> "Proposal":

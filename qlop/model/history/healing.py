@@ -16,7 +16,7 @@ CASE_END = timedelta(hours=1)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StepDue:
-    """A step was due and not taken, because the manifest says ``heal: {mode: observe}``.
+    """A step was due and not taken, because the manifest says ``heal: {mode: report}``.
 
     ``check`` has failed, ``step`` is the text of the ``HealingStep``.
     """

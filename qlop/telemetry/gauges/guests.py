@@ -73,7 +73,7 @@ GAUGES = (
     ),
     single(
         "guests_warned",
-        "Guests with differences that are only reported, such as those with `changes: warn`.",
+        "Guests with differences that are only reported, such as those with `changes: report`.",
         lambda status: sum(bool(guest.warnings) for guest in status.subjects),
     ),
     single("guests_unmanaged", "Unmanaged guests.", lambda status: len(status.unmanaged)),

@@ -117,7 +117,7 @@ def _plan(builder: PlanBuilder, move: Move, target: NodeName) -> None:
     proposal = _allowed(builder, move, step)
     if not proposal.steps:
         move.held = proposal.held or blocked(
-            "The manifest does not allow qlop to move the guest (changes: warn or ignore).",
+            "The manifest does not allow qlop to move the guest (changes: report or ignore).",
             "Move it yourself in PVE, or change the policy in the manifest.",
         )
         return
