@@ -12,7 +12,7 @@ from qlop.model.guest.guest import GuestKind, Properties
 from qlop.model.guest.health import check_text
 from qlop.model.guest.option import base_of, render_properties
 from qlop.model.units import format_size, format_span
-from qlop.render.change_policy import change_policy_text, window_text
+from qlop.render.change_policy import change_policy_text, mode_word, window_text
 from qlop.render.plan import short
 from qlop.render.template_version import follow_text
 from qlop.text.json_value import MASK, SECRET_KEYS
@@ -45,9 +45,9 @@ def manifest_fields(want: DesiredGuest, service: DesiredService | None) -> dict[
 
 
 def _healing_text(rule: HealingRule) -> str:
-    """Return a rule as ``http :80/: restart, reset (observe)``."""
+    """Return a rule as ``http :80/: restart, reset (report)``."""
     steps = ", ".join(step.text() for step in rule.steps)
-    return f"{rule.check}: {steps} ({rule.mode.value})"
+    return f"{rule.check}: {steps} ({mode_word(rule.mode)})"
 
 
 def _vmid_text(want: DesiredGuest) -> str:

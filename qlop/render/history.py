@@ -214,9 +214,7 @@ def notice_text(notice: Notice) -> str:  # noqa: C901, PLR0912 - one case for ea
         case TrialJudged(subject=name, result=judgment, reason=reason):
             return f"trial of {name}: {judgment.value}{f': {reason}' if reason else ''}"
         case StepDue(subject=name, step=step, check=check):
-            return (
-                f"{name}: {step} was due, because {check} failed. Not done: heal.mode is observe"
-            )
+            return f"{name}: {step} was due, because {check} failed. Not done: heal.mode is report"
         case Home(name=name, node=node):
             if node is None:
                 return f"the drain is over for {name}"

@@ -71,6 +71,9 @@ def names_of(order: Order) -> set[str]:
 def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each order
     """Return the content of an order in a few words."""
     match order:
+        case kind.Approve(action=action, is_refusal=True):
+            subject, verb = subject_and_verb(action)
+            return f"refuse {verb} of {subject} ({approval_id(action)})"
         case kind.Approve(action=action, since=since):
             subject, verb = subject_and_verb(action)
             start = "" if since is None else f" from {utc_text(since)} on"

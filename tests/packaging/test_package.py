@@ -128,7 +128,7 @@ def test_journal_survives_upgrade_and_downgrade_and_dumps_survive_a_purge(
     machine.run(NEXT_VERSION)
     assert "A copy of the journal" in machine.run(guide.take(BUILD).partition(BUILD)[2])
     assert 'version="99"' in machine.run("curl --silent http://127.0.0.1:9650/metrics")
-    assert "configure web" in machine.run("qlop history")
+    assert "mark web (100) as managed" in machine.run("qlop history")
     machine.run("qlop adopt mail")
 
     refusal = machine.run("dpkg --install old/*.deb")
@@ -136,7 +136,7 @@ def test_journal_survives_upgrade_and_downgrade_and_dumps_survive_a_purge(
     machine.run("test -s /var/backups/qlop-before-downgrade/journal.sqlite3")
     guests = node(["cat /etc/pve/*.conf"])
     machine.run(guide.take("qlop-before-upgrade"))
-    assert "configure web" in machine.run("qlop history")
+    assert "mark web (100) as managed" in machine.run("qlop history")
     configure = "/var/lib/dpkg/info/qlop.postinst configure"
     assert "A copy" not in machine.run(f"{configure} {version_of(package)}")
     machine.run(f"{configure} 0.1.0+20261225.211255+debian12")

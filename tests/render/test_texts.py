@@ -476,10 +476,10 @@ def test_explanation_of_an_unhealthy_guest_begins_with_the_failure() -> None:
     (found,) = explain.explain("web", given=source, plan=site.plan(), records=())
     text = line.plain(explain.explanation_lines(found, now=b.NOW))
 
-    note = "restart-unit nginx.service was due at 07:59:00 UTC, but heal.mode is observe"
+    note = "restart-unit nginx.service was due at 07:59:00 UTC, but heal.mode is report"
     assert text.splitlines()[1:4] == [
         "  Unhealthy: tcp :80: no answer",
         "  Remedy: Restart it with `qlop restart web`.",
         f"  The guest matches its manifest ({note}).",
     ]
-    assert "tcp :80: restart-unit nginx.service, restart, reset (observe)" in text
+    assert "tcp :80: restart-unit nginx.service, restart, reset (report)" in text

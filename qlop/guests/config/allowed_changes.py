@@ -44,7 +44,7 @@ class AllowedWrites:
     steps: list[ProposedAction] = field(default_factory=list)
     holds: list[Held] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
-    """Differences that the manifest only reports (``changes: warn``)."""
+    """Differences that the manifest only reports (``changes: report``)."""
     rebooting: set[str] = field(default_factory=set)
     """Written fields that take effect with a reboot."""
 
@@ -137,7 +137,7 @@ def apply_policy(
 ) -> Proposal:
     """Return the action if the policy allows it now; otherwise why it waits, or a warning."""
     if mode is ChangeMode.WARN:
-        return Proposal(warnings=(f"{step.reason} (changes: warn)",))
+        return Proposal(warnings=(f"{step.reason} (changes: report)",))
     if mode is ChangeMode.IGNORE:
         return Proposal()
     if is_allowed_now(builder, want, step, mode):
@@ -239,7 +239,7 @@ def _needing_reboot(diff: config_diff.ConfigDiff) -> set[str]:
 
 
 def _warning(change: Change) -> str:
-    return f"{change.difference} (changes: warn)"
+    return f"{change.difference} (changes: report)"
 
 
 def _window_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) -> Held:

@@ -161,4 +161,4 @@ class SubjectVerdict:
     vmid: VmId | None
     verdict: Verdict
     warnings: tuple[str, ...] = ()
-    """Differences that are reported and not corrected (``changes: warn``)."""
+    """Differences that are reported and not corrected (``changes: report``)."""

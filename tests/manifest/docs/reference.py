@@ -171,7 +171,8 @@ def _value(value: JsonObject) -> str:
         return f"`{_literal(value['const'])}`"
     choices = value.get("anyOf")
     if isinstance(choices, list):
-        return " or ".join(_value(choice) for choice in choices if isinstance(choice, dict))
+        shown = (one for one in choices if isinstance(one, dict) and not one.get("deprecated"))
+        return " or ".join(map(_value, shown))
     enum = value.get("enum")
     if isinstance(enum, list):
         return ", ".join(f"`{_literal(choice)}`" for choice in enum)

@@ -350,5 +350,5 @@ def _add_note(builder: PlanBuilder, want: DesiredGuest, text: str) -> None:
         return  # The hold says more.
     verdict = builder.verdicts[want.name]
     builder.verdicts[want.name] = replace(
-        verdict, verdict=Converged(note=f"{text}, but heal.mode is observe")
+        verdict, verdict=Converged(note=f"{text}, but heal.mode is report")
     )

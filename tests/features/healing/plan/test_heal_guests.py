@@ -273,7 +273,7 @@ def test_observing_rule_records_the_step_and_does_nothing() -> None:
 
     assert plan.actions == ()
     assert plan.journal_notes == (due(UNIT_TAKEN, 0),)
-    note = "restart-unit nginx.service was due at 08:00:00 UTC, but heal.mode is observe"
+    note = "restart-unit nginx.service was due at 08:00:00 UTC, but heal.mode is report"
     assert plan.verdicts[WEB].verdict == Converged(note=note)
 
 
