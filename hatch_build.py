@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+import sys
 import tempfile
 import time
 from pathlib import Path
@@ -16,9 +17,10 @@ def build_version() -> str:
     pip and dpkg sort by the time. The time of the commit or the number of commits would not do:
     a copy without git has neither, and changed files have those of their commit.
     """
+    source = Path(__file__).parent
+    sys.path.insert(0, str(source))  # qlop is not installed yet, or another version is.
     from qlop import __version__, version
 
-    source = Path(__file__).parent
     built = time.gmtime(int(os.environ.get("SOURCE_DATE_EPOCH") or time.time()))
     parts = [time.strftime("%Y%m%d%H%M%S", built)]
     if commit := version.source_commit(str(source)) or _git(source, "rev-parse", "HEAD")[:8]:

@@ -16,7 +16,8 @@ from qlop.version import source_commit
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # runs git and Python
 ROOT = Path(__file__).parents[2]
 RUNNING = f"{sys.executable} -BS -c 'from qlop.version import *; print(full_version())'"
-BUILT = f"{sys.executable} -B -c 'from hatch_build import *; print(build_version())'"
+_BUILD = 'import runpy; print(runpy.run_path("./hatch_build.py")["build_version"]())'
+BUILT = f"{sys.executable} -BI -c '{_BUILD}'"
 
 
 def run(directory: Path, script: str) -> str:
