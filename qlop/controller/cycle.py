@@ -1,17 +1,19 @@
 """Run one cycle: load, observe, plan, audit, act, publish. Read this file first."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Protocol
 
 from qlop.audit_trail.decisions import DecisionTrail
 from qlop.controller.cluster_clock import ClusterClock
+from qlop.controller.cycle_reads import unhealthy_guests, wanted_reads
 from qlop.controller.git import commit_progress
+from qlop.controller.lost_answers import settle_lost
 from qlop.controller.manifests.active import ActiveManifests, ManifestSource
 from qlop.controller.order_times import with_true_ends
 from qlop.controller.order_watch import OrderWatch
-from qlop.controller.status import status, status_events
+from qlop.controller.status import cycle_warnings, status, status_events
 from qlop.executor.executor import Executor
 from qlop.features.backups.run import backup_status
 from qlop.features.drain.run.failure_check import FailureCheck
@@ -20,17 +22,13 @@ from qlop.features.images.run.progress import with_progress
 from qlop.features.load_tests.run.runner import LoadTestRunner, failed_tests
 from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.features.survive.run.outlook_check import OutlookCheck
-from qlop.guests.lost_answers import FollowTask, Settled, settle, settle_object
 from qlop.guests.removal import backup_check
 from qlop.model.backup_status import BackupStatus
-from qlop.model.desired.rollout import RollbackMode
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
-from qlop.model.finding import Finding, titled_warning
-from qlop.model.guest.health import Condition
+from qlop.model.finding import Finding
 from qlop.model.history.observation_lag import as_of_observation
-from qlop.model.history.records import GuestsSeen, History, Outcome
-from qlop.model.history.restore_tests import RESTORE_TEST_FAILED, TestResult
+from qlop.model.history.records import GuestsSeen, History
 from qlop.model.history.uptime import HEARTBEAT_INTERVAL, first_beat, next_beat
 from qlop.model.ids import ActionId, CycleId, GuestName, NodeName, VmId
 from qlop.model.observed.own_machine import OwnMachine
@@ -69,10 +67,16 @@ class ObserverPort(Protocol):
     def touch(self, vmid: VmId) -> None:
         """Read this guest again in the next observation."""
 
+    def note_named(self, vmids: Collection[VmId]) -> None:
+        """Read these guests again, because orders name their owners."""
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+
+@dataclass(frozen=True, slots=True, kw_only=True, repr=False)
 class CycleResult:
-    """The result of a cycle. ``plan`` and ``source`` are None without valid manifests."""
+    """The result of a cycle. ``plan`` and ``source`` are None without valid manifests.
+
+    Its ``repr`` is short, because ``asyncio.run`` of Python 3.11 formats its result twice.
+    """
 
     status: Status
     plan: Plan | None
@@ -244,8 +248,7 @@ class CycleRunner:
         executor: Executor | None,
     ) -> PlanInput:
         """Return all data for a plan, including the answers to ``questions``."""
-        for vmid in self.order_watch.newly_named():
-            self.observer.touch(vmid)
+        self.observer.note_named(self.order_watch.newly_named())
         asked = questions.joined(self.also_read).joined(self.for_previews)
         asked = asked.joined(self.outlook.questions(desired))
         wanted = replace(self._wanted_reads(desired, now), questions=asked)
@@ -253,7 +256,7 @@ class CycleRunner:
         if own := self.guest_tasks():
             observed = replace(observed, tasks=(*observed.tasks, *own))
         if executor is not None:
-            self._settle(executor, observed)
+            settle_lost(executor, observed, self.history(), self.clock.now(), self.observer.touch)
         orders = self.order_watch.read()  # First, because a rename changes the history.
         if self.health_monitor is not None:
             health = self.health_monitor.health(desired, observed, orders.renames)
@@ -290,29 +293,8 @@ class CycleRunner:
             snapshots_of=wanted.snapshots_of | {service for service, _ in history.leftovers},
             reread=last.reread if last is not None else frozenset(),
             rereads_objects=bool(history.objects_in_flight) or self.outlook.needs_new_jobs(now),
-            silence_of=_unhealthy(self.last.source if self.last is not None else None),
+            silence_of=unhealthy_guests(self.last.source if self.last is not None else None),
         )
-
-    def _settle(self, executor: Executor, observed: Observed) -> None:
-        """Record the results of actions with a lost answer, as far as the cluster shows them."""
-        now, history = self.clock.now(), self.history()
-        for left in history.inflight.values():
-            if not left.ambiguous:
-                continue
-            attempt = left.intended.action, left.intended.attempt
-            match settle(left, observed, now):
-                case FollowTask(upid=upid):
-                    executor.settle(*attempt, Outcome.SUCCEEDED, "", upid=upid)
-                case Settled(outcome=outcome, message=message):
-                    executor.settle(*attempt, outcome, message)
-                case None:
-                    for vmid in left.intended.touches:
-                        self.observer.touch(vmid)
-        for change in history.objects_in_flight.values():
-            settled = settle_object(change, observed, now) if change.ambiguous else None
-            if settled is not None:
-                attempt = change.intended.action, change.intended.attempt
-                executor.settle(*attempt, settled.outcome, settled.message)
 
     def _plan(self, source: PlanInput) -> Plan:
         """Return the checked plan. If nothing has changed, this is the plan of the last cycle."""
@@ -351,7 +333,7 @@ class CycleRunner:
             leading=leading,
             acting=self.executor is not None,
             stalled=self._file_error()
-            or _stalled(active, observed, plan, leading=leading)
+            or cycle_warnings.stalled(active, observed, plan, leading=leading)
             or self.lease_obstacle(),
             quorate=observed.quorate == Known(True),
             has_lost_quorum=observed.quorate == Known(False),
@@ -364,10 +346,10 @@ class CycleRunner:
             findings=(
                 *active.findings,
                 *self.source_findings(),
-                *_warnings(self.observer, source.history),
-                *_failed_tests(source),
+                *cycle_warnings.of_pve_and_journal(self.observer.remark, source.history),
+                *cycle_warnings.failed_restore_tests(source),
                 *failed_tests(source),
-                *_unusable_secrets(source),
+                *cycle_warnings.unusable_secrets(source),
                 *(self.maintenance.findings(source) if self.maintenance is not None else ()),
                 *(self.cluster_clock.findings() if self.cluster_clock is not None else ()),
                 *plan.findings,
@@ -436,76 +418,3 @@ class CycleRunner:
             self.on_event(event)
         self.last = result
         return result
-
-
-def wanted_reads(desired: Desired) -> WantedReads:
-    """Return what the manifests need to know beyond a normal observation."""
-    with_snapshots = {
-        guest.service
-        for guest in desired.guests.values()
-        if guest.snapshots.keep or guest.snapshots.prune or guest.snapshots.schedule
-    }
-    with_rollback = {
-        service.name
-        for service in desired.services.values()
-        if service.rollback.mode is RollbackMode.AUTO
-    }
-    return WantedReads(
-        cluster=desired.cluster.name,
-        snapshots_of=frozenset(with_snapshots | with_rollback),
-    )
-
-
-def _unhealthy(source: PlanInput | None) -> frozenset[VmId]:
-    """Return the guests whose health checks had failed in the last cycle."""
-    health = source.observed.health if source is not None else {}
-    return frozenset(
-        vmid for vmid, found in health.items() if found.condition is Condition.UNHEALTHY
-    )
-
-
-def _warnings(observer: ObserverPort, history: History) -> tuple[Finding, ...]:
-    """Return the findings about PVE and the journal."""
-    found = {"pve-version": observer.remark}
-    if history.gap:
-        found["journal-incomplete"] = (
-            "the journal does not have all actions of qlop on this cluster, so nothing is created,"
-            " replaced or destroyed. Run `qlop confirm-missing`"
-        )
-    return tuple(Finding.warning(code, message) for code, message in found.items() if message)
-
-
-def _failed_tests(source: PlanInput) -> Iterator[Finding]:
-    """Yield a warning for each guest whose last restore test has failed."""
-    if not source.history.restore_tests:
-        return
-    for name, want in sorted(source.desired.guests.items()):
-        results = source.history.restore_tests.get(want.replica, ())
-        if results and results[-1].result is TestResult.FAILED:
-            yield titled_warning(
-                RESTORE_TEST_FAILED,
-                title=f"The last restore test of {name} has failed",
-                detail=f"{results[-1].message}. Check"
-                f" its backups, then run `qlop restore-test {name}`",
-            )
-
-
-def _unusable_secrets(source: PlanInput) -> Iterator[Finding]:
-    for reason in source.unusable_secrets.values():
-        yield Finding.warning("secret-unusable", reason)
-
-
-def _stalled(active: ActiveManifests, observed: Observed, plan: Plan, *, leading: bool) -> str:
-    """Return why the plan can't be carried out, empty if it can."""
-    violation = next((found for found in plan.findings if found.action is None), None)
-    if violation is not None:
-        return f"The plan violates a safety rule, so nothing is changed: {violation.message}"
-    if isinstance(observed.quorate, Known) and not observed.quorate.value:
-        return "the cluster has no quorum"
-    if not observed.complete:
-        return "; ".join(observed.gaps) or "the cluster could not be read completely"
-    if not leading:
-        return "another qlop holds the lease"
-    if not active.is_current:
-        return "the newest manifests have errors; the last valid revision stays in force"
-    return ""

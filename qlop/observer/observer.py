@@ -7,6 +7,7 @@ leave no trace, such as a container's configuration written through the API, or 
 hand. So ``refresh_forever`` slowly reads all configurations again, independently of the cycles.
 """
 
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import NoReturn
@@ -46,7 +47,7 @@ _ON_BACKUPS = frozenset({Verb.BACK_UP, Verb.DELETE_BACKUP, Verb.PROTECT_BACKUP})
 """Actions that change the list of backups."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True, repr=False)  # As for ``CycleResult``.
 class ObserverCache:
     """The data of an observer, which another observer can continue with."""
 
@@ -88,6 +89,17 @@ class Observer:
         self._reader.touch(vmid)
         self._answers.balancers.forget(vmid)
         self._answers.forget_files(vmid)
+
+    def note_named(self, vmids: Collection[VmId]) -> None:
+        """Read guests again, because orders name their owners. The first observation reads all.
+
+        Of many guests, only the configurations are read. Their nodes would be asked for the power
+        in every cycle, and these calls would take all the time.
+        """
+        if self._reader.memory.guests:
+            is_few = len(vmids) <= self._options.status_reads
+            for vmid in vmids:
+                (self.touch if is_few else self._reader.memory.mark_due)(vmid)
 
     def note_end(self, intended: AnyIntended) -> None:
         """Read the subject of a finished action again in the next observation.

@@ -62,6 +62,9 @@ class FakeObserver:
     def touch(self, vmid: VmId) -> None:
         self.touched.append(vmid)
 
+    def note_named(self, vmids):
+        self.touched += vmids
+
 
 @dataclass(slots=True)
 class FakeExecutor:

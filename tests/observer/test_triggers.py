@@ -120,6 +120,25 @@ async def test_touched_guest_is_read_completely() -> None:
     ]
 
 
+async def test_order_costs_reads_only_after_the_first_observation() -> None:
+    cluster = Cluster()
+    reader = observer(cluster)
+    reader.note_named({VmId(101)})
+    first = await reread(cluster, reader)
+    reader.note_named({VmId(101)})
+
+    assert path(101, "status/current") not in first
+    assert {*await reread(cluster, reader)} == {path(101, "status/current"), path(101, "pending")}
+
+
+async def test_order_for_many_guests_reads_only_their_configurations() -> None:
+    cluster = Cluster()
+    reader, _ = await observed_once(cluster)
+    reader.note_named({VmId(101), *map(VmId, range(900, 900 + ObserverLimits().status_reads))})
+
+    assert await reread(cluster, reader) == [path(101, "pending")]
+
+
 async def test_change_by_hand_is_found_within_ten_minutes() -> None:
     cluster = Cluster(guests=10)
     reader, _ = await observed_once(cluster)

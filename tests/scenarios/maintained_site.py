@@ -4,7 +4,8 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from qlop.controller.cycle import CycleResult, wanted_reads
+from qlop.controller.cycle import CycleResult
+from qlop.controller.cycle_reads import wanted_reads
 from qlop.features.drain.run.maintain import DaemonView, DeviationError, Maintenance
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.drain.show.drain import step_lines

@@ -34,6 +34,8 @@ def _warnings(
     builder: PlanBuilder, guests: list[DesiredGuest]
 ) -> Iterator[tuple[DesiredGuest, str]]:
     source, capacity = builder.source, builder.capacity
+    if len({_node(builder, want) for want in guests}) == len(guests):
+        return  # No two replicas share a node.
     on_node: dict[NodeName, list[DesiredGuest]] = {
         node: []
         for node in sorted(source.desired.cluster.nodes)

@@ -166,15 +166,18 @@ def fixed_differences(kind: GuestKind, key: str, want: Properties, have: Propert
 def excluding(kind: GuestKind, key: str, properties: Properties) -> tuple[str, ...]:
     """Return two properties that PVE refuses together, or none."""
     rule = rule_for(kind, key)
-    pairs = rule.excludes if rule is not None else ()
-    return next((pair for pair in pairs if _has_both(properties, pair)), ())
+    for pair in rule.excludes if rule is not None else ():
+        if _has_both(properties, pair):
+            return pair
+    return ()
 
 
 def _has_both(properties: Properties, pair: tuple[str, str]) -> bool:
-    parts = (one.partition("=") for one in pair)
-    return all(
-        properties.get(name) and value in {"", properties[name]} for name, _, value in parts
-    )
+    for one in pair:
+        name, _, value = one.partition("=")
+        if not properties.get(name) or (value and value != properties[name]):
+            return False
+    return True
 
 
 def _is_invalid(rule: OptionRule, name: str, after: Properties, before: Properties) -> bool:

@@ -5,7 +5,7 @@
 
 import sys
 from collections import OrderedDict
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
@@ -18,12 +18,11 @@ from qlop.pve.parsers.parse_resources import (
     GUEST_FIELDS,
     GuestRow,
     RowKey,
-    guest_key,
     is_guest,
     parse_guest_row,
 )
-from qlop.pve.parsers.parse_usage import ListedLoad, listed_load
-from qlop.pve.parsers.payload import Row
+from qlop.pve.parsers.parse_usage import LOAD_FIELDS, ListedLoad
+from qlop.pve.parsers.payload import Row, values_of
 from qlop.pve.reads.assemble import Override
 
 NOT_READ = Unknown("not read yet")
@@ -72,6 +71,19 @@ class StalePower:
     is_asking: bool = False
 
 
+@dataclass(frozen=True, slots=True)
+class ListedLoads:
+    """The figures of the listed guests, so that the rest of the list can be freed."""
+
+    guests: Sequence[GuestRow | None]
+    figures: Sequence[tuple[Json, ...]]
+
+    def __iter__(self) -> Iterator[ListedLoad]:
+        for guest, (cpu, used, disk, size) in zip(self.guests, self.figures, strict=True):
+            if guest is not None:
+                yield guest, cpu, used, disk, size
+
+
 @dataclass(slots=True)
 class GuestCache:
     """All guests of the last list.
@@ -92,31 +104,47 @@ class GuestCache:
     by_age: OrderedDict[VmId, None] = field(default_factory=OrderedDict)
     gaps: tuple[str, ...] = ()
     invalid: dict[VmId, str] = field(default_factory=dict)
-    loads: list[ListedLoad] = field(default_factory=list)
+    loads: Iterable[ListedLoad] = ()
+    _keys: list[RowKey] | None = None
+    """The keys of the last list. None if each entry of the next one must be looked at."""
+    _listed: list[GuestRow | None] = field(default_factory=list)
+    """The guest of each entry of the last list."""
+    _others: list[int] = field(default_factory=list)
+    """The positions of the entries that are not guests."""
 
     def take(self, rows: Sequence[Row]) -> Sequence[Row]:
         """Compare a new list with the last one. Return the entries that are not guests."""
-        self.gaps, self.loads = (), []
-        others: list[Row] = []
+        # Both are taken in one pass, because a large list does not fit into the processor's cache.
+        entries = [*zip(values_of(rows, GUEST_FIELDS), values_of(rows, LOAD_FIELDS), strict=True)]
+        keys = [key for key, _ in entries]
+        if keys != self._keys or any(is_guest(rows[index]) for index in self._others):
+            self._compare(rows, keys)
+        self.loads = ListedLoads(self._listed, [figures for _, figures in entries])
+        return [rows[index] for index in self._others]
+
+    def _compare(self, rows: Sequence[Row], keys: list[RowKey]) -> None:
+        """Compare each entry of a list that differs from the last one."""
+        self.gaps, self._others, self._listed = (), [], [None] * len(rows)
         listed: set[Json] = set()
-        for row in rows:
+        for index, (row, key) in enumerate(zip(rows, keys, strict=True)):
             if "vmid" not in row and not is_guest(row):
-                others.append(row)
+                self._others.append(index)
                 continue
-            key = guest_key(row)
             vmid = key[_VMID]
             seen = None
             if isinstance(vmid, _VMID_TYPES):
                 listed.add(vmid)
                 seen = self.guests.get(vmid)
-            found = seen.row if seen is not None and seen.key == key else self._change(row, key)
-            if found is not None:
-                self.loads.append(listed_load(found, row))
+            if seen is not None and seen.key == key:
+                self._listed[index], keys[index] = seen.row, seen.key
+            else:
+                self._listed[index] = self._change(row, key)
         for vmid in self.guests.keys() - listed:
             self._forget(vmid)
         if self.dirty or self.removed:
             self.vmids = frozenset(seen.row.vmid for seen in self.guests.values())
-        return others
+        has_each_once = len(self.guests) + len(self._others) == len(rows)
+        self._keys = keys if has_each_once and not self.gaps else None
 
     def _change(self, row: Row, key: RowKey) -> GuestRow | None:
         """Process an entry that is new, changed, or has no VMID. Return its guest."""

@@ -1,6 +1,6 @@
 """Take the usage from PVE's list of resources, which every cycle reads anyway."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 
 from typing_extensions import override
@@ -22,7 +22,7 @@ class GuestLoads(Mapping[VmId, Load]):
 
     def __init__(
         self,
-        listed: Sequence[ListedLoad],
+        listed: Iterable[ListedLoad],
         guests: Mapping[VmId, ObservedGuest],
         details: Mapping[VmId, VmDetails],
     ) -> None:

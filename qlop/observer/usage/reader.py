@@ -1,6 +1,6 @@
 """Read the usage figures that need calls of their own: slowly, and independently of the cycles."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import NoReturn, TypeVar
@@ -63,7 +63,7 @@ class UsageReader:
         observed: Observed,
         *,
         cluster: ClusterName,
-        guest_loads: Sequence[parse_usage.ListedLoad],
+        guest_loads: Iterable[parse_usage.ListedLoad],
         node_rows: Sequence[Row],
     ) -> Observed:
         """Return ``observed`` with the usage in the entries of the list of resources."""

@@ -209,7 +209,7 @@ class _Connection:
     async def _exactly(self, length: int) -> bytes:
         wire.check_length(length)
         while (missing := length - len(self._received)) > 0:
-            if not await self._receive():
+            if not await self._receive(at_once=missing > _RECORD_BYTES):
                 raise IncompleteRead(bytes(self._received), missing)
         return self._take(length)
 
@@ -225,19 +225,21 @@ class _Connection:
             except (ssl.SSLWantReadError, ssl.SSLWantWriteError) as error:
                 await self._wait(to_write=isinstance(error, ssl.SSLWantWriteError))
 
-    async def _receive(self) -> bool:
+    async def _receive(self, *, at_once: bool = False) -> bool:
         """Receive more bytes. Return False if the server has closed the connection.
 
-        This always waits for the loop first, so an endless answer can't block it. One call takes a
-        whole record, so no bytes stay in the buffer of TLS, where the loop would not see them.
+        Except for a long body of known length, this waits for the loop first. So an endless answer
+        can't block the loop. One call takes a whole record, so no bytes stay in the buffer of TLS,
+        where the loop would not see them.
         """
         to_write = False
         while True:
-            await self._wait(to_write=to_write)
+            if not at_once:
+                await self._wait(to_write=to_write)
             try:
                 more = self.sock.recv(_RECORD_BYTES)
             except (ssl.SSLWantReadError, ssl.SSLWantWriteError) as error:
-                to_write = isinstance(error, ssl.SSLWantWriteError)
+                at_once, to_write = False, isinstance(error, ssl.SSLWantWriteError)
             else:
                 self._received += more
                 return bool(more)

@@ -8,6 +8,7 @@ import re
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import lru_cache
 
 from qlop.model.guest import option, owner_mark
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Properties
@@ -30,12 +31,13 @@ from qlop.pve.parsers.payload import (
     text,
 )
 
-_UNUSED = re.compile(r"unused\d+")
 _NIC = re.compile(r"net\d+")
 _TAG = re.compile(r"[^;,\s]+")
 _MAC = re.compile(r"(?:[0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}")
 _STORAGE = re.compile(r"([A-Za-z][A-Za-z0-9._-]*):.+")
-_LONG_NUMBER = re.compile(r"(?<!\d)\d{301}")
+_DIGITS_MAX = 300
+_LONG_NUMBER = re.compile(rf"(?<!\d)\d{{{_DIGITS_MAX + 1}}}")
+_SHORT_TEXT_MAX = 40
 _CURRENT = "current"
 """The last entry of every list of snapshots. It is the current state, not a snapshot."""
 
@@ -73,6 +75,8 @@ def _with_pending(kind: GuestKind, config: GuestConfig, rows: Sequence[Row]) -> 
     changing = {
         sys.intern(text(row, "key")): row for row in rows if "pending" in row or row.get("delete")
     }
+    if not changing and not config.pending:
+        return config
     nics = {
         key: parse_nic(kind, key, text(row, "value"))
         for key, row in changing.items()
@@ -119,22 +123,25 @@ def _config(kind: GuestKind, row: Row) -> GuestConfig:
     disks: dict[str, Disk] = {}
     nics: dict[str, Nic] = {}
     unused: dict[str, str] = {}
+    disk_bases = DISK_BASES[kind]
     for key, raw in row.items():
         if key == "digest":
             continue
         value = _raw_lines(raw) if isinstance(raw, list) else scalar_text(raw, key)
-        if key != "description" and _LONG_NUMBER.search(value):
+        if len(value) > _DIGITS_MAX and key != "description" and _LONG_NUMBER.search(value):
             raise FormatError(f"{key} has a number with more than 300 digits")
-        if _UNUSED.fullmatch(key):
+        base = option.base_of(key)
+        if base == "unused" and base != key:
             unused[sys.intern(key)] = value.partition(",")[0]
-        elif _NIC.fullmatch(key):
+        elif base == "net" and base != key:
             nics[sys.intern(key)] = parse_nic(kind, key, value)
-        elif option.base_of(key) in DISK_BASES[kind]:
+        elif base in disk_bases:
             disks[sys.intern(key)] = parse_disk(kind, key, value)
         elif key == "tags":  # People can choose their order.
             options[key] = _compact(";".join(_TAG.findall(value)))
         else:
-            options[sys.intern(key)] = _compact(option.canonical(kind, key, value))
+            parse = _common_option if len(value) <= _SHORT_TEXT_MAX else _option
+            options[sys.intern(key)] = parse(kind, key, value)
     description = options.get("description", "")
     mark = owner_mark.parse_mark(description) if isinstance(description, str) else None
     if mark is not None and mark.login and PASSWORD_OPTION in options:
@@ -149,6 +156,14 @@ def _config(kind: GuestKind, row: Row) -> GuestConfig:
         mark=mark,
         hardware_id=_hardware_id(kind, options, disks, nics),
     )
+
+
+def _option(kind: GuestKind, key: str, value: str) -> OptionValue:
+    return _compact(option.canonical(kind, key, value))
+
+
+_common_option = lru_cache(maxsize=1024)(_option)
+"""Most short options are the same in many guests."""
 
 
 def _raw_lines(lines: list[Json]) -> str:
@@ -205,7 +220,7 @@ def parse_nic(kind: GuestKind, key: str, value: str) -> Nic:
 
 
 def _properties(kind: GuestKind, key: str, value: str) -> Properties:
-    found = _compact(option.canonical(kind, key, value))
+    found = _option(kind, key, value)
     if isinstance(found, str):
         raise FormatError(f"{key} is not a valid option")
     return found
@@ -214,7 +229,7 @@ def _properties(kind: GuestKind, key: str, value: str) -> Properties:
 def _compact(value: OptionValue) -> OptionValue:
     """Return the value. Equal short texts share one object, because most guests are similar."""
     if isinstance(value, str):
-        return sys.intern(value) if len(value) <= 40 else value
+        return sys.intern(value) if len(value) <= _SHORT_TEXT_MAX else value
     return {sys.intern(name): sys.intern(text_) for name, text_ in value.items()}
 
 

@@ -99,11 +99,6 @@ class ClusterStatus:
     answered_by: str = field(default="", compare=False)
 
 
-def guest_key(row: Row) -> RowKey:
-    """Return the key of a guest's entry."""
-    return tuple(map(row.get, GUEST_FIELDS))
-
-
 def is_guest(row: Row) -> bool:
     """Return whether an entry of ``/cluster/resources`` is a guest, perhaps of an unknown type."""
     kind = row.get("type")

@@ -14,8 +14,9 @@ BYTES_MAX = 2**64
 _ALWAYS_FULL = frozenset({"squashfs", "erofs", "cramfs", "iso9660", "udf", "cdfs"})
 """Types of read-only images, such as snaps and CDs."""
 
+LOAD_FIELDS = ("cpu", "mem", "disk", "maxdisk")
 ListedLoad = tuple[GuestRow, Json, Json, Json, Json]
-"""A guest with ``cpu``, ``mem``, ``disk`` and ``maxdisk`` as PVE lists them, not parsed yet."""
+"""A guest with the values of ``LOAD_FIELDS`` as PVE lists them, not parsed yet."""
 
 
 def parse_load(row: Row, file_systems: tuple[FileSystem, ...] = ()) -> Load | None:
@@ -38,11 +39,6 @@ def parse_load(row: Row, file_systems: tuple[FileSystem, ...] = ()) -> Load | No
         memory_bytes=memory,
         file_systems=file_systems,
     )
-
-
-def listed_load(guest: GuestRow, row: Row) -> ListedLoad:
-    """Return the figures of a guest's entry, so that the rest of the entry can be freed."""
-    return guest, row.get("cpu"), row.get("mem"), row.get("disk"), row.get("maxdisk")
 
 
 def parse_listed_load(listed: ListedLoad, file_systems: tuple[FileSystem, ...]) -> Load | None:

@@ -7,9 +7,10 @@ an invalid one raises ``FormatError``.
 
 import functools
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
+from itertools import repeat
 from typing import ParamSpec, TypeVar, cast
 
 from qlop.model.local_time import within_calendar
@@ -58,6 +59,12 @@ def objects_of(payload: Json) -> tuple[list[dict[str, Json]], int]:
         return cast("list[dict[str, Json]]", payload), 0
     objects = [row for row in payload if isinstance(row, dict)]
     return objects, len(payload) - len(objects)
+
+
+def values_of(rows: Sequence[Row], keys: Iterable[str]) -> Iterator[tuple[Json, ...]]:
+    """Yield the values of ``keys`` in each row, None for missing ones. No loop runs in Python."""
+    objects = cast("Sequence[dict[str, Json]]", rows)
+    return zip(*(map(dict.get, objects, repeat(key)) for key in keys), strict=True)
 
 
 def parse_rows(rows: Iterable[Row], parse: Callable[[Row], T]) -> tuple[list[T], list[str]]:

@@ -7,7 +7,7 @@ import pytest
 
 from qlop.observer.cluster.guest_cache import GuestCache
 from qlop.ports import Json
-from qlop.pve.parsers.parse_resources import guest_key
+from qlop.pve.parsers.parse_resources import GUEST_FIELDS
 
 Row = dict[str, Json]
 
@@ -98,6 +98,20 @@ def test_entry_without_a_vmid_is_a_gap_in_every_list() -> None:
     assert len(first) == 2
 
 
+def test_entry_that_gets_an_empty_vmid_is_a_gap() -> None:
+    cache = cache_of([guest(100), {"id": "x"}])
+
+    assert cache.take([guest(100), {"id": "x", "vmid": None}]) == []
+    assert len(cache.gaps) == 1
+
+
+def test_guest_with_two_different_entries_is_read_after_every_list() -> None:
+    rows = [guest(100), guest(100, node="pve2")]
+    cache = cache_of(rows)
+
+    assert [changed(cache, rows) for _ in range(2)] == [{100}, {100}]
+
+
 def test_cache_matches_the_list_after_many_random_changes() -> None:
     draw = random.Random(1)
     cache = GuestCache()
@@ -117,5 +131,5 @@ def test_cache_matches_the_list_after_many_random_changes() -> None:
         cache.take([*shown, node("pve1")])
 
         assert {vmid: one.key for vmid, one in cache.guests.items()} == {
-            vmid: guest_key(row) for vmid, row in rows.items()
+            vmid: tuple(map(row.get, GUEST_FIELDS)) for vmid, row in rows.items()
         }

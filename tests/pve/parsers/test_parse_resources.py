@@ -9,6 +9,7 @@ from qlop.model.observed.reading import Known, Unknown
 from qlop.ports import Json
 from qlop.pve.parsers import parse_resources
 from qlop.pve.parsers.parse_resources import ClusterStatus, GuestRow
+from qlop.pve.parsers.payload import values_of
 from tests.pve.fixture import known, payload, rows
 
 CL1, CL2 = NodeName("cl1"), NodeName("cl2")
@@ -184,11 +185,11 @@ def test_invalid_status_of_a_guest_is_unknown(answer: Json, reason: str) -> None
 def test_key_of_a_guest_changes_only_with_important_fields() -> None:
     row = rows("resources-two-nodes")[2]
 
-    key = parse_resources.guest_key(row)
+    changes = ({}, {"cpu": 0.9, "mem": 1, "uptime": 99}, {"lock": "backup"}, {"maxmem": 4})
 
-    assert key == parse_resources.guest_key({**row, "cpu": 0.9, "mem": 1, "uptime": 99})
-    assert key != parse_resources.guest_key({**row, "lock": "backup"})
-    assert key != parse_resources.guest_key({**row, "maxmem": 4})
+    key, *others = values_of([{**row, **one} for one in changes], parse_resources.GUEST_FIELDS)
+
+    assert [other == key for other in others] == [True, False, False]
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ from qlop.guests.changes import migration, power
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import search
 from qlop.guests.placement.search import Demand, Placed, Room
-from qlop.model.ids import NodeName, VmId
+from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.migration import MigrationCheck
 from qlop.model.observed.node_offers import Site
 from qlop.model.observed.reading import Known
@@ -90,7 +90,7 @@ def _failure(
     room = replace(room, memory={name: free for name, free in room.memory.items() if name != node})
     tied = {move: device for move in moves if (device := ha_recovery.device_of_node(move.guest))}
     free = [move for move in moves if move not in tied]
-    nodes, groups = _emptiest(room, free), builder.source.observed.node_limits.together
+    nodes, groups = _emptiest(builder, room, free), builder.source.observed.node_limits.together
     demands = {move: targets.demand_of(builder, move, nodes) for move in free}
     placed, unplaced = _placed(demands.values(), groups, room, 0), []
     if len(placed.nodes) < len(free):
@@ -166,11 +166,17 @@ def _placed(
     return replace(placed, nodes=nodes)
 
 
-def _emptiest(room: Room, moves: Sequence[Move]) -> list[NodeName]:
-    """Return a few nodes with twice the needed memory. They are usually enough, which saves time."""
-    needed, nodes = 2 * sum(move.guest.memory_bytes for move in moves), []
+def _emptiest(builder: PlanBuilder, room: Room, moves: Sequence[Move]) -> list[NodeName]:
+    """Return a few nodes with twice the needed memory and space. They are usually enough."""
+    memory, nodes = 2 * sum(move.guest.memory_bytes for move in moves), []
+    space: Counter[StorageId] = Counter()
+    for guest in (move.guest for move in moves):
+        copied = migration.bytes_copied(guest, config_of(guest), builder.source.observed)
+        for name, size in copied.items():
+            space[name] += 2 * size
     for node in sorted(room.memory, key=lambda name: -room.memory[name]):
-        if needed > 0:
+        if memory > 0 or +space:
             nodes.append(node)
-            needed -= room.memory[node]
-    return nodes if needed <= 0 else []
+            memory -= room.memory[node]
+            space.subtract({name: max(0, room.space.get((name, node), 0)) for name in space})
+    return nodes if memory <= 0 else []

@@ -13,6 +13,7 @@ from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node
 from qlop.guests.placement.search import Demand, Room
 from qlop.model.action.action import MigrationMode
+from qlop.model.guest import node_device
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.hotplug import cores_of
 from qlop.model.ids import NodeName, StorageId
@@ -44,6 +45,7 @@ def demand_of(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]) -> De
     guest, service = move.guest, move.want.service if move.want is not None else None
     needs, observed = needs_of(guest), builder.source.observed
     jobs = replication_targets.jobs_of(guest, observed)
+    has_devices = bool(node_device.exclusive(config_of(guest).options))
     return Demand(
         vmid=guest.vmid,
         memory_bytes=promised_bytes(guest, move.want),
@@ -52,6 +54,7 @@ def demand_of(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]) -> De
             for node in nodes
             if node != guest.node
             and not (_rule_refusal(builder, move, node) or node_refusal(builder, needs, node))
+            and not (has_devices and device_refusal(builder, move, node))
             and not (jobs and job_refusal(builder, move, node))
         },
         space=migration.bytes_copied(guest, config_of(guest), observed),
@@ -84,6 +87,7 @@ def no_place(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName], left: 
             choose_node.unavailable(node, observed, capacity)
             or ("" if node in left.memory else "is not in spec.nodes")
             or _rule_refusal(builder, move, node)
+            or device_refusal(builder, move, node)
             or node_refusal(builder, needs_of(move.guest), node)
             or job_refusal(builder, move, node)
         )
@@ -156,7 +160,7 @@ def _rule_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
         and (clashing := choose_node.conflicts(want, node, builder.capacity))
     ):
         return f"runs {', '.join(clashing)} (apartFrom)"
-    return move.check.refused.get(node, "") or device_refusal(builder, move, node)
+    return move.check.refused.get(node, "")
 
 
 def _awaited_copy(builder: PlanBuilder, move: Move, node: NodeName) -> str:

@@ -1,0 +1,59 @@
+"""Find the warnings of a cycle, and why its plan can't be carried out."""
+
+from collections.abc import Iterator
+
+from qlop.controller.manifests.active import ActiveManifests
+from qlop.model.finding import Finding, titled_warning
+from qlop.model.history.records import History
+from qlop.model.history.restore_tests import RESTORE_TEST_FAILED, TestResult
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import Observed
+from qlop.model.plan.plan import Plan, PlanInput
+
+
+def of_pve_and_journal(remark: str, history: History) -> tuple[Finding, ...]:
+    """Return the findings about PVE and the journal."""
+    found = {"pve-version": remark}
+    if history.gap:
+        found["journal-incomplete"] = (
+            "the journal does not have all actions of qlop on this cluster, so nothing is created,"
+            " replaced or destroyed. Run `qlop confirm-missing`"
+        )
+    return tuple(Finding.warning(code, message) for code, message in found.items() if message)
+
+
+def failed_restore_tests(source: PlanInput) -> Iterator[Finding]:
+    """Yield a warning for each guest whose last restore test has failed."""
+    if not source.history.restore_tests:
+        return
+    for name, want in sorted(source.desired.guests.items()):
+        results = source.history.restore_tests.get(want.replica, ())
+        if results and results[-1].result is TestResult.FAILED:
+            yield titled_warning(
+                RESTORE_TEST_FAILED,
+                title=f"The last restore test of {name} has failed",
+                detail=f"{results[-1].message}. Check"
+                f" its backups, then run `qlop restore-test {name}`",
+            )
+
+
+def unusable_secrets(source: PlanInput) -> Iterator[Finding]:
+    """Yield a warning for each secret that can't be used."""
+    for reason in source.unusable_secrets.values():
+        yield Finding.warning("secret-unusable", reason)
+
+
+def stalled(active: ActiveManifests, observed: Observed, plan: Plan, *, leading: bool) -> str:
+    """Return why the plan can't be carried out, empty if it can."""
+    violation = next((found for found in plan.findings if found.action is None), None)
+    if violation is not None:
+        return f"The plan violates a safety rule, so nothing is changed: {violation.message}"
+    if isinstance(observed.quorate, Known) and not observed.quorate.value:
+        return "the cluster has no quorum"
+    if not observed.complete:
+        return "; ".join(observed.gaps) or "the cluster could not be read completely"
+    if not leading:
+        return "another qlop holds the lease"
+    if not active.is_current:
+        return "the newest manifests have errors; the last valid revision stays in force"
+    return ""
