@@ -28,7 +28,7 @@ PAUSE_FIRST, PAUSE_MAX = timedelta(milliseconds=250), timedelta(seconds=4)
 _BOOTING = frozenset({Verb.START, Verb.REBOOT, Verb.RESTART, Verb.RESET, Verb.ROLLBACK})
 _SILENT = "QEMU guest agent is not running"
 """The error of ``assert_agent_available`` (PVE/QemuServer/Agent.pm)."""
-_NOT_YET = "the guest was just started, and its agent has not answered yet"
+_NOT_YET = "the guest was just started"
 
 
 @dataclass(slots=True, eq=False)
@@ -37,6 +37,7 @@ class _Boot:
     at: datetime
     node: NodeName | None = None
     """Where the agent is asked. None until somebody has tried to read in the VM."""
+    error: str = _NOT_YET
 
 
 @dataclass(slots=True)
@@ -61,8 +62,8 @@ class BootingAgents:
 
     async def call(self, call: PveCall) -> Json:
         """Pass a call on, unless it is for the agent of a VM that boots."""
-        if "/agent/" in call.route and self._boots_now(call):
-            raise PortError(ErrorKind.TRANSIENT, _NOT_YET)
+        if "/agent/" in call.route and (error := self._error_of_boot(call)):
+            raise PortError(ErrorKind.TRANSIENT, error)
         return await self.api.call(call)
 
     async def run(self) -> NoReturn:
@@ -71,20 +72,21 @@ class BootingAgents:
             while True:
                 group.create_task(self._await_agent(await self._asked.get()))
 
-    def _boots_now(self, call: PveCall) -> bool:
-        """Return whether the VM of a call boots, and begin to wait for its agent."""
+    def _error_of_boot(self, call: PveCall) -> str:
+        """Return the error of a call if its VM boots, else empty text. Begin to wait for the agent."""
         vmid = VmId(int(call.at["vmid"]))
         boot = self._boots.get(vmid)
         if boot is None or not self._is_recent(boot):
             # The list of guests can show a VM as running before the task of its start has ended.
-            running = (one for one in self.history().inflight.values() if not one.ambiguous)
-            return any(
-                (one.intended.verb, one.intended.vmid) == (Verb.START, vmid) for one in running
+            running = (
+                one.intended for one in self.history().inflight.values() if not one.ambiguous
             )
+            starts = any(one.verb is Verb.START and one.vmid == vmid for one in running)
+            return _NOT_YET if starts else ""
         if boot.node is None:
             boot.node = NodeName(str(call.at["node"]))
             self._asked.put_nowait(boot)
-        return True
+        return boot.error
 
     def _is_recent(self, boot: _Boot) -> bool:
         return abs(self.clock.now() - boot.at) < BOOT_MAX
@@ -106,5 +108,6 @@ class BootingAgents:
             async with self._nodes[boot.node]:
                 await self.api.call(read_calls.agent_info(boot.node, boot.vmid))
         except PortError as error:
-            return _SILENT in str(error)
+            boot.error = str(error)
+            return _SILENT in boot.error
         return False
