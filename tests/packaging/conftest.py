@@ -21,11 +21,8 @@ def package(tmp_path_factory: pytest.TempPathFactory) -> Path:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not dist.exists():
             environment = {k: v for k, v in os.environ.items() if not k.startswith("COVERAGE")}
-            subprocess.run(
-                [Path(__file__).parents[2] / "scripts" / "package", dist],
-                env=environment | {"DPKG_DEB_COMPRESSOR_TYPE": "none"},
-                check=True,
-            )
+            script = Path(__file__).parents[2] / "scripts" / "package"
+            subprocess.run([script, dist], env=environment, check=True)
     (found,) = dist.glob("*.deb")
     return found
 
