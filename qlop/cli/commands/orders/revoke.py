@@ -88,7 +88,7 @@ class _Wanted:
             CommandError: if they are of different kinds.
         """
         names = {self.name, *(() if self.prefix == "guest" else state.guests_of(self.name))}
-        found = [
+        found: list[Order] = [
             order
             for order in active
             if names & _names(order)
