@@ -110,4 +110,8 @@ def test_commit_changes_only_the_copy(site: Site, guide: Guide) -> None:
     assert guests[10000].text() == before
     assert "already exists" in site.qlop("test-copy", "app", "--for", "1d").stderr
     guide.run(shell, "--delete")
-    wait_until(lambda: copy.vmid not in guests, why=lambda: status(site))
+    deleted = site.qlop("test-copy", "app", "--delete", "--wait")
+    assert (deleted.stdout, copy.vmid in guests) == (
+        "done: app has no test copy any more.\n",
+        False,
+    )

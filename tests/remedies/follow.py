@@ -183,21 +183,28 @@ class _Following(stage.StoryRun):
         self._cluster.advance(self._world_clock.now().timestamp())
         node_commands.run(self._cluster, command, node[1] if node else "pve1")
 
-    async def _run_qlop(self, words: list[str]) -> None:  # noqa: C901 - one case for each command
+    async def _run_qlop(self, words: list[str]) -> None:  # noqa: C901, PLR0912 - one case for each command
         """Give the order of a command. Its ids must be those of the last plan."""
         assert self._last is not None
         assert self._last.plan is not None
         plan, book, now = self._last.plan, self._environment.book, self._environment.clock.now()
         match words:
+            case ["approve", name, "--emergency", *_]:
+                text = f"break-glass {name}"
+            case ["approve" | "acknowledge", key] if any(
+                one.fingerprint == key for one in plan.fuses
+            ):
+                text = "acknowledge fuse"
             case ["approve", *keys]:
                 asks = {
                     approval_id(approval_key(one.action)): one for one in plan.awaiting_approval
                 }
                 (subject,) = {asks[key].action.subject for key in keys}
                 text = f"approve {subject}"
-            case ["acknowledge", fingerprint]:
-                assert fingerprint in {fuse.fingerprint for fuse in plan.fuses}
-                text = "acknowledge fuse"
+            case ["revoke", "freeze"]:
+                text = "thaw all"
+            case ["revoke", node] if any(one.node == node for one in book.orders().drains):
+                text = f"undrain {node}"
             case ["revoke" | "resume", name]:
                 (order,) = (one for one in book.orders() if one.id == name)
                 book.append(Revoke(**_head(now), order=order.id))
@@ -238,7 +245,7 @@ class _Following(stage.StoryRun):
                     restore_orders.restore_missing(_head(now), self._last, want, volume, storage)
                 )
                 return
-            case ["undrain", node, "--stay"]:
+            case ["revoke" | "undrain", node, "--stay"]:
                 book.append(CancelReturn(**_head(now), node=NodeName(node)))
                 return
             case _:
@@ -257,6 +264,8 @@ def _order_text(words: list[str]) -> str:
             return f"drain {node}+unmanaged"
         case ["adopt", name, *_]:
             return f"adopt {name}"
+        case ["keep", name]:
+            return f"undelete {name}"
         case ["suspend", "--node", node]:
             return f"suspend {node}"
         case [kind, *names]:
