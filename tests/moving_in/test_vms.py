@@ -245,7 +245,7 @@ def test_command_copies_vms_and_goes_back(guide: Guide, tmp_path: Path) -> None:
             served.wait_until(daemon.is_converged)
             assert "becomes VM 4302" in site.qlop(*words, "--dry-run").stdout
             assert old.cluster.changes == []
-            assert site.qlop(*words, "--confirm=copy").stderr == ""
+            assert site.qlop(*words, "--yes").stderr == ""
         source, copy = old.cluster.world.guests[302], site.cluster.world.guests[4302]
         assert (source.is_running, copy.is_running) == (False, True)
 
