@@ -62,7 +62,7 @@ def test_no_guest_is_green_without_current_data(browser: Browser) -> None:
         expect(green).to_have_count(3)
 
         assert not visit.errors
-        daemon.seen = replace(GOOD, status=replace(QUIET, zone="Unknown/ToBrowsers"))
+        daemon.seen = replace(GOOD, status=replace(QUIET, zone="Factory"))  # Browsers lack it.
         expect_headline(page, "This page has an error")
         expect(green).to_have_count(0)
         daemon.seen = GOOD
