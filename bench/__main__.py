@@ -30,12 +30,14 @@ PARTS = {
     "doctor": "`qlop doctor`, against one read of the cluster",
     "dumps": "dumping a database, against the bare pipe",
     "experiment": "50 users during a rollout, a node drain and a power cut",
+    "first_cycle": "the first cycle, against the same reads done bare",
     "git": "git push to commit in force, with a webhook",
     "health": "health checks of 3,000 guests every 10 s, and restarts of hung services",
     "images": "unpacking and uploading a 4 GiB image, against `xz -dc | curl`",
     "makespan": "creating guests, in simulated time",
     "manifests": "memory of the largest manifests that are accepted",
     "page": "the page in Chromium",
+    "peers": "qlop against proxctl, Ansible, ProxLB and prometheus-pve-exporter",
     "placement": "placement against OR-tools; 3,000 guests on 32 nodes",
 }
 """The title of each part. Its module has a function ``measure``, which returns a row or rows."""
@@ -51,7 +53,7 @@ def main() -> None:
             serve.serve_spec(cluster_spec.fleet(int(nodes), int(guests)), Path(directory))
         case ["vms", guests, directory]:
             serve.serve_spec(worlds.unmanaged_spec(int(guests)), Path(directory))
-        case ["commands" | "peers" as name, *sizes]:
+        case ["commands" | "first_cycle" | "peers" as name, *sizes]:
             rows = importlib.import_module(f"bench.{name}").measure(*map(int, sizes))
             Console(width=WIDTH).print(_rows(PARTS[name], rows))
             _print_json(rows)
@@ -64,7 +66,7 @@ def main() -> None:
         case []:
             _all()
         case _:
-            sized = "commands GUESTS ROUNDS | peers GUESTS... | idle GUESTS | images MIB"
+            sized = "commands GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | idle GUESTS | images MIB"
             raise SystemExit(f"usage: scripts/bench [{' | '.join(PARTS)} | {sized}]")
 
 

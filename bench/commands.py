@@ -59,7 +59,7 @@ def import_jobs(programs: Programs, guests: int) -> tuple[Job, Job]:
     return (
         Job(
             name="import --all",
-            prepare=lambda: (_remove(out), _remove(out.with_name("cache"))),
+            prepare=lambda: _remove(out, out.with_name("cache")),
             run=lambda: programs.qlop("import", "--all", "--out", out),
             is_done=lambda _: len([*out.rglob("vm-*.yaml")]) == guests,
         ),
@@ -150,5 +150,6 @@ def _proxctl(programs: Programs, *arguments: str) -> str:
     )
 
 
-def _remove(folder: Path) -> None:
-    shutil.rmtree(folder, ignore_errors=True)
+def _remove(*folders: Path) -> None:
+    for folder in folders:
+        shutil.rmtree(folder, ignore_errors=True)

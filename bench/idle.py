@@ -24,7 +24,7 @@ from qlop.telemetry.metrics import CycleOutcome, Metrics
 from qlop.wiring import features
 from tests.local_manifests import Manifests
 
-ROUNDS = 15
+ROUNDS = 45
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,21 +46,20 @@ class Idle:
     plan_s: float
     scrape_cpu_s: float
     scrape_mb: float
-    first_cycle_s: float
     resident_mb: float
 
 
-class _Counting(PveApi):
-    """Counts the calls that go through."""
+class Recording(PveApi):
+    """Keeps the calls that go through."""
 
     def __init__(self, api: ProxmoxerApi) -> None:
         self._api = api
-        self.count = 0
+        self.calls: list[PveCall] = []
 
     @override
     async def call(self, call: PveCall) -> Json:
         """Pass ``call`` on."""
-        self.count += 1
+        self.calls.append(call)
         return await self._api.call(call)
 
 
@@ -74,12 +73,11 @@ def measure(guests: int) -> dict[str, Any]:
             api.close()
 
 
-async def _measure(real: ProxmoxerApi, guests: int) -> Idle:
-    api = _Counting(real)
-    clock = SystemClock()
-    history = History()
-    cycle_runner = CycleRunner(
-        manifests=Manifests(lambda: worlds.manifests(guests)),
+def cycle_runner(api: PveApi, manifests: Manifests) -> CycleRunner:
+    """Return a runner that has not observed anything yet, and changes nothing."""
+    clock, history = SystemClock(), History()
+    return CycleRunner(
+        manifests=manifests,
         observer=Observer(api, clock),
         executor=None,
         history=lambda: history,
@@ -88,18 +86,27 @@ async def _measure(real: ProxmoxerApi, guests: int) -> Idle:
         is_leading=lambda: True,
         on_event=lambda _: None,
     )
-    metrics = Metrics(version="bench", gauges=features.GAUGES)
-    began = time.perf_counter()
-    await cycle_runner.cycle(read_manifests=True, act=False)
-    while cycle_runner.last is None or cycle_runner.last.status.ready < guests:
-        result = await cycle_runner.cycle(read_manifests=False, act=False)
-        if time.perf_counter() - began > serve.STARTUP_S:
-            first = next(one for one in result.status.subjects if not one.is_ready)
+
+
+async def converge(runner: CycleRunner, guests: int) -> None:
+    """Run cycles until all guests are ready. One is enough, unless the reads take too long."""
+    deadline = time.monotonic() + serve.STARTUP_S
+    while (found := (await runner.cycle(read_manifests=False, act=False)).status).ready < guests:
+        if time.monotonic() > deadline:
+            first = next(one for one in found.subjects if not one.is_ready)
             raise RuntimeError(f"not converged: {first}")
-    first_cycle_s = time.perf_counter() - began
+
+
+async def _measure(real: ProxmoxerApi, guests: int) -> Idle:
+    api = Recording(real)
+    manifests = Manifests(lambda: worlds.manifests(guests))
+    manifests.load()
+    runner = cycle_runner(api, manifests)
+    metrics = Metrics(version="bench", gauges=features.GAUGES)
+    await converge(runner, guests)
 
     async def cycle() -> None:
-        result = await cycle_runner.cycle(read_manifests=False, act=False)
+        result = await runner.cycle(read_manifests=False, act=False)
         metrics.cycle_finished(CycleOutcome.SUCCEEDED, 0.1)
         metrics.publish(result.status, queued=0)
         assert result.plan is not None
@@ -119,9 +126,10 @@ async def _measure(real: ProxmoxerApi, guests: int) -> Idle:
         )
 
     gc.collect()
-    before = api.count
+    before = len(api.calls)
     cycles, bares = await _paired(cycle, bare)
-    source = cycle_runner.last.source
+    assert runner.last is not None
+    source = runner.last.source
     assert source is not None
     planned = []
     for _ in range(5):
@@ -135,7 +143,7 @@ async def _measure(real: ProxmoxerApi, guests: int) -> Idle:
     bare_cpu, bare_wall = _medians(bares)
     return Idle(
         guests=guests,
-        calls_per_cycle=(api.count - before) / (ROUNDS + 1),
+        calls_per_cycle=(len(api.calls) - before) / (ROUNDS + 1),
         cycle_cpu_s=cycle_cpu,
         bare_cpu_s=bare_cpu,
         cycle_wall_s=cycle_wall,
@@ -145,7 +153,6 @@ async def _measure(real: ProxmoxerApi, guests: int) -> Idle:
         plan_s=median(planned),
         scrape_cpu_s=scrape_cpu_s,
         scrape_mb=scrape_mb,
-        first_cycle_s=first_cycle_s,
         resident_mb=resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024,
     )
 
