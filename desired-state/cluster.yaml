@@ -12,7 +12,7 @@ metadata:
   name: rsu-queen-latifa
 spec:
   nodes: [pve1, pve2, pve3]
-  # For the handbook (`qlop docs`). The serial numbers and places are examples.
+  # For the handbook (`qlop handbook`). The serial numbers and places are examples.
   inventory:
     - {node: pve1, model: Dell R250, serial: EXAMPLE1, rack: rack A, position: U12}
     - {node: pve2, model: Dell R250, serial: EXAMPLE2, rack: rack A, position: U14}

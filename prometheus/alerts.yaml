@@ -57,7 +57,7 @@ groups:
           summary: A change would interrupt or remove too many guests at once, and is held.
           description: >-
             Run `qlop status`. If the change is a mistake, revert it in the manifests. If it is
-            intended, run the command `qlop acknowledge` that is shown.
+            intended, run the command `qlop approve` that is shown.
 
       - alert: QlopJournalIncomplete
         expr: qlop_guests_held{reason="journal-incomplete"} > 0
@@ -73,7 +73,7 @@ groups:
         expr: qlop_orders{kind="break-glass"} > 0
         labels: {severity: warning}
         annotations:
-          summary: Somebody has declared an emergency with `qlop break-glass`.
+          summary: Somebody has declared an emergency with `qlop approve --emergency`.
           description: >-
             Changes no longer wait for approvals and maintenance windows. `qlop status` shows who
             declared the emergency, and when it ends. `qlop revoke` ends it earlier.

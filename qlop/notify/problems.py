@@ -148,7 +148,7 @@ def _decisions(status: Status) -> Iterator[Problem]:
             title="A fuse holds changes to many guests.",
             details=(
                 fuse.message,
-                f"See `qlop plan`, then run `qlop acknowledge {fuse.fingerprint}`.",
+                f"See `qlop plan`, then run `qlop approve {fuse.fingerprint}`.",
             ),
         )
 

@@ -166,7 +166,7 @@ def fuse_lines(fuses: Iterable[TrippedFuse]) -> list[Line]:
     """Return each tripped fuse: what it holds, and the command that allows it."""
     lines: list[Line] = []
     for fuse in fuses:
-        text = f"{fuse.message} Nothing is changed until: `qlop acknowledge {fuse.fingerprint}`"
+        text = f"{fuse.message} Nothing is changed until: `qlop approve {fuse.fingerprint}`"
         lines.append(line(Span("Fuse: ", Tone.BAD), text))
         lines += [line(f"  {held}") for held in held_by(fuse)]
     return lines

@@ -68,7 +68,7 @@ def _plan(preview: Preview, plan: Plan) -> list[str]:
         worst[subject] = max(one.impact, worst.get(subject, Impact.NONE))
     lines = []
     for fuse in plan.fuses:
-        command = f"`qlop acknowledge {fuse.fingerprint}`"
+        command = f"`qlop approve {fuse.fingerprint}`"
         lines += [f"**Fuse:** {escaped(fuse.message)} Nothing is changed until: {command}", ""]
     lines += _held(plan)
     if worst:

@@ -58,7 +58,7 @@ class Settings(Section):
     journal: Path = paths.JOURNAL
     """Record of all actions. Do not delete it: qlop needs it after a restart."""
     orders: Path | None = None
-    """File with the orders of people (`qlop approve`, `qlop freeze`). Default: `orders.sqlite3` beside the journal. Everybody who can write it can give orders."""
+    """File with the orders of people (`qlop approve`, `qlop suspend --all`). Default: `orders.sqlite3` beside the journal. Everybody who can write it can give orders."""
     lease: Path | None = None
     """Lock file. Of several daemons on this machine, only the one with the lock makes changes. Default: `lease` beside the journal."""
     lease_mapping: str = Field(default=LEASE_MAPPING, pattern=r"^[A-Za-z][A-Za-z0-9_-]+$")

@@ -65,7 +65,8 @@ def _composite(value: object) -> Plain:
         case list() | tuple():
             return [json_value(item) for item in value]
         case _ if is_dataclass(value):
-            shown = fields_by_key(type(value)).items()
+            kind: type = type(value)
+            shown = fields_by_key(kind).items()
             return {key: json_value(getattr(value, name)) for key, name in shown}
         case _:
             return str(value)

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
 
+from qlop.model.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
 from tests.e2e.served import (
     PREAMBLE,
     Daemon,
@@ -87,6 +88,8 @@ def running_hospital(home: Path) -> Iterator[Hospital]:
         for name, (node, gib) in GUESTS.items()
     )
     with serve_site(home, spec(*guests), speed=10) as site:
+        lease = {"map": LEASE_MAP, "description": LEASE_FREE}
+        site.cluster.world.mappings["dir"] = {LEASE_MAPPING: lease}
         for vmid in VMIDS.values():
             site.do(f"backup {vmid} nas age=0.2")
             run = site.cluster.world.guests[vmid].run

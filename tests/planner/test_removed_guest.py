@@ -86,7 +86,7 @@ def test_guest_is_kept_in_its_grace_period() -> None:
     assert (plan.on_guests, plan.journal_notes) == ((), ())
     held = planning.held(plan, NAME)
     assert (held.reason, held.until) == (Hold.TOMBSTONED, b.NOW + timedelta(seconds=1))
-    assert "`qlop undelete web`." in held.remedy
+    assert "`qlop keep web`." in held.remedy
 
 
 def test_guest_is_destroyed_after_its_grace_period() -> None:

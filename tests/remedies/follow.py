@@ -155,6 +155,7 @@ class _Following(stage.StoryRun):
 
     async def _type(self, subject: str, remedy: str) -> None:
         wanted = self._offer.partition(": ")[2].replace("qm ", "(qm|pct) ").replace(ASSEMBLED, "")
+        wanted = wanted.replace(" --emergency", " .+ --emergency")
         start = offers()[self._offer].search(remedy)
         assert start is not None
         quoted = [one[1] for one in re.finditer("`(.+?)`", remedy) if one.end() > start.start()]
@@ -191,9 +192,7 @@ class _Following(stage.StoryRun):
         match words:
             case ["approve", name, "--emergency", *_]:
                 text = f"break-glass {name}"
-            case ["approve" | "acknowledge", key] if any(
-                one.fingerprint == key for one in plan.fuses
-            ):
+            case ["approve", key] if any(one.fingerprint == key for one in plan.fuses):
                 text = "acknowledge fuse"
             case ["approve", *keys]:
                 asks = {
@@ -205,7 +204,7 @@ class _Following(stage.StoryRun):
                 text = "thaw all"
             case ["revoke", node] if any(one.node == node for one in book.orders().drains):
                 text = f"undrain {node}"
-            case ["revoke" | "resume", name]:
+            case ["revoke", name]:
                 (order,) = (one for one in book.orders() if one.id == name)
                 book.append(Revoke(**_head(now), order=order.id))
                 return
@@ -245,7 +244,7 @@ class _Following(stage.StoryRun):
                     restore_orders.restore_missing(_head(now), self._last, want, volume, storage)
                 )
                 return
-            case ["revoke" | "undrain", node, "--stay"]:
+            case ["revoke", node, "--stay"]:
                 book.append(CancelReturn(**_head(now), node=NodeName(node)))
                 return
             case _:

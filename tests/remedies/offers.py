@@ -12,7 +12,8 @@ ASSEMBLED = "commands"
 """Stands for commands that the planner puts together from parts."""
 _VALUE = "\0"
 _COMMAND = re.compile(
-    rf"`((?:qlop|qm|pct|pve(?:sm|sh|um|am)|ha-manager) [a-z-]+)|`{_VALUE}+ ([a-z]+)|`{_VALUE}`| `$"
+    rf"`(qlop approve {_VALUE} --emergency|qlop revoke freeze"
+    rf"|(?:qlop|qm|pct|pve(?:sm|sh|um|am)|ha-manager) [a-z-]+)|`{_VALUE}+ ([a-z]+)|`{_VALUE}`| `$"
 )
 _ONLY_SHOW = re.compile(
     r"qlop (access|backups|doctor|dumps|explain|output|plan|status|waf)"
@@ -30,6 +31,7 @@ def offers() -> Mapping[str, re.Pattern[str]]:
         for text in _texts(ast.parse(source)) if _may_have_command(source) else ():
             for match in _COMMAND.finditer(text):
                 command = match[1] or (f"qm {match[2]}" if match[2] else ASSEMBLED)
+                command = command.replace(f" {_VALUE}", "")
                 if not _ONLY_SHOW.fullmatch(command):
                     pattern = ".*?".join(map(re.escape, text.split(_VALUE)))
                     found.setdefault(f"{module}: {command}", []).append(pattern)

@@ -152,7 +152,7 @@ CASES = {
         ),
     ),
     "config/allowed_changes: qlop approve": Case("reboot-approved"),
-    "config/allowed_changes: qlop break-glass": Case("reboot-waits-for-its-window"),
+    "config/allowed_changes: qlop approve --emergency": Case("reboot-waits-for-its-window"),
     "config/disk_growth: pct rescan": Case("container-disk-rescanned"),
     "config/node_check: pvesh create": web(add("pool: wards")),
     "config/root_only: commands": web(
@@ -217,7 +217,7 @@ CASES = {
     ),
     "drain/plan_moves: qlop drain": Case("drain-with-foreign-guests"),
     "drain/plan_moves: qm migrate": Case("drain-with-foreign-guests"),
-    "drain/targets: qlop undrain": web(
+    "drain/targets: qlop revoke": web(
         (10, "order", "drain pve1 1m"),
         (200, "hand", HOG),
         (210, "hand", "POST /nodes/pve1/qemu/500/status/start"),
@@ -277,7 +277,7 @@ CASES = {
         (120, "order", ("restore web 1h", {"dump": "web", "dump_at": BEGIN})),
         (121, "write", {"files.yaml": NEW + "  dependsOn: [web]"}),
     ),
-    "gates/fuse: qlop acknowledge": Case("fuse-acknowledged"),
+    "gates/fuse: qlop approve": Case("fuse-acknowledged"),
     "restore_tests/restore_proof: qlop restore-test": Case(
         "test-copy-for-an-hour",
         (
@@ -305,7 +305,7 @@ CASES = {
     "healing/ordered_restarts: qlop revoke": Case(
         "node-bulk-start-by-hand", ((20, "order", ("restart files 1h", {"reset": True})),)
     ),
-    "load_tests/gate: qlop break-glass": Case("load-test-fails-then-passes"),
+    "load_tests/gate: qlop approve --emergency": Case("load-test-fails-then-passes"),
     "load_tests/gate: qlop load-test": Case("load-test-fails-then-passes", returns=True),
     "placement/choose_node: commands": replace(
         web(NEW_ARCHIVE),
@@ -327,14 +327,14 @@ CASES = {
     ),
     "preconditions/locked: qm unlock": Case("backup-lock-left-behind"),
     "preconditions/node_tasks: qlop suspend": Case("bulk-shutdown-by-hand"),
-    "preconditions/suspend: qlop resume": Case("guest-suspended"),
-    "preconditions/suspend: qlop thaw": web(
+    "preconditions/suspend: qlop revoke": Case("guest-suspended"),
+    "preconditions/suspend: qlop revoke freeze": web(
         (10, "order", "freeze all 1h"), add("protection: true", 20)
     ),
     "removal/rename_check: commands": web(RENAMED),
     "removal/rename_check: qlop approve": Case("service-renamed-with-prune"),
     "removal/rename_check: qlop not-ours": web(RENAMED),
-    "removal/waiting_for_deletion: qlop undelete": Case("removed-guest-undeleted"),
+    "removal/waiting_for_deletion: qlop keep": Case("removed-guest-undeleted"),
     "replacement/blockers: ha-manager set": Case("swap-of-a-guest-in-ha"),
     "replacement/duties: commands": Case("purged-guest-in-ha-restored"),
     "replacement/duties: ha-manager remove": Case("swap-of-a-guest-in-ha"),
@@ -393,7 +393,7 @@ NOT_HOLDS = (
     "drain/ha_replicas: ha-manager groupadd",
     "drain/ha_replicas: ha-manager rules",
     "drain/maintenance_step: qlop drain",
-    "drain/maintenance_step: qlop undrain",
+    "drain/maintenance_step: qlop revoke",
     "unmanaged_guests: qlop not-ours",
 )
 """Commands in texts that are not those of a hold."""

@@ -23,7 +23,7 @@ spec:
     - {source: it, ports: [22]}
   access: {mode: enforce}
   # k6 tests each change on a copy first. This needs a backup, and the VM of `testNetwork`.
-  # The demo has no such VM, so there a change waits until `qlop break-glass`.
+  # The demo has no such VM, so there a change waits until `qlop approve --emergency`.
   loadTest:
     port: 8080
     users: 50

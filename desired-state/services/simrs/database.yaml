@@ -4,7 +4,7 @@ kind: Service
 metadata:
   name: simrs-db
   labels: {system: simrs, tier: database}
-  # For the handbook (`qlop docs`).
+  # For the handbook (`qlop handbook`).
   annotations:
     purpose: Medical records of SIMRS
     owner: Head of IT

@@ -20,7 +20,7 @@ def outdated(directory: Path, texts: Mapping[str, str]) -> list[str]:
         path = directory / name
         if path.exists() and not _is_generated(path):
             raise CommandError(
-                f"{path} was not written by `qlop docs`, so nothing was changed",
+                f"{path} was not written by `qlop handbook`, so nothing was changed",
                 "move this file, or choose another directory with --out",
             )
         if not path.exists() or path.read_text(encoding="utf-8", errors="replace") != text:

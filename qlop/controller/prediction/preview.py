@@ -4,11 +4,12 @@ This uses the same checks, planner and audit as a cycle. It reads and changes no
 cluster.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-from qlop.controller.cycle import CycleResult, CycleRunner, wanted_reads
+from qlop.controller.cycle import CycleResult, CycleRunner
+from qlop.controller.cycle_reads import wanted_reads
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
 from qlop.controller.prediction import unread
@@ -145,6 +146,9 @@ class _LastObservation:
         return self.source.observed
 
     def touch(self, vmid: VmId) -> None:
+        """Do nothing."""
+
+    def note_named(self, vmids: Collection[VmId]) -> None:
         """Do nothing."""
 
 

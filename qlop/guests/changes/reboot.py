@@ -3,7 +3,7 @@
 1. A running guest needs a reboot if a declared option is pending, or becomes pending in this plan.
 2. Each of these options has a mode in ``changes`` of the manifest. The strictest mode counts.
 3. ``do`` reboots now, ``window`` in a maintenance window, and ``ask`` after an approval.
-   ``qlop break-glass`` ends the wait. ``allowed_changes.is_allowed_now`` checks this for all actions.
+   ``qlop approve --emergency`` ends the wait. ``allowed_changes.is_allowed_now`` checks this for all actions.
 4. Suspensions and ``gates/`` can still hold the reboot.
 
 Other causes have their own rules: ``healing/`` for failed health checks and ``qlop restart``,

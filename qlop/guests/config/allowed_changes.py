@@ -255,7 +255,10 @@ def _window_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction)
         reason=Hold.WINDOW,
         message=f"{message}. The next one opens at {utc_text(opens_at)}.",
         remedy=" ".join(
-            (f"No action needed. To do it now: `qlop break-glass {want.name}`.", *step.hints)
+            (
+                f"No action needed. To do it now: `qlop approve {want.name} --emergency --for 1h -r REASON`.",
+                *step.hints,
+            )
         ),
     )
 

@@ -75,7 +75,7 @@ def trip(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> None:
         reason=Hold.FUSE,
         message=" ".join(fuse.message for fuse in tripped) + " The whole plan is held.",
         remedy="Check the plan with `qlop plan`. If it is intended: "
-        + " and ".join(f"`qlop acknowledge {fuse.fingerprint}`" for fuse in tripped)
+        + " and ".join(f"`qlop approve {fuse.fingerprint}`" for fuse in tripped)
         + ".",
     )
     builder.journal_notes = [

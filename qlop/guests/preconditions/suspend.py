@@ -78,10 +78,10 @@ def _held(order: Freeze | Suspend) -> Held:
         return Held(
             reason=Hold.FROZEN,
             message=f"{order.by} froze all changes until {until}{why}.",
-            remedy="No action needed. To end the freeze now: `qlop thaw`.",
+            remedy="No action needed. To end the freeze now: `qlop revoke freeze`.",
         )
     return Held(
         reason=Hold.SUSPENDED,
         message=f"{order.by} suspended {order.scope.text()} until {until}{why}.",
-        remedy=f"No action needed. To end it now: `qlop resume {order.id}`.",
+        remedy=f"No action needed. To end it now: `qlop revoke {order.id}`.",
     )

@@ -109,7 +109,7 @@ def grace_hold(
         f" after {utc_text(until)}.{missing}",
         remedy="To keep it: "
         + ("" if was_replaced else "restore its manifest, or run ")
-        + f"`qlop undelete {tombstone.name}`.",
+        + f"`qlop keep {tombstone.name}`.",
         until=until,
     )
 

@@ -147,12 +147,12 @@ class _Connection:
         """Send a request, and return its answer."""
         self.is_reusable = False
         await self._send(request)
-        status = 100
-        while status < 200:
+        while True:
             first, *lines = (await self._until(b"\r\n\r\n")).decode("latin-1").split("\r\n")
             if (found := _STATUS_LINE.fullmatch(first)) is None:
                 raise BadStatusLine(first[:60])
-            status = int(found[2])
+            if (status := int(found[2])) >= 200:
+                break
         headers: dict[str, str] = {}
         for line in lines:
             name, _, value = line.partition(":")

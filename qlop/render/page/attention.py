@@ -43,7 +43,7 @@ def items(situation: Situation) -> list[Item]:
         Item(
             topic="fuse",
             message=f"{fuse.message} {short('; '.join(held_by(fuse)), FUSE_LENGTH_MAX)}",
-            remedy=f"Read the plan. If it is right, run `qlop acknowledge {fuse.fingerprint}`.",
+            remedy=f"Read the plan. If it is right, run `qlop approve {fuse.fingerprint}`.",
         )
         for fuse in status.fuses
     ]

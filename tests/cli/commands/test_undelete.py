@@ -1,4 +1,4 @@
-"""``qlop undelete`` finds guests that were removed from the manifests."""
+"""``qlop keep`` finds guests that were removed from the manifests."""
 
 from dataclasses import replace
 

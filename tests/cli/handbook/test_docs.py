@@ -1,4 +1,4 @@
-"""``qlop docs`` writes what a simulated cluster shows, and nothing else."""
+"""``qlop handbook`` writes what a simulated cluster shows, and nothing else."""
 
 import shlex
 from collections.abc import Iterator
@@ -113,7 +113,7 @@ def test_only_generated_files_are_replaced_or_removed(site: Site) -> None:
     assert before.keys() - written(site).keys() == {"runbook-web.md", "dependencies.svg"}
 
     site.declare(DB, service("fire"))
-    assert "was not written by `qlop docs`" in site.qlop("docs").stderr
+    assert "was not written by `qlop handbook`" in site.qlop("docs").stderr
     assert Path("handbook/runbook-fire.md").read_text() == "Ours."
 
 

@@ -135,9 +135,7 @@ def test_plan_that_disrupts_too_many_guests_is_held(
     if not passes:
         assert {planning.held(plan, f"web-{n}").reason for n in range(1, COUNT + 1)} == {Hold.FUSE}
         (fuse_tripped,) = plan.fuses
-        assert (
-            f"`qlop acknowledge {fuse_tripped.fingerprint}`" in planning.held(plan, "web-1").remedy
-        )
+        assert f"`qlop approve {fuse_tripped.fingerprint}`" in planning.held(plan, "web-1").remedy
 
 
 def acknowledged(plan: Plan, *, hours: float = 1) -> Acknowledge:

@@ -55,7 +55,7 @@ def test_hold_names_person_reason_end_and_command() -> None:
     assert planning.held(plan) == Held(
         reason=Hold.SUSPENDED,
         message="ani suspended service web until 2026-11-24 09:00 UTC: new switch.",
-        remedy="No action needed. To end it now: `qlop resume o1`.",
+        remedy="No action needed. To end it now: `qlop revoke o1`.",
     )
     assert plan.reconsider_at == SOON
 

@@ -26,7 +26,7 @@ def check_allowed(new: NewGuest, given: OrderOptions) -> None:
         covers = order.scope.covers(new.want.name, new.want.service, [new.guest.node])
         if covers and not order.is_for_server_copy:
             raise CopyError(
-                f"{order.by} has suspended {order.scope.text()}. To end this: `qlop resume {order.id}`."
+                f"{order.by} has suspended {order.scope.text()}. To end this: `qlop revoke {order.id}`."
             )
 
 

@@ -81,7 +81,7 @@ def restore(
         raise typer.BadParameter("name a guest, or use either --all or --node")
     if name is None:
         if swap or undo or confirmed:
-            raise typer.BadParameter("--swap, --undo and --yes-replace need the name of a guest")
+            raise typer.BadParameter("--swap, --undo and --yes need the name of a guest")
         waits = wait is not False
         return restore_site(site, given, at=at, storage=storage, wait=waits, as_json=as_json)
     if site.empty or site.skip or site.dumps or site.dry_run or site.is_off:

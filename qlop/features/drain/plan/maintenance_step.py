@@ -57,7 +57,7 @@ def _cluster_obstacles(source: PlanInput, plan: Plan, node: NodeName) -> Iterato
         if not other.online:
             yield f"Node {name} is offline. Bring it back."
         elif name != node and (other.maintenance or name in drained):
-            yield f"Node {name} is in maintenance. End that first: `qlop undrain {name}`."
+            yield f"Node {name} is in maintenance. End that first: `qlop revoke {name}`."
     if len(nodes) < 3:
         yield "A reboot could end the quorum of so few nodes. Check `pvecm status`, and use `qlop drain`."
     if node in source.desired.cluster.maintenance:

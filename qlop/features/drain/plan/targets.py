@@ -108,7 +108,7 @@ def no_place(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName], left: 
         if what == "memory":
             remedy += " Or stop this guest, or raise policy.memoryOvercommit."
     if move.is_return:
-        remedy += f" To leave the guests where they are: `qlop undrain {move.drain} --stay`."
+        remedy += f" To leave the guests where they are: `qlop revoke {move.drain} --stay`."
     detail = choose_node.refusals_text(refusals) or "the cluster has no other node"
     head = "The guest can't return" if move.is_return else "No node can run the guest"
     return blocked(f"{head}: {detail}.", remedy)
@@ -132,7 +132,7 @@ def _own_ha_remedy(builder: PlanBuilder, move: Move, stale: Sequence[NodeName]) 
         return f"Repair the replication to {stale[0]}. `pvesr status` on {move.guest.node} shows the error."
     copies = replication_targets.nodes_with_copy(move.guest, builder.source.observed)
     if drained := sorted({*copies} & builder.capacity.drained):
-        return f"Node {drained[0]} has a copy of the guest. End its drain: `qlop undrain {drained[0]}`."
+        return f"Node {drained[0]} has a copy of the guest. End its drain: `qlop revoke {drained[0]}`."
     return (
         "Remove one of these reasons. The HA rules and the replication jobs follow the manifest."
     )

@@ -62,7 +62,7 @@ class Progress:
 
     def remedy(self, *, can_continue: bool = True) -> str:
         """Return the commands that continue or end the run."""
-        end = CANCEL + (f", then `qlop undrain {self.steps[0].node}`" if self.stage else "")
+        end = CANCEL + (f", then `qlop revoke {self.steps[0].node}`" if self.stage else "")
         if can_continue:
             return f"To continue: `{self.command}`. To give up: {end}."
         return f"Run {end}. Then begin again with: {', '.join(one.node for one in self.steps)}."
@@ -129,7 +129,7 @@ class MaintenanceFile:
     def findings(self, source: PlanInput) -> Iterator[Finding]:
         """Yield a warning for a run without a process. A standby has only its drain orders."""
         hints = {
-            f" of node {one.node}": f"When the node works: `qlop undrain {one.node}`."
+            f" of node {one.node}": f"When the node works: `qlop revoke {one.node}`."
             for one in source.orders.drains
             if one.is_for_maintenance
         }

@@ -138,7 +138,7 @@ def _plan_one(builder: PlanBuilder, gate: Gate) -> None:
 
 
 def _hold(builder: PlanBuilder, service: DesiredService, change: str, state: Held | None) -> Held:
-    skip = f"To skip the test: `qlop break-glass {service.name}`."
+    skip = f"To skip the test: `qlop approve {service.name} --emergency --for 1h -r REASON`."
     if state is not None:
         message = f"The change ({change}) waits for its load test. {state.message}"
         return replace(state, message=message, remedy=f"{state.remedy} {skip}".strip())

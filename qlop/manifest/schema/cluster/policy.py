@@ -33,7 +33,7 @@ class FusePart(ManifestModel):
     """Limits for one plan.
 
     If it would destroy, stop, reboot, disconnect or migrate more guests, the whole plan is held
-    until a person acknowledges it (`qlop acknowledge`). The larger of ``guests`` and ``share``
+    until a person acknowledges it (`qlop approve`). The larger of ``guests`` and ``share``
     counts.
     """
 
@@ -108,7 +108,7 @@ class PrunePart(ManifestModel):
     grace: field_types.Span | None = Field(
         None,
         description="How long a stopped guest is kept before it is destroyed; 7d by default."
-        " Until then `qlop undelete` or its manifest brings it back.",
+        " Until then `qlop keep` or its manifest brings it back.",
     )
     backup: Literal["required", "notNeeded"] | None = Field(
         None,

@@ -31,7 +31,7 @@ RUN = Progress(
     stage=Stage.PATCH,
     order=OWN.id,
 )
-GIVE_UP = "`qlop maintain --cancel`, then `qlop undrain pve1`."
+GIVE_UP = "`qlop maintain --cancel`, then `qlop revoke pve1`."
 
 
 @pytest.fixture
@@ -100,7 +100,7 @@ def test_node_is_reported_without_the_file_and_people_are_notified(file):
 
     titles = {one.title: one.details for one, _ in in_daemon.problems(status, timedelta())}
 
-    assert "`qlop undrain pve1`" in titles["The maintenance of node pve1 was interrupted."][-1]
+    assert "`qlop revoke pve1`" in titles["The maintenance of node pve1 was interrupted."][-1]
 
 
 def test_drain_of_a_person_or_an_older_qlop_is_no_interruption(file):

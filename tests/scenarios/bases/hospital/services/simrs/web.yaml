@@ -21,7 +21,7 @@ spec:
   health:
     - {running: true}
     # If the agent does not answer, qlop records that a restart was due. It does nothing, because
-    # the mode is `observe` by default. After some weeks, `qlop heal report` shows whether the
+    # the mode is `observe` by default. After some weeks, `qlop healing` shows whether the
     # restarts would have been right.
     - {agent: true, interval: 30s, heal: {restart: true, reset: true}}
   # If a server is unhealthy after a change with a reboot, the change is undone. It is not
