@@ -6,10 +6,32 @@ parser of the command line is imported.
 
 import sys
 
+_ONLY_READ = {"status", "explain", "history", "plan"}
+
 
 def main() -> None:
     """Run the command line and exit."""
     arguments = sys.argv[1:]
+    try:
+        _run(arguments)
+    except SystemExit as end:
+        if arguments and arguments[0] in {*_ONLY_READ, "import"} and isinstance(end.code, int):
+            _end_at_once(end.code)
+        raise
+
+
+def _end_at_once(code: int) -> None:
+    """Exit without taking a thousand modules apart. The command has no open file to write."""
+    import atexit
+    import os
+
+    atexit._run_exitfuncs()  # noqa: SLF001 - the public way is to end Python
+    sys.stdout.flush()
+    sys.stderr.flush()
+    os._exit(code)
+
+
+def _run(arguments: list[str]) -> None:
     if arguments == ["--version"]:
         from qlop.version import full_version
 
@@ -19,7 +41,7 @@ def main() -> None:
 
     if (code := overview.answer(arguments)) is not None:
         sys.exit(code)
-    if arguments and arguments[0] in {"status", "explain", "history", "plan"}:
+    if arguments and arguments[0] in _ONLY_READ:
         from qlop.cli import thin_client
 
         if (code := thin_client.answer(arguments)) is not None:

@@ -6,6 +6,7 @@ complete command line, which gives the same answers.
 
 import os
 import sys
+from contextlib import nullcontext
 from pathlib import Path
 from urllib.parse import quote
 
@@ -58,14 +59,15 @@ def _knows_zone(socket: Path) -> bool:
 
 
 def _plan(socket: Path, directory: Path | None, config: Path | None) -> int | None:
-    from qlop.cli import fast_imports
-
-    fast_imports.enable()
-    from qlop.cli.support import daemon_plan
+    from qlop.sources import tree_process
 
     if directory is None and setting_text.find("git.url", config, {}) is None:
         directory = Path(setting_text.find("desired_state", config, {}) or paths.DESIRED_STATE)
-    reply = daemon_plan.ask(socket, directory, revision="")
+    with tree_process.loading(directory) if directory else nullcontext() as load:
+        from qlop.cli.support import daemon_plan  # While the other process reads.
+
+        tree = load and load()
+    reply = daemon_plan.ask(socket, tree, revision="")
     if reply is None:
         sys.argv.append("--fresh")  # The daemon is not asked twice.
         return None

@@ -3,9 +3,8 @@
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
-from qlop.audit_trail.decisions import DecisionTrail
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.cycle_reads import unhealthy_guests, wanted_reads
 from qlop.controller.git import commit_progress
@@ -14,7 +13,6 @@ from qlop.controller.manifests.active import ActiveManifests, ManifestSource
 from qlop.controller.order_times import with_true_ends
 from qlop.controller.order_watch import OrderWatch
 from qlop.controller.status import cycle_warnings, status, status_events
-from qlop.executor.executor import Executor
 from qlop.features.backups.run import backup_status
 from qlop.features.drain.run.failure_check import FailureCheck
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
@@ -45,6 +43,10 @@ from qlop.planner.unchanged import is_unchanged
 from qlop.ports import Clock, Ids
 from qlop.pve.reads.limits import WantedReads
 from qlop.safety.audit import checked
+
+if TYPE_CHECKING:  # Commands that only read start faster without this.
+    from qlop.audit_trail.decisions import DecisionTrail
+    from qlop.executor.executor import Executor
 
 QUESTION_ROUNDS = 3
 """How often a cycle observes again because its plan needs more data. Data that is still missing
@@ -93,7 +95,7 @@ class CycleRunner:
 
     manifests: ManifestSource
     observer: ObserverPort
-    executor: Executor | None
+    executor: "Executor | None"
     """None if nothing is to be changed."""
     history: Callable[[], History]
     clock: Clock
@@ -104,7 +106,7 @@ class CycleRunner:
     order_watch: OrderWatch = field(default_factory=OrderWatch)
     use_secrets: Callable[[Desired], Mapping[SecretRef, str]] = lambda _: {}
     """Provides the secrets of these manifests, and returns those that can't be used."""
-    trail: DecisionTrail | None = None
+    trail: "DecisionTrail | None" = None
     lease_obstacle: Callable[[], str] = str
     """Returns why the lease in the cluster allows no change now, empty if it does."""
     caller: str = ""
@@ -199,7 +201,7 @@ class CycleRunner:
         return self._publish(result)
 
     def _record_commits(
-        self, executor: Executor, active: ActiveManifests, desired: Desired, found: Status
+        self, executor: "Executor", active: ActiveManifests, desired: Desired, found: Status
     ) -> None:
         """Record which commit is in force, and whether its changes are complete."""
         if not self.is_leading():
@@ -216,7 +218,7 @@ class CycleRunner:
         )
 
     def _record_failovers(
-        self, executor: Executor, source: PlanInput, plan: Plan, found: Status
+        self, executor: "Executor", source: PlanInput, plan: Plan, found: Status
     ) -> None:
         """Record the failovers that have ended. A standby only follows them."""
         ended = self.failovers.ended(source, plan, found.survive)
@@ -245,7 +247,7 @@ class CycleRunner:
         desired: Desired,
         now: datetime,
         questions: Questions,
-        executor: Executor | None,
+        executor: "Executor | None",
     ) -> PlanInput:
         """Return all data for a plan, including the answers to ``questions``."""
         self.observer.note_named(self.order_watch.newly_named())
@@ -404,7 +406,7 @@ class CycleRunner:
         has_work = bool(plan.actions or plan.journal_notes or plan.trial_results or plan.seen)
         return has_work and not self.order_watch.error and self.is_leading()
 
-    def _record_notes(self, executor: Executor, plan: Plan) -> bool:
+    def _record_notes(self, executor: "Executor", plan: Plan) -> bool:
         """Record the notes of the plan. Return whether they may change the next plan."""
         if plan.seen is not None:
             executor.note([plan.seen])

@@ -2,16 +2,19 @@
 
 from collections.abc import Callable
 from datetime import datetime
+from typing import TYPE_CHECKING
 
-from qlop.executor.executor import Executor
 from qlop.guests.lost_answers import FollowTask, Settled, settle, settle_object
 from qlop.model.history.records import History, Outcome
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed
 
+if TYPE_CHECKING:  # Commands that only read start faster without this.
+    from qlop.executor.executor import Executor
+
 
 def settle_lost(
-    executor: Executor,
+    executor: "Executor",
     observed: Observed,
     history: History,
     now: datetime,

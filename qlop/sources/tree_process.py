@@ -12,7 +12,7 @@ import select
 import signal
 import sys
 import warnings
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import BinaryIO, Final, NoReturn
 
@@ -30,8 +30,15 @@ HANGS: Final = "manifests-hang"
 
 def load(root: Path, deadline_s: float = DEADLINE_S) -> SourceTree:
     """Return the same as ``files.load``, or an error after the time limit."""
+    with loading(root, deadline_s) as wait:
+        return wait()
+
+
+@contextlib.contextmanager
+def loading(root: Path, deadline_s: float = DEADLINE_S) -> Iterator[Callable[[], SourceTree]]:
+    """Begin to read, and yield a function that waits for the result of ``load``."""
     with started(root) as stream:
-        return result(root, stream, deadline_s, wait_s=deadline_s)
+        yield lambda: result(root, stream, deadline_s, wait_s=deadline_s)
 
 
 @contextlib.contextmanager

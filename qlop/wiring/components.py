@@ -6,13 +6,10 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from qlop.audit_trail.recorded_api import RecordedApi
 from qlop.controller.background import Tasks
 from qlop.controller.cycle import CycleResult, CycleRunner
-from qlop.controller.git.git_watch import GitWatch
 from qlop.controller.loop import Loop
 from qlop.controller.triggers import Triggers
-from qlop.executor.executor import Executor
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.desired.state import Desired
 from qlop.model.dump_status import DumpWork
@@ -31,6 +28,9 @@ from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock, SystemIds
 
 if TYPE_CHECKING:
+    from qlop.audit_trail.recorded_api import RecordedApi
+    from qlop.controller.git.git_watch import GitWatch
+    from qlop.executor.executor import Executor
     from qlop.remote.ssh import SshShell
 
 SEND_TIMEOUT = timedelta(seconds=6)
@@ -61,12 +61,12 @@ class Components:
     health_monitor: HealthMonitor
     book: SqliteOrderBook
     secrets: SecretStore
-    executor: Executor | None = None
-    recorded: RecordedApi | None = None
+    executor: "Executor | None" = None
+    recorded: "RecordedApi | None" = None
     """The API for changes. It and the next two are None if ``executor`` is."""
     path_prober: PathProber | None = None
     dumps: DumpWork | None = None
-    git: GitWatch | None = None
+    git: "GitWatch | None" = None
     """None if the manifests are in a directory, or if this is a command."""
     tasks: Tasks = field(default_factory=Tasks)
     sources: Tasks = field(default_factory=Tasks)

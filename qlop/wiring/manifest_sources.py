@@ -8,8 +8,6 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from qlop.controller.git.git_watch import GitWatch
-from qlop.controller.git.pull_requests import PullRequestComments
 from qlop.controller.manifests.reader_process import COMMAND_DEADLINE_S, ManifestProcess
 from qlop.controller.manifests.reader_source import Source
 from qlop.model.desired.manifest_files import SourceTree
@@ -23,6 +21,8 @@ from qlop.wiring.components import Components
 
 if TYPE_CHECKING:
     from qlop.controller.fleet.member import FleetMember
+    from qlop.controller.git.git_watch import GitWatch
+    from qlop.controller.git.pull_requests import PullRequestComments
 
 
 @asynccontextmanager
@@ -74,7 +74,7 @@ async def manifests_at(mirror: GitMirror, revision: str) -> SourceTree:
 
 
 def add_git(
-    parts: Components, watch: GitWatch, comments: PullRequestComments | None
+    parts: Components, watch: "GitWatch", comments: "PullRequestComments | None"
 ) -> "FleetMember | None":
     """Let ``watch`` request cycles. Return what exchanges reports with a fleet, if there is one."""
     parts.git = watch

@@ -6,7 +6,7 @@ from pathlib import Path
 from qlop.cli.support import daemon_client, terminal
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.sources import transfer, tree_process
+from qlop.sources import transfer
 from qlop.text.duration import age_text
 from qlop.text.json_value import Document, Plain, texts_in
 
@@ -14,15 +14,12 @@ FETCH_S = 120.0
 """How long the daemon may take to fetch a revision and plan it."""
 
 
-def ask(socket: Path, directory: Path | None, revision: str) -> DaemonReply | None:
+def ask(socket: Path, tree: SourceTree | None, revision: str) -> DaemonReply | None:
     """Return the daemon's plan for the manifests; None if no daemon can make one.
 
-    Without ``directory``, the daemon fetches them. Only the daemon may have access to git.
+    Without ``tree``, the daemon fetches ``revision``. Only the daemon may have access to git.
     """
-    request: Plain = {"revision": revision}
-    if directory is not None:
-        tree = commit_in(directory, revision) if revision else tree_process.load(directory)
-        request = transfer.tree_document(tree)
+    request: Plain = {"revision": revision} if tree is None else transfer.tree_document(tree)
     reply = daemon_client.send(socket, request, "plan", timeout_s=FETCH_S)
     if isinstance(reply, DaemonReply):
         terminal.show_note(_source_text(reply.document))

@@ -11,7 +11,7 @@ from qlop import workers
 from qlop.controller.manifests.active import ActiveManifests, LastGoodManifests
 from qlop.controller.manifests.delta import Message, ReadResult, ReceivedState, SomeServices
 from qlop.controller.manifests.reader_source import Source, crashed, name_of
-from qlop.manifest.yaml.document import digest_of_tree
+from qlop.model.desired.file_digests import digest_of_tree
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.manifest_reads import SINGLE_READ
 from qlop.ports import Clock

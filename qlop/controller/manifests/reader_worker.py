@@ -28,7 +28,7 @@ from qlop.controller.manifests import delta
 from qlop.controller.manifests.delta import Message, ReadResult
 from qlop.controller.manifests.reader_source import MEMORY_BYTES_MAX, Source, name_of, too_large
 from qlop.manifest.load import Loaded, load
-from qlop.manifest.yaml.document import digest_of_tree
+from qlop.model.desired.file_digests import digest_of_tree
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import Desired
 from qlop.sources import files, git, git_tree, watch

@@ -48,6 +48,8 @@ async def planned(
     if seen.source is None:
         raise PortError(ErrorKind.NOT_FOUND, "the daemon has not read the cluster yet")
     source = _with_vmid_uses(seen.source)
+    if not any(service.load_test for service in source.desired.services.values()):
+        source = replace(source, runs_load_tests=False)  # So the plan of ``seen`` can stay valid.
     current = source.orders if orders is None else orders
     cycle_runner = CycleRunner(
         manifests=manifests,

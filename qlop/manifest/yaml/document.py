@@ -7,14 +7,14 @@ documents after it.
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
-from hashlib import sha256
 
 import yaml
 from yaml import events
 
 from qlop.manifest.yaml.build_tree import DocumentRefusedError, Problem, TreeBuilder
 from qlop.manifest.yaml.positions import Marks, Path, Yaml, find_marks, origin_of, pack, path_text
-from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, SourceTree, encoding_of
+from qlop.model.desired.file_digests import digest_of
+from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, encoding_of
 from qlop.model.finding import Finding, Origin
 from qlop.model.units import format_size
 
@@ -91,20 +91,6 @@ class ParsedFile:
     digest: bytes
     documents: tuple[Document, ...]
     findings: tuple[Finding, ...]
-
-
-def digest_of(file: SourceFile) -> bytes:
-    """Return a digest of the content of a file."""
-    return sha256(b"%d:%b" % (file.size_bytes, file.content)).digest()
-
-
-def digest_of_tree(tree: SourceTree) -> bytes:
-    """Return a digest of the names and contents of all files."""
-    digest = sha256()
-    for file in sorted(tree.files, key=lambda file: file.path):
-        digest.update(sha256(file.path.encode("utf-8", "surrogateescape")).digest())
-        digest.update(digest_of(file))
-    return digest.digest()
 
 
 def parse_file(file: SourceFile) -> ParsedFile:

@@ -34,6 +34,15 @@ async def test_active_manifests_have_the_plan_of_the_daemon() -> None:
     assert found.seen_at == HAVE.taken_at
 
 
+async def test_empty_plan_of_the_daemon_is_not_made_again() -> None:
+    last = await run_cycle(Setup(WANT, [HAVE]))
+    last = replace(last, source=replace(last.source, runs_load_tests=True))
+
+    found = await preview.planned(FixedManifests(WANT), last, (), Ids())
+
+    assert found.plan is last.plan
+
+
 async def test_other_manifests_have_the_same_plan_as_in_a_cycle() -> None:
     last = await run_cycle(Setup(WANT, [HAVE]))
     in_a_cycle = await run_cycle(Setup(WITH_DB, [HAVE]))

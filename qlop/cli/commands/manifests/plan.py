@@ -11,6 +11,7 @@ import typer
 
 from qlop.cli.support import daemon_plan, options
 from qlop.cli.support.daemon_client import DaemonReply
+from qlop.sources import tree_process
 
 if TYPE_CHECKING:
     from qlop.model.desired.manifest_files import SourceTree
@@ -65,8 +66,11 @@ def plan(
     reply, revision = None, revision or short_revision
     if out is None and not fresh and (socket := options.socket_of(config, overrides)).exists():
         is_local = directory is not None or options.git_url_of(config, overrides) is None
-        root = options.manifests_of(directory, config, overrides) if is_local else None
-        reply = daemon_plan.ask(socket, root, revision)
+        tree = None
+        if is_local:
+            root = options.manifests_of(directory, config, overrides)
+            tree = daemon_plan.commit_in(root, revision) if revision else tree_process.load(root)
+        reply = daemon_plan.ask(socket, tree, revision)
     # A daemon of an older version does not say what is refused.
     is_old = reply and isinstance(reply.document, dict) and "refused" not in reply.document
     if reply is None or (strict and is_old):
