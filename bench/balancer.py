@@ -1,7 +1,7 @@
 """Compare the generated configuration of HAProxy with a short one written by hand.
 
 Both take turns, and each figure is the median of the ratios (ours / by hand). An application that
-needs no time is the worst case. Only ours protects writes: see decision 30.
+needs no time is the worst case. Only ours keeps browsers from repeating a write.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Repeat the load test of the study, with a rollout, a node drain and a power cut."""
+"""Run a load test with a rollout, a node drain and a power cut."""
 
 import os
 import tempfile
@@ -11,7 +11,7 @@ from typing import Any
 
 from tests.real_guests.experiment import BALANCED, DIRECT, Experiment, experiment, users
 
-STUDY_S = 100.0
+EVENTS_S = 100.0
 QUIET_S = 8.0
 
 
@@ -21,7 +21,7 @@ def measure() -> list[dict[str, Any]]:
         return [
             _run(site, "one server", DIRECT, QUIET_S),
             _run(site, "balancer", BALANCED, QUIET_S),
-            _run(site, "rollout and drain", BALANCED, STUDY_S, site.roll_out, site.drain_node),
+            _run(site, "rollout and drain", BALANCED, EVENTS_S, site.roll_out, site.drain_node),
             _run(site, "power cut", f"{BALANCED}/slow", 0, site.kill_replica),
         ]
 

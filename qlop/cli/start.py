@@ -46,9 +46,10 @@ def _run(arguments: list[str]) -> None:
 
         if (code := thin_client.answer(arguments)) is not None:
             sys.exit(code)
-    from qlop.cli import fast_imports
+    if "run" not in arguments[:2]:  # The daemon runs no code from a directory that it can write.
+        from qlop.cli import fast_imports
 
-    fast_imports.enable()
+        fast_imports.enable()
     from qlop.cli import main as command_line
 
     command_line.main()

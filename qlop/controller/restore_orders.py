@@ -82,7 +82,7 @@ def vanished_guest(seen: CycleResult, want: DesiredGuest) -> VanishedGuest:
     if gone is None:
         raise CommandError(
             f"The journal has not recorded yet that {want.name} is missing.",
-            "start the daemon, or run `qlop apply`, then try again",
+            "try again in a moment; without a daemon, run `qlop apply` first",
         )
     return gone
 

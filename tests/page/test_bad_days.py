@@ -62,10 +62,11 @@ def test_no_guest_is_green_without_current_data(browser: Browser) -> None:
         expect(green).to_have_count(3)
 
         assert not visit.errors
-        daemon.seen = replace(GOOD, status=replace(QUIET, zone="Factory"))  # Browsers lack it.
+        parts = "Intl.DateTimeFormat.prototype.formatToParts"
+        page.evaluate(f"window.parts = {parts}; {parts} = null")
         expect_headline(page, "This page has an error")
         expect(green).to_have_count(0)
-        daemon.seen = GOOD
+        page.evaluate(f"void ({parts} = window.parts)")
         expect_headline(page, "Nothing is down")
         visit.errors.clear()
 

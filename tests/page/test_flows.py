@@ -37,9 +37,15 @@ def order(page: Page, button: str, reason: str) -> None:
     expect(page.get_by_role("dialog")).to_be_hidden()
 
 
-def order_id(hospital: Hospital, kind: str) -> str:
-    orders = json.loads(hospital.site.qlop("status", "--json").stdout)["orders"]
-    return next(one["id"] for one in orders if one["kind"] == kind)
+def revoke_decision(hospital: Hospital, kind: str) -> None:
+    """End an order, and wait until qlop asks for the approval again."""
+
+    def status():
+        return json.loads(hospital.site.qlop("status", "--json").stdout)
+
+    found = next(one["id"] for one in status()["orders"] if one["kind"] == kind)
+    assert hospital.site.qlop("revoke", found).returncode == 0
+    wait_until(lambda: status()["awaiting_approval"])
 
 
 def press_by_keyboard(page: Page, target: Locator) -> None:
@@ -120,12 +126,12 @@ def test_reboot_is_refused_then_approved_for_tonight_then_made_now(
     order(page, "Refuse: simrs", "not in this week")
     wait_until(lambda: "ani has refused" in hospital.site.qlop("explain", "simrs").stdout)
     assert "refuse reboot of simrs" in hospital.site.qlop("status").stdout
-    assert hospital.site.qlop("revoke", order_id(hospital, "refuse")).returncode == 0
+    revoke_decision(hospital, "refuse")
 
     order(page, "Tonight, 01:00 WIB: simrs", "after the late shift")
     wait_until(lambda: "01:00 WIB, as approved" in hospital.site.qlop("explain", "simrs").stdout)
     assert guest.config["memory"] == "4096"
-    assert hospital.site.qlop("revoke", order_id(hospital, "approve")).returncode == 0
+    revoke_decision(hospital, "approve")
 
     order(page, "Approve now: simrs", "agreed with the ward")
 
@@ -206,7 +212,7 @@ def test_watch_follows_the_daemon(hospital: Hospital, guide: Guide) -> None:
     with PseudoTerminal(clean_environment(settings), *arguments) as terminal:
         terminal.wait_for("No daemon answers")
         link.hardlink_to(socket)
-        assert "WIB" in terminal.wait_for("CPU ")
+        assert "CPU" in terminal.wait_for(" WIB")
         terminal.process.send_signal(signal.SIGINT)
 
         assert terminal.exit_code() == 0

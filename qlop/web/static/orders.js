@@ -6,6 +6,7 @@ import { Refusal, ask, refresh, state, update } from "./state.js";
 import { Component, createRef } from "./vendor/preact.js";
 
 const NOTICE_MS = 8000;
+const ASK_AGAIN_MS = 2000;
 let noticeTimer;
 
 // Return the label of an order's button, and the effect of the order.
@@ -83,8 +84,13 @@ export class OrderDialog extends Component {
   async componentDidMount() {
     this.dialog.current.showModal();
     const { kind, target: name } = this.props.order;
-    if (kind !== "restore") return;
-    this.setState({ offer: await ask(`restore?${new URLSearchParams({ name })}`).catch(() => ({ problem: t("qlop does not answer") })) });
+    // Just after a deletion, qlop needs another cycle to offer a backup.
+    while (kind === "restore" && this.dialog.current?.open) {
+      const offer = await ask(`restore?${new URLSearchParams({ name })}`).catch(() => ({ problem: t("qlop does not answer") }));
+      this.setState({ offer });
+      if (!offer.problem) return;
+      await new Promise((resolve) => setTimeout(resolve, ASK_AGAIN_MS));
+    }
   }
 
   submit = async (event) => {

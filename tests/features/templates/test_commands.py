@@ -17,6 +17,7 @@ from qlop.render.page import attention, guests, overview
 from qlop.render.page.situation import situation_of
 from qlop.text.json_value import json_value
 from tests.features.templates.site import BASE, CHANGED, WEB, on_site, play
+from tests.web.views import VIEW
 
 pytestmark = pytest.mark.slow  # runs the daemon
 
@@ -62,7 +63,9 @@ async def test_status_and_page_show_each_moment_of_a_build(site):
 
     for seen in (cycle.status for cycle in site.cycles):
         situation = situation_of(seen, now=seen.at, is_old=False)
-        views = [guests.guest_view(situation, one) for one in seen.subjects]
+        views = [
+            guests.guest_view(replace(VIEW, status=seen), situation, one) for one in seen.subjects
+        ]
         json.dumps(json_value([overview.overview(situation, guests.Filter()), *views]))
         lines = status.status_lines(
             seen, now=seen.at, stale_after=timedelta(hours=1), is_whole=True

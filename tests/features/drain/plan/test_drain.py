@@ -79,7 +79,7 @@ STAYS = {
     "in the state error": cluster(ours(ha_state="error")),
     "in the state freeze": cluster(ours(ha_state="freeze")),
     "spec.placement.nodes": cluster(ours(), placement=Placement(allowed=frozenset({b.PVE1}))),
-    "changes: warn": cluster(
+    "changes: report": cluster(
         ours(), change_policy=ChangePolicy(fields={PLACEMENT: ChangeMode.WARN})
     ),
     "Free 1.20 GiB of memory on pve2": cluster(ours(gib=30)),
