@@ -27,6 +27,8 @@ def watch(ask: Ask) -> None:
             text = Text("\n").join(map(terminal.colored, lines[: height + 1]))
             rows = [*text.wrap(console, console.width)]
             more = "`qlop status` shows more lines. " if len(rows) > height else ""
+            if more:  # The last line has the time, which shows that the status is current.
+                rows[height - 1] = terminal.colored(lines[-1]).wrap(console, console.width)[0]
             screen.update(*rows[:height], Text(f"{more}Press Ctrl-C to end.", "dim"))
 
 
