@@ -107,15 +107,24 @@ class ProxmoxerApi(PveApi):
 
     async def _repeated(self, call: PveCall) -> Json:
         """Try a read several times. The pause between attempts grows, and has a random part."""
-        for failures in range(READ_ATTEMPTS - 1):
-            try:
-                return await self._attempt(call, self._timeout_s)
-            except PortError as error:
-                if error.kind is not ErrorKind.TRANSIENT or isinstance(error, _CircuitOpenError):
-                    raise
-            pause_s = grown(READ_RETRY_FIRST_S, REST_MAX_S, failures)
-            await asyncio.sleep(pause_s * (0.5 + self._jitter()))
-        return await self._attempt(call, self._timeout_s)
+        try:  # Almost all reads succeed at once, and tenacity would slow each of them down.
+            return await self._attempt(call, self._timeout_s)
+        except PortError as error:
+            if not _is_worth_repeating(error):
+                raise
+        import tenacity  # noqa: PLC0415
+
+        await asyncio.sleep(self._pause_s(0))
+        attempts = tenacity.AsyncRetrying(
+            stop=tenacity.stop_after_attempt(READ_ATTEMPTS - 1),
+            wait=lambda state: self._pause_s(state.attempt_number),
+            retry=tenacity.retry_if_exception(_is_worth_repeating),
+            reraise=True,
+        )
+        return await attempts(self._attempt, call, self._timeout_s)
+
+    def _pause_s(self, earlier_pauses: int) -> float:
+        return grown(READ_RETRY_FIRST_S, REST_MAX_S, earlier_pauses) * (0.5 + self._jitter())
 
     async def _attempt(self, call: PveCall, timeout_s: float) -> Json:
         """Try one endpoint after the other until one answers."""
@@ -232,3 +241,8 @@ class ProxmoxerApi(PveApi):
 
 class _CircuitOpenError(PortError):
     """No request was sent, because all endpoints failed recently."""
+
+
+def _is_worth_repeating(error: BaseException) -> bool:
+    is_transient = isinstance(error, PortError) and error.kind is ErrorKind.TRANSIENT
+    return is_transient and not isinstance(error, _CircuitOpenError)
