@@ -1,11 +1,12 @@
 """Measure the first cycle of a daemon, against the same reads done bare.
 
 The cycle reads every guest, plans, checks the plan and makes the status. The manifests are loaded
-before, in ``manifests_s``. Both bare clients verify TLS, keep their connections, send as many reads
+before, in ``manifests_s``. All bare clients verify TLS, keep their connections, send as many reads
 at once as the cycle, decode the JSON and drop it.
 """
 
 import asyncio
+import gc
 import json
 import threading
 import time
@@ -17,8 +18,11 @@ from statistics import median
 from typing import Any
 from urllib.parse import urlencode
 
+from proxmoxer import ProxmoxAPI
+
 from bench import idle, serve, worlds
 from pvesim.cluster_spec import DEFAULT_TOKEN
+from qlop.cli.main import DAEMON_GC_THRESHOLD
 from qlop.ports import PveCall
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.reads.limits import ObserverLimits
@@ -31,6 +35,7 @@ AT_ONCE = ObserverLimits().concurrency
 
 def measure(guests: int = 3000) -> list[dict[str, Any]]:
     """Return a row for each bare client. Seconds are medians."""
+    gc.set_threshold(DAEMON_GC_THRESHOLD)
     tree = worlds.manifests(guests)
     manifests = Manifests(lambda: tree)
     manifests_s, _ = _cost(manifests.load)
@@ -45,6 +50,7 @@ def measure(guests: int = 3000) -> list[dict[str, Any]]:
 
         works = {
             "cycle": cycle,
+            "proxmoxer in threads": lambda: _with_proxmoxer(served, calls),
             "http.client in threads": lambda: _with_http_client(served, calls),
             "the client of qlop": lambda: asyncio.run(_with_own_client(served, calls)),
         }
@@ -71,6 +77,24 @@ def _cost(work: Callable[[], object]) -> tuple[float, float]:
     wall, cpu = time.perf_counter(), time.process_time()
     work()
     return time.perf_counter() - wall, time.process_time() - cpu
+
+
+def _with_proxmoxer(served: serve.Served, calls: Sequence[PveCall]) -> None:
+    settings, own = served.api(), threading.local()
+    user, _, name = settings.token_id.partition("!")
+
+    def connect() -> None:
+        own.api = ProxmoxAPI(
+            served.url.removeprefix("https://"),
+            user=user,
+            token_name=name,
+            token_value=settings.token_secret.get_secret_value(),
+            verify_ssl=str(served.ca_file),
+        )
+
+    with ThreadPoolExecutor(AT_ONCE, initializer=connect) as threads:
+        for _ in threads.map(lambda call: own.api(call.path[1:]).get(**call.params), calls):
+            pass
 
 
 def _with_http_client(served: serve.Served, calls: Sequence[PveCall]) -> None:
