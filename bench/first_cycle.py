@@ -22,7 +22,7 @@ from proxmoxer import ProxmoxAPI
 
 from bench import idle, serve, worlds
 from pvesim.cluster_spec import DEFAULT_TOKEN
-from qlop.cli.main import DAEMON_GC_THRESHOLD
+from qlop.cli.start import DAEMON_GC_THRESHOLD
 from qlop.ports import PveCall
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.reads.limits import ObserverLimits

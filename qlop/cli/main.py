@@ -20,7 +20,6 @@ from qlop.cli.support.terminal import CommandError
 from qlop.version import full_version
 
 DEBUG = "--debug"
-DAEMON_GC_THRESHOLD = 10_000
 
 
 def application(names: Collection[str] = (*COMMANDS, *OLD_COMMANDS)) -> typer.Typer:
@@ -64,8 +63,6 @@ def _common_options(
 
 def main() -> None:
     """Run the command line and exit."""
-    # Imports and plans create many objects, and little garbage. The daemon must pause only briefly.
-    gc.set_threshold(DAEMON_GC_THRESHOLD if "run" in sys.argv[1:3] else 200_000)
     arguments = [argument for argument in sys.argv[1:] if argument != DEBUG]
     if len(arguments) == len(sys.argv) - 1:
         sys.excepthook = report_bug

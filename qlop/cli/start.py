@@ -4,14 +4,18 @@ Most of the time of a command is imports. So the most common commands are answer
 parser of the command line is imported.
 """
 
+import gc
 import sys
 
+DAEMON_GC_THRESHOLD = 10_000
 _ONLY_READ = {"status", "explain", "history", "plan"}
 
 
 def main() -> None:
     """Run the command line and exit."""
     arguments = sys.argv[1:]
+    # Imports and plans create many objects, and little garbage. The daemon must pause only briefly.
+    gc.set_threshold(DAEMON_GC_THRESHOLD if "run" in arguments[:2] else 200_000)
     try:
         _run(arguments)
     except SystemExit as end:

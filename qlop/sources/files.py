@@ -11,10 +11,10 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
-from qlop.model.desired.features.software import FOLDER
 from qlop.model.desired.manifest_files import (
     MAX_FILE_BYTES,
     MAX_FILES,
+    PROVISION_FOLDER,
     SourceFile,
     SourceTree,
     has_yaml_ending,
@@ -69,12 +69,16 @@ def load(root: Path) -> SourceTree:
 def is_read(path: str) -> bool:
     """Return whether the file at ``path`` below the root is a manifest, a secret, or for guests."""
     path = _own_path(path)
-    return path.startswith(FOLDER) or has_yaml_ending(path) or name_of_file(path) is not None
+    return (
+        path.startswith(PROVISION_FOLDER)
+        or has_yaml_ending(path)
+        or name_of_file(path) is not None
+    )
 
 
 def may_be_empty(path: str) -> bool:
     """Return whether an empty file is normal at ``path``, as in the roles of Ansible."""
-    return _own_path(path).startswith(FOLDER)
+    return _own_path(path).startswith(PROVISION_FOLDER)
 
 
 def includes_shared(root: Path) -> bool:
@@ -94,7 +98,7 @@ def merged(found: Sequence[SourceFile]) -> tuple[SourceFile, ...]:
 
 def _own_path(path: str) -> str:
     own = path.removeprefix(f"{SHARED}/")
-    return own if own.startswith(FOLDER) or name_of_file(own) is not None else path
+    return own if own.startswith(PROVISION_FOLDER) or name_of_file(own) is not None else path
 
 
 def is_hidden(name: str) -> bool:
@@ -261,7 +265,7 @@ def _read(walk: _Walk, path: str) -> SourceFile | Finding:
     expected = walk.signatures[path]
     try:
         # Without O_NONBLOCK, a FIFO with the name x.yaml would block this forever.
-        handle = os.open(walk.root / path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+        handle = os.open(f"{walk.root}/{path}", os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     except FileNotFoundError:
         raise _TreeChangedError from None
     except OSError as error:
@@ -272,7 +276,7 @@ def _read(walk: _Walk, path: str) -> SourceFile | Finding:
         if not stat.S_ISREG(seen.st_mode):
             return file_error(path, "manifest-unreadable", f"{path} is not a file")
         size = seen.st_size
-        content = stream.read(MAX_FILE_BYTES) if size <= MAX_FILE_BYTES else b""
+        content = stream.read(size + 1) if size <= MAX_FILE_BYTES else b""
         if _signature(os.fstat(handle)) != expected or len(content) != size <= MAX_FILE_BYTES:
             raise _TreeChangedError
     if size == 0 and not may_be_empty(path):

@@ -9,16 +9,21 @@ from qlop.manifest.convert import secrets
 from qlop.manifest.schema import maintenance_windows
 from qlop.manifest.schema.features.software import Provision
 from qlop.manifest.schema.service import ServiceSpec
-from qlop.model.desired.features.software import FOLDER, DesiredProvision, DriftMode, OsUpdates
+from qlop.model.desired.features.software import DesiredProvision, DriftMode, OsUpdates
 from qlop.model.desired.maintenance_window import Window
-from qlop.model.desired.manifest_files import SourceFile, encoding_of, has_yaml_ending
+from qlop.model.desired.manifest_files import (
+    PROVISION_FOLDER,
+    SourceFile,
+    encoding_of,
+    has_yaml_ending,
+)
 
 _MANIFEST = re.compile(r"""^[{ ]*["']?apiVersion["']?:\s*["']?qlop/""", re.MULTILINE)
 
 
 def is_for_guests(file: SourceFile) -> bool:
     """Return whether a file belongs to playbooks or scripts. Manifests stay manifests anywhere."""
-    return file.path.startswith(FOLDER) and not (
+    return file.path.startswith(PROVISION_FOLDER) and not (
         has_yaml_ending(file.path)
         and _MANIFEST.search(file.content.decode(encoding_of(file.content), "replace"))
     )

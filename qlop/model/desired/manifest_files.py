@@ -7,6 +7,9 @@ from dataclasses import dataclass
 from qlop.model.desired.commit import Commit
 from qlop.model.finding import Finding
 
+PROVISION_FOLDER = "provision/"
+"""The folder of playbooks, scripts and their files, among the manifests."""
+
 MAX_FILE_BYTES = 1024**2
 """Larger files are refused without parsing. People don't write such manifests."""
 

@@ -9,7 +9,7 @@ from pydantic import AfterValidator
 
 from qlop.manifest.schema.values.field_types import VOLUME_PATTERN
 from qlop.manifest.schema.values.value_formats import invalid_value
-from qlop.model.desired.features.software import FOLDER
+from qlop.model.desired.manifest_files import PROVISION_FOLDER
 
 USER_DATA_MAX = 256 * 1024
 
@@ -37,7 +37,7 @@ def is_snippet(value: str) -> bool:
 
 def is_path(value: str) -> bool:
     """Return whether the value of ``userData`` names a file among the manifests."""
-    return value.startswith(FOLDER) and "\n" not in value
+    return value.startswith(PROVISION_FOLDER) and "\n" not in value
 
 
 def problems(text: str) -> Iterator[Problem]:
@@ -109,7 +109,7 @@ def _of_service(value: str) -> str:
         for problem in problems(value):
             raise invalid_value(*problem)
         return value
-    hint = f"write text that begins with #cloud-config, {FOLDER}FILE, or STORAGE:snippets/FILE"
+    hint = f"write text that begins with #cloud-config, {PROVISION_FOLDER}FILE, or STORAGE:snippets/FILE"
     raise invalid_value("malformed", "userData is not valid", hint)
 
 

@@ -8,9 +8,6 @@ from enum import Enum
 from qlop.model.desired.maintenance_window import Window
 from qlop.model.secret import SecretRef
 
-FOLDER = "provision/"
-"""The folder of playbooks, scripts and their files, among the manifests."""
-
 UPDATE_TIMEOUT = timedelta(hours=2)
 """The limit is high, because an interrupted installation leaves broken packages."""
 
