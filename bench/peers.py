@@ -1,7 +1,7 @@
 """Measure qlop against other programs for PVE: seconds and API calls, on the same cluster.
 
 The programs do different work, so a ratio compares what a person waits for. Ansible and ProxLB are
-slow and run once. Ansible checks only the network card of a few VMs, because its module for whole
+slow and run once. Ansible checks only the network card of 30 VMs, because its module for whole
 VMs has no check mode. The calls of a job beside a daemon include those of the daemon.
 """
 
@@ -10,7 +10,7 @@ import os
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from http.client import HTTPConnection
 from pathlib import Path
@@ -24,9 +24,9 @@ from tests.pvesim.clients import FOLDER as CLIENTS
 
 SIZES = (30, 300, 3000)
 ROUNDS = 3
-ANSIBLE_GUESTS = 10
-PROXLB_GUESTS_MAX = 30
-"""ProxLB pauses for 0.1 s before each call, and makes more than ten calls for each guest."""
+ANSIBLE_GUESTS = 30
+PROXLB_GUESTS_MAX = 300
+"""ProxLB pauses for 0.1 s before each call, and makes more than three calls for each guest."""
 
 _TOKEN_ID, _, _SECRET = DEFAULT_TOKEN.partition("=")
 _USER, _, _TOKEN_NAME = _TOKEN_ID.partition("!")
@@ -48,11 +48,13 @@ def _pairs(guests: int) -> Iterator[tuple[Cost, Cost]]:
         programs = Programs(served)
         ours, export = turns.in_turns(served, ROUNDS, *commands.import_jobs(programs, guests))
         yield ours, export
+        yield ours, turns.in_turns(served, 1, _ansible_read(programs, guests))[0]
         commands.adopt(programs)
         dry_run = commands.dry_run(programs, guests)
         plan, dry = turns.in_turns(served, ROUNDS, commands.plan(programs, "plan"), dry_run)
         yield plan, dry
-        yield plan, turns.in_turns(served, 1, _ansible(programs, min(guests, ANSIBLE_GUESTS)))[0]
+        check = _ansible_check(programs, min(guests, ANSIBLE_GUESTS))
+        yield plan, turns.in_turns(served, 1, check)[0]
         if guests <= PROXLB_GUESTS_MAX:
             ours, proxlb = turns.in_turns(
                 served, 1, _rebalance(programs), _proxlb(programs, guests)
@@ -75,21 +77,38 @@ def _pairs(guests: int) -> Iterator[tuple[Cost, Cost]]:
         yield ours, scrape
 
 
-def _ansible(programs: Programs, guests: int) -> Job:
+def _ansible_read(programs: Programs, guests: int) -> Job:
+    task = {"community.proxmox.proxmox_vm_info": {**_login(programs), "config": "current"}}
+    return Job(
+        name="Ansible reads all VMs",
+        run=_playbook(programs, task),
+        is_done=lambda said: said.count('"scsi0": ') == guests,
+    )
+
+
+def _ansible_check(programs: Programs, guests: int) -> Job:
+    options = {**_login(programs), "vmid": "{{ item }}", "interface": "net0", "bridge": "vmbr0"}
+    vmids = [*range(worlds.FIRST_VMID, worlds.FIRST_VMID + guests)]
+    return Job(
+        name=f"Ansible checks {guests} VMs",
+        run=_playbook(programs, {"community.proxmox.proxmox_nic": options, "loop": vmids}),
+        is_done=lambda said: said.count("ok: [localhost] => (item=") == guests,
+    )
+
+
+def _login(programs: Programs) -> dict[str, object]:
     host, _, port = programs.served.url.removeprefix("https://").partition(":")
-    options = {
+    return {
         "api_host": host,
         "api_port": int(port),
         "api_user": _USER,
         "api_token_id": _TOKEN_NAME,
         "api_token_secret": _SECRET,
         "validate_certs": True,
-        "vmid": "{{ item }}",
-        "interface": "net0",
-        "bridge": "vmbr0",
     }
-    vmids = [*range(worlds.FIRST_VMID, worlds.FIRST_VMID + guests)]
-    task = {"community.proxmox.proxmox_nic": options, "loop": vmids}
+
+
+def _playbook(programs: Programs, task: Mapping[str, object]) -> Callable[[], str]:
     file = programs.served.directory / "playbook.yaml"
     file.write_text(json.dumps([{"hosts": "localhost", "gather_facts": False, "tasks": [task]}]))
     command = ("ansible", "playbook", "--check", "-i", "localhost,", "--connection", "local")
@@ -100,11 +119,7 @@ def _ansible(programs: Programs, guests: int) -> Job:
         "ANSIBLE_PYTHON_INTERPRETER": sys.executable,
         "ANSIBLE_PIPELINING": "1",
     }
-    return Job(
-        name=f"Ansible, only {guests} VMs",
-        run=lambda: programs.run(sys.executable, "-m", *command, file, **variables),
-        is_done=lambda said: said.count("ok: [localhost] => (item=") == guests,
-    )
+    return lambda: programs.run(sys.executable, "-m", *command, "-v", file, **variables)
 
 
 def _rebalance(programs: Programs) -> Job:
@@ -143,7 +158,7 @@ def _exporter(programs: Programs, guests: int) -> Iterator[Job]:
     program = "from pve_exporter.cli import main; main()"
     command = [sys.executable, "-c", program, "--web.listen-address", f"127.0.0.1:{port}"]
     environment = {
-        **_variables(programs, CLIENTS),
+        **_variables(programs, CLIENTS, commands.PEERS),
         "HOME": str(programs.served.directory),
         "PVE_USER": _USER,
         "PVE_TOKEN_NAME": _TOKEN_NAME,
@@ -162,8 +177,8 @@ def _exporter(programs: Programs, guests: int) -> Iterator[Job]:
             process.terminate()
 
 
-def _variables(programs: Programs, packages: Path) -> dict[str, str]:
-    path = os.pathsep.join(filter(None, [str(packages), os.environ.get("PYTHONPATH")]))
+def _variables(programs: Programs, *packages: Path) -> dict[str, str]:
+    path = os.pathsep.join(filter(None, [*map(str, packages), os.environ.get("PYTHONPATH")]))
     return {"PYTHONPATH": path, "REQUESTS_CA_BUNDLE": str(programs.served.ca_file)}
 
 
