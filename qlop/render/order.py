@@ -83,15 +83,15 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
         case kind.Freeze():
             return "freeze everything"
         case kind.BreakGlass(scope=scope):
-            return f"BREAK GLASS for {scope.text()}"
+            return f"EMERGENCY for {scope.text()}"
         case kind.Acknowledge(fuse=fuse, actions=actions, services=services):
             parts = [
                 counted(len(actions), "action") if actions else "",
                 ", ".join(sorted(services)),
             ]
-            return f"acknowledge {fuse} ({'; '.join(filter(None, parts))})"
+            return f"approve fuse {fuse} ({'; '.join(filter(None, parts))})"
         case kind.Undelete():
-            return f"undelete {_guest(order)}"
+            return f"keep {_guest(order)}"
         case kind.Recreate():
             return f"recreate {_guest(order)}, empty"
         case kind.Restore(volume=volume):

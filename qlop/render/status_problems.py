@@ -36,11 +36,6 @@ def problems(situation: Situation) -> tuple[list[Item], list[Item]]:
     status = situation.status
     found = [item for item in attention.items(situation) if item.topic not in _FINDINGS]
     found += [
-        Item(topic="gateway", names=one.guest, message=one.problem)
-        for one in status.gateways
-        if one.problem
-    ]
-    found += [
         Item(topic="drift", names=guest.name, message="; ".join(guest.warnings))
         for guest in status.subjects
         if guest.warnings

@@ -21,7 +21,7 @@ def findings_of(gateway: GatewayStatus, now: datetime) -> Iterator[Finding]:
             FAILING,
             title=f"The {gateway.kind.name} in guest {gateway.guest} has a problem",
             detail=gateway.problem,
-            hint=f"In this guest, run `journalctl -u qlop-{gateway.kind.value}`.",
+            hint=f"If the guest runs, see `journalctl -u qlop-{gateway.kind.value}` in it.",
         )
     if names := [peer.name for peer in gateway.unwanted_peers(now)]:
         yield titled_warning(
