@@ -45,7 +45,7 @@ def revoke_decision(hospital: Hospital, kind: str) -> None:
 
     found = next(one["id"] for one in status()["orders"] if one["kind"] == kind)
     assert hospital.site.qlop("revoke", found).returncode == 0
-    wait_until(lambda: status()["awaiting_approval"])
+    wait_until(lambda: status()["asks"])
 
 
 def press_by_keyboard(page: Page, target: Locator) -> None:
@@ -159,13 +159,19 @@ def test_suspended_guest_stays_down_until_the_order_ends(ani: Visit, hospital: H
 
 def test_node_is_drained_and_gets_its_guests_back(ani: Visit, hospital: Hospital) -> None:
     page, guests = ani.page, hospital.site.cluster.world.guests
+    own = {
+        vmid for vmid in VMIDS.values() if guests[vmid].node == "pve3"
+    }  # A restore can add one.
+    assert len(own) >= 3
 
     order(page, "Drain: pve3", "new memory")
-    expect(page.get_by_role("article", name="pve3")).to_contain_text("Drained 3 of 3 guests moved")
+    expect(page.get_by_role("article", name="pve3")).to_contain_text(
+        f"Drained {len(own)} of {len(own)} guests moved"
+    )
     assert all(guests[vmid].node != "pve3" for vmid in VMIDS.values())
     order(page, "End drain: pve3", "done")
 
-    wait_until(lambda: sum(guests[vmid].node == "pve3" for vmid in VMIDS.values()) == 3)
+    wait_until(lambda: {vmid for vmid in VMIDS.values() if guests[vmid].node == "pve3"} == own)
 
 
 def test_deleted_guest_is_restored(ani: Visit, hospital: Hospital) -> None:
