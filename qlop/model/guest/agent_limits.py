@@ -3,6 +3,11 @@
 RHEL, Rocky and Alma block the commands for programs and files, and SELinux confines the agent.
 """
 
+from datetime import timedelta
+
+BOOT = timedelta(minutes=3)
+"""For this time after a start, a silent agent is no problem that a person has to solve."""
+
 RUN_COMMANDS = frozenset({"guest-exec", "guest-exec-status"})
 READ_COMMANDS = frozenset({"guest-file-open", "guest-file-read", "guest-file-close"})
 

@@ -22,8 +22,6 @@ ORDERED_FOR = timedelta(days=1)
 POLL_S = 0.5
 NOTICED_WITHIN_S = 120
 """How long the daemon may take to plan with a new order."""
-UNREAD_MAX_S = 15
-"""The daemon needs a moment to find the guest agent of a copy that has just started."""
 
 Name = Annotated[str, typer.Argument(help="A service with a loadTest.")]
 Last = Annotated[bool, typer.Option("--last", help="Show the last test, and run none.")]
@@ -77,7 +75,6 @@ def _follow(socket: Path, name: str, order: str) -> tuple[DaemonReply, _Report]:
         CommandError: if the test can't continue now.
     """
     shown, deadline = "", time.monotonic() + NOTICED_WITHIN_S
-    worked_at = time.monotonic()
     while True:
         time.sleep(POLL_S)
         reply, report = _ask(socket, name)
@@ -87,13 +84,9 @@ def _follow(socket: Path, name: str, order: str) -> tuple[DaemonReply, _Report]:
             if shown or time.monotonic() > deadline:
                 raise CommandError("The daemon is not running this test. See `qlop status`.")
         elif report.next.reason is not Hold.LOAD_TEST:
-            is_unread = report.next.reason is Hold.OBSERVATION_INCOMPLETE
-            if is_unread and time.monotonic() < worked_at + UNREAD_MAX_S:
-                continue
             raise CommandError(
                 f"The test can't continue now. {report.next.message} {report.next.remedy}"
             )
         elif report.next.message != shown:
             shown = report.next.message
             terminal.show_note(shown)
-        worked_at = time.monotonic()

@@ -12,11 +12,13 @@ from qlop.features.load_tests.plan.due_test import ENDS_BY_ITSELF, DueTest, bloc
 from qlop.features.restore_tests.plan import try_commit
 from qlop.features.restore_tests.plan.wanted import TEST_MAX, WantedCopy, newest_backup
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal
 from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.change_policy import UNUSED_GUEST_POLICY
 from qlop.model.desired.contact_address import gateway, static_address
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.desired.tried_commit import TriedCommit
+from qlop.model.guest.agent_limits import BOOT
 from qlop.model.guest.guest import Power
 from qlop.model.guest.restore_test_copy import Purpose, name_of_copy
 from qlop.model.history.load_tests import Stage
@@ -25,7 +27,7 @@ from qlop.model.ids import GuestName
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.load_tests import Measurement
-from qlop.model.plan.verdict import Converged, Held, held_in
+from qlop.model.plan.verdict import Converged, Held, Hold, held_in
 
 
 def has_copies(builder: PlanBuilder, due: DueTest) -> bool:
@@ -129,7 +131,7 @@ def next_step(
         write = guest_files.next_write(builder, want, guest)
         # Under load, the agent of the copy may be too slow to show the files again.
         if write is not None and (write.steps or not due.is_measuring):
-            builder.add_actions(name, guest.vmid, copy.replica, write)
+            builder.add_actions(name, guest.vmid, copy.replica, _or_boot(builder, copy, write))
             return _waiting_for(builder, name)
     return Measurement(
         record=due.beginning(builder, name, guest.vmid),
@@ -138,6 +140,17 @@ def next_step(
         runner=(builder.source.observed.guests[network.runner].node, network.runner),
         gateway=gateway(due.first),
     )
+
+
+def _or_boot(builder: PlanBuilder, copy: WantedCopy, write: Proposal) -> Proposal:
+    """Return a write to a copy, or the wait for its agent: a copy can pass its checks earlier."""
+    checked = _checked(builder, copy)
+    assert checked is not None, "files are written after the checks"
+    is_unread = write.held is not None and write.held.reason is Hold.OBSERVATION_INCOMPLETE
+    if not is_unread or builder.source.now >= checked.at + BOOT:
+        return write
+    builder.replan_at(checked.at + BOOT)
+    return Proposal.hold(Hold.VERIFYING, "qlop waits for the guest agent.", "No action needed.")
 
 
 def _waiting_for(builder: PlanBuilder, name: GuestName) -> Held:

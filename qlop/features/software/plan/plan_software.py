@@ -6,7 +6,6 @@ record or a failed update is reported, and the guest is still healed and changed
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from datetime import timedelta
 
 from qlop.features.software.plan import failed_runs, os_updates, provision
 from qlop.features.software.plan.run_steps import RunGuest, run_guest
@@ -26,9 +25,6 @@ from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.text import sentence
-
-BOOT = timedelta(minutes=3)
-"""For this time after a start, a silent guest has no verdict on its updates, like a stopped one."""
 
 _BUSY = Held(
     reason=Hold.TASK_RUNNING,
@@ -138,8 +134,10 @@ class SoftwarePlan:
         elif not one.unread:
             proposal = os_updates.plan_update(builder, one, guests, failed)
             self._add_routine(SubjectKind.OS_UPDATES, one, proposal)
-        elif not failed and started is not None and builder.source.now < started + BOOT:
-            builder.replan_at(started + BOOT)
+        elif (
+            not failed and started is not None and builder.source.now < started + agent_limits.BOOT
+        ):
+            builder.replan_at(started + agent_limits.BOOT)
         else:
             builder.set_object_verdict(subject, _unread(one))
 
