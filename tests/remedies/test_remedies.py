@@ -192,7 +192,7 @@ CASES = {
     ),
     "creation/choose_vmid: pvesm set": Case("backup-storage-dead", ((100, "note", "held"),)),
     "creation/root_restore: commands": Case("restore-needs-root"),
-    "drain/ha_mode: ha-manager crm-command": web(
+    "drain/move: ha-manager crm-command": web(
         (5, "hand", "POST /cluster/ha/resources sid=vm:10000"), (60, "order", "drain pve1 1m")
     ),
     "drain/ha_mode: ha-manager migrate": Case(
@@ -393,7 +393,7 @@ NOT_HOLDS = (
     "drain/ha_replicas: ha-manager groupadd",
     "drain/ha_replicas: ha-manager rules",
     "drain/maintenance_step: qlop drain",
-    "drain/maintenance_step: qlop revoke",
+    "drain/move: qlop revoke",
     "unmanaged_guests: qlop not-ours",
 )
 """Commands in texts that are not those of a hold."""

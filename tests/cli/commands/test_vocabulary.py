@@ -140,6 +140,14 @@ def test_revoke_ends_the_orders_of_a_name_and_no_others(tmp_path, given, name):
     assert [order.scope.name for order in active_orders()] == ["lab"]
 
 
+def test_revoke_says_what_it_has_ended(tmp_path, capsys):
+    qlop(tmp_path, "suspend --node pve1 --for 1h")
+    capsys.readouterr()
+
+    assert qlop(tmp_path, "revoke pve1") == 0
+    assert "Ended: suspend node pve1, by " in capsys.readouterr().out
+
+
 def test_revoke_needs_neither_daemon_nor_cluster(tmp_path):
     qlop(tmp_path, "suspend web-1 --for 1h")
 

@@ -125,7 +125,7 @@ def undrain(
     if last is None:
         _show_end(
             last,
-            f"Node {node} is not in maintenance, and no guest has to return.",
+            f"Node {node} is not drained, and no guest has to return.",
             as_json=as_json,
         )
         return 0

@@ -7,14 +7,15 @@ from typing import Annotated
 import typer
 
 from qlop.cli.commands.nodes import drain
-from qlop.cli.support import options, order_options, typed_name
+from qlop.cli.support import options, order_options, terminal, typed_name
 from qlop.cli.support.order_options import OrderOptions, State
 from qlop.cli.support.terminal import CommandError
 from qlop.model import orders as kind
 from qlop.model.order_head import REVOKED_FOR
 from qlop.model.orders import Order, OrderKind, Revoke, ScopeKind, kind_of
 from qlop.model.subject import parse_subject
-from qlop.render.order import names_of, subject_of, what_text
+from qlop.render.order import names_of, order_text, subject_of, what_text
+from qlop.text.line import line
 
 Name = Annotated[
     str,
@@ -145,10 +146,13 @@ def _in_force(orders: Iterable[Order]) -> str:
     return f"in force: {listed}"
 
 
-def _revoke(orders: Iterable[Order], given: OrderOptions, *, as_json: bool) -> int:
+def _revoke(orders: Sequence[Order], given: OrderOptions, *, as_json: bool) -> int:
     """Cancel orders, print that, and return the exit code."""
     revocations = [
         Revoke(**order_options.head(given, default=REVOKED_FOR), order=order.id)
         for order in orders
     ]
-    return order_options.give(revocations, given, as_json=as_json)
+    code = order_options.give(revocations, given, as_json=as_json)
+    if not as_json:
+        terminal.show(line(f"Ended: {order_text(order)}") for order in orders)
+    return code

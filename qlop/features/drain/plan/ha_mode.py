@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from datetime import timedelta
 
 from qlop.features.drain.plan import targets
-from qlop.features.drain.plan.move import Move, blocked, is_starting, waiting
+from qlop.features.drain.plan.move import Move, blocked, is_starting, mode_command, waiting
 from qlop.guests.builder.approvals import approval_hold
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes.power import ha_id
@@ -83,7 +83,7 @@ def _plan(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> Held:
         why = "did not enable it" if source.has_node_ssh else "needs the setting node_ssh for that"
         return blocked(
             f"The maintenance mode of PVE HA must be {mode}d first, but qlop {why}.",
-            f"Run on any node: {command(node, mode)}.",
+            f"Run on any node: {mode_command(node, mode)}.",
         )
     planned = _switch(about, mode, moves)
     held = _order_hold(builder, node, moves) or _guests_hold(builder, planned, moves)
@@ -104,11 +104,6 @@ def _left_to_ha(builder: PlanBuilder, about: Subject) -> Held:
         "The node is in maintenance mode, but PVE HA has not moved the guest yet.",
         "Check the HA rules, the failed tasks in PVE, and `ha-manager status`.",
     )
-
-
-def command(node: NodeName, mode: str) -> str:
-    """Return the command with which a person switches the mode."""
-    return f"`ha-manager crm-command node-maintenance {mode} {node}`"
 
 
 def _switch(about: Subject, mode: str, moves: Sequence[Move]) -> PlannedObject:
@@ -149,7 +144,7 @@ def _guests_hold(
 ) -> Held | None:
     """Return why the guests can't all move now. A guest that is tied to its node does not count."""
     node, mode = NodeName(planned.action.about.name), planned.action.options[HA_MODE]
-    by_hand = f"Or switch the mode yourself: {command(node, mode)}."
+    by_hand = f"Or switch the mode yourself: {mode_command(node, mode)}."
     for move in moves:
         others = builder.source.observed.nodes.keys() - {move.guest.node}
         is_tied = move.check.rule is not None and not any(map(move.check.rule.allows, others))

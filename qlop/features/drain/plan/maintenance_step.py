@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from qlop.features.drain.plan import ha_replicas, plan_moves, progress
-from qlop.features.drain.plan.move import Move
+from qlop.features.drain.plan.move import Move, how_to_end
 from qlop.features.drain.plan.node_failures import after_moves, node_failures
 from qlop.features.drain.plan.spare_targets import best_targets
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -57,7 +57,7 @@ def _cluster_obstacles(source: PlanInput, plan: Plan, node: NodeName) -> Iterato
         if not other.online:
             yield f"Node {name} is offline. Bring it back."
         elif name != node and (other.maintenance or name in drained):
-            yield f"Node {name} is in maintenance. End that first: `qlop revoke {name}`."
+            yield f"Node {name} is in maintenance. End that first: {how_to_end(source, name)}."
     if len(nodes) < 3:
         yield "A reboot could end the quorum of so few nodes. Check `pvecm status`, and use `qlop drain`."
     if node in source.desired.cluster.maintenance:

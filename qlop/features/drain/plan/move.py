@@ -8,14 +8,17 @@ from qlop.guests.changes import migration, power, replication_targets
 from qlop.guests.ownership import ownership
 from qlop.guests.preconditions.readiness import readiness_of
 from qlop.model.action.action import MigrationMode
+from qlop.model.active_orders import in_force
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.health import Condition
-from qlop.model.history.drain import NO_SERVICE
+from qlop.model.history.drain import DISABLE, NO_SERVICE
 from qlop.model.history.records import Intended
 from qlop.model.ids import GuestName, NodeName, ReplicaId
 from qlop.model.observed.migration import MigrationCheck
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.plan.drain import BY_MANIFEST
+from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.verdict import Held, Hold
 
 
@@ -123,6 +126,22 @@ def is_starting(builder: PlanBuilder, want: DesiredGuest) -> bool:
         desired.guests[guest] for name in services for guest in desired.services[name].guests
     )
     return any(readiness_of(builder, one)[0] is Condition.UNKNOWN for one in related)
+
+
+def how_to_end(source: PlanInput, node: NodeName) -> str:
+    """Return how a person ends the maintenance of a node: the way in which it was begun."""
+    if node in source.desired.cluster.maintenance:
+        return f"remove {node} from {BY_MANIFEST}"
+    if any(order.node == node for order in in_force(source.orders, source.now).drains):
+        return f"`qlop revoke {node}`"
+    if node in source.observed.nodes and source.observed.nodes[node].maintenance:
+        return f"on any node, run {mode_command(node, DISABLE)}"
+    return f"wait until its guests are back, or run `qlop revoke {node} --stay`"
+
+
+def mode_command(node: NodeName, mode: str) -> str:
+    """Return the command with which a person switches the maintenance mode of PVE HA."""
+    return f"`ha-manager crm-command node-maintenance {mode} {node}`"
 
 
 def blocked(message: str, remedy: str) -> Held:

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from qlop.features.drain.plan.move import Move, blocked, waiting
+from qlop.features.drain.plan.move import Move, blocked, how_to_end, waiting
 from qlop.guests.builder.capacity import promised_bytes, storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import ha_move, migration, replication_targets
@@ -132,7 +132,8 @@ def _own_ha_remedy(builder: PlanBuilder, move: Move, stale: Sequence[NodeName]) 
         return f"Repair the replication to {stale[0]}. `pvesr status` on {move.guest.node} shows the error."
     copies = replication_targets.nodes_with_copy(move.guest, builder.source.observed)
     if drained := sorted({*copies} & builder.capacity.drained):
-        return f"Node {drained[0]} has a copy of the guest. End its drain: `qlop revoke {drained[0]}`."
+        end = how_to_end(builder.source, drained[0])
+        return f"Node {drained[0]} has a copy of the guest. End its drain: {end}."
     return (
         "Remove one of these reasons. The HA rules and the replication jobs follow the manifest."
     )

@@ -130,6 +130,27 @@ def test_maintenance_counts_only_the_memory_of_a_replicated_vm() -> None:
     assert step.guests[0].copy_bytes == 2 * GIB
 
 
+def declared(source: PlanInput) -> PlanInput:
+    cluster = replace(source.desired.cluster, maintenance=frozenset({b.PVE3}))
+    return replace(source, desired=replace(source.desired, cluster=cluster))
+
+
+@pytest.mark.parametrize(
+    ("source", "remedy"),
+    [
+        (on_zfs(WEB, orders=[DRAIN, replace(DRAIN, id="3", node=b.PVE3)]), "`qlop revoke pve3`"),
+        (declared(on_zfs(WEB)), "remove pve3 from spec.maintenance"),
+        (with_node(on_zfs(WEB), b.PVE3, maintenance=True), "node-maintenance disable pve3`"),
+    ],
+    ids=["order", "manifest", "by-hand"],
+)
+def test_maintenance_of_another_node_ends_the_way_it_began(source: PlanInput, remedy: str) -> None:
+    obstacles = step_of(source, audited(source), b.PVE1).obstacles
+
+    (text,) = (one for one in obstacles if one.startswith("Node pve3 is in maintenance"))
+    assert remedy in text
+
+
 @pytest.mark.parametrize("kind", GuestKind)
 def test_after_a_failure_a_guest_runs_only_where_its_disks_are(kind: GuestKind) -> None:
     guest = ours(volume=LOCAL, kind=kind)
