@@ -77,15 +77,16 @@ def reboot_hints(
     added = [key for key in pending if key not in running and key not in after]
     needed = {hotplug.feature_for(key) for key in added} - {""}
     lines = []
-    if "memory" in pending and "memory" not in enabled:
+    shrinks = hotplug.number(after, "memory") < hotplug.number(have.in_effect, "memory")
+    if "memory" in pending and "memory" not in enabled and not shrinks:
         if conflict := hotplug.memory_conflict(after):
             hints.append(f"Memory can't be added to a running VM with {conflict}.")
         else:
             needed.add("memory")
             lines += hotplug.memory_requirements(after)
-    if _CPU_OPTIONS.intersection(pending):
+    cores = hotplug.cores_of(after)
+    if _CPU_OPTIONS.intersection(pending) and cores >= hotplug.cores_of(have.in_effect):
         needed.add("cpu")
-        cores = hotplug.cores_of(after)
         if (hotplug.number(after, "vcpus") or cores) == cores:
             lines += [f"cpu.vcpus: {cores}", "a higher cpu.cores as the limit for cpu.vcpus"]
     if needed - enabled:

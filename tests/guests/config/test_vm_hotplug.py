@@ -116,6 +116,13 @@ def test_plan_names_the_missing_setting(
     assert hint in str(plan_document(plan))
 
 
+@pytest.mark.parametrize("want", [{"memory": "1024"}, {"cores": "1"}])
+def test_vm_that_shrinks_has_no_hint_how_to_grow(want: Options) -> None:
+    plan = planned(PLAIN, want)
+
+    assert (bool(plan.awaiting_approval), "hint:" in text(plan)) == (True, False)
+
+
 def test_reboot_that_prepares_the_vm_has_no_hint() -> None:
     assert "hint:" not in text(planned(PLAIN, READY | {"memory": "4096"}))
 
