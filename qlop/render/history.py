@@ -37,7 +37,7 @@ from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, ServiceName, Upid
 from qlop.model.local_time import utc_seconds_text
 from qlop.model.observed.firewall import access_of
-from qlop.model.orders import Order
+from qlop.model.orders import Order, Revoke
 from qlop.model.renames import with_new_names
 from qlop.render.commit import commit_text
 from qlop.render.lost_guests import LostGuest, lost_guests
@@ -85,7 +85,11 @@ def with_orders(
     entries: Iterable[Entry], orders: Iterable[Order], name: str | None = None
 ) -> tuple[Entry, ...]:
     """Return ``entries`` and ``orders`` by time. With ``name``, leave out orders for others."""
-    chosen = [order for order in with_new_names(orders) if name is None or name in names_of(order)]
+    given = with_new_names(orders)
+    ids = {order.id for order in given if name is None or name in names_of(order)}
+    chosen = [
+        one for one in given if one.id in ids or (isinstance(one, Revoke) and one.order in ids)
+    ]
     return tuple(sorted([*entries, *chosen], key=time_of))
 
 

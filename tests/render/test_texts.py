@@ -22,6 +22,7 @@ from qlop.model.ids import GuestName, PoolId, VmId
 from qlop.model.observed.cluster_object import DesiredObject
 from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders import Revoke
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict
 from qlop.model.subject import Subject, SubjectKind
@@ -386,6 +387,17 @@ def test_history_contains_orders() -> None:
 
     golden.check("history-orders.txt", line.plain(history.history_lines(entries, now=worlds.NOW)))
     assert for_web == (worlds.ORDERS[1],)
+
+
+def test_history_of_a_name_shows_the_end_of_its_orders() -> None:
+    ends = [
+        Revoke(id=f"end-{one.id}", at=b.NOW, by="ani", reason="", until=b.NOW, order=one.id)
+        for one in worlds.ORDERS
+    ]
+
+    found = history.with_orders((), [*worlds.ORDERS, *ends], "web")
+
+    assert {order.id for order in found} == {"0f02", "end-0f02"}
 
 
 def test_hold_refers_to_the_approval_list_if_it_says_no_more() -> None:
