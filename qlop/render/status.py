@@ -12,6 +12,7 @@ from qlop.features.gateways.show import gateways
 from qlop.features.survive.show.outlook import outlook_document, outlook_lines
 from qlop.model.finding import Severity
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.health import Condition
 from qlop.model.ids import NodeName, VmId
 from qlop.model.local_time import local_text
 from qlop.model.observed.unmanaged import Unmanaged
@@ -49,7 +50,8 @@ def status_lines(
     situation = situation_of(status, now=now, is_old=False)
     limit = sys.maxsize if is_whole else ROWS_SHOWN
     needed, waiting = problems.problems(situation)
-    sick = problems.not_healthy(situation)
+    sick = problems.with_health(situation, Condition.UNHEALTHY)
+    unknown = problems.with_health(situation, Condition.UNKNOWN)
     findings = sorted(status.findings, key=lambda one: one.severity is not Severity.ERROR)
     urgent = [one for one in findings if one.severity is not Severity.INFO]
     blocked = [one for one in status.drains if one.state is DrainState.BLOCKED]
@@ -64,6 +66,7 @@ def status_lines(
             *tables.more_lines(len(urgent) - limit),
         ],
         "Not healthy": problems.item_lines(sick, limit),
+        "Health unknown": problems.item_lines(unknown, limit),
         "Waiting for approval": problems.request_lines(status.awaiting_approval, limit),
         "Maintenance": drain_lines(status.drains),
         "Waiting": problems.item_lines(waiting, limit),
@@ -137,7 +140,8 @@ def _summary(situation: Situation, count: int) -> Line:
     needed = {"problem": count, "approval": len(status.awaiting_approval)}
     if parts := ", ".join(counted(number, noun) for noun, number in needed.items() if number):
         return line(Span(f"Needs attention: {parts}. ", Tone.WARN), matching)
-    if unknown := len(problems.not_healthy(situation)):
+    unsure = (Condition.UNKNOWN, Condition.UNHEALTHY)  # An unhealthy one is being changed.
+    if unknown := sum(len(problems.with_health(situation, one)) for one in unsure):
         return line(Span(f"Health unknown: {counted(unknown, 'guest')}. ", Tone.WARN), matching)
     if status.drains or not all(one.is_ready for one in status.everything):
         return line(Span("Changes are under way or waiting. ", Tone.CHANGE), matching)

@@ -47,8 +47,8 @@ def problems(situation: Situation) -> tuple[list[Item], list[Item]]:
     return needed, [item for item in found if item.hold in _WAITING - {Hold.TOMBSTONED}]
 
 
-def not_healthy(situation: Situation) -> list[Item]:
-    """Return the guests whose checks have not passed, but that do not count as down."""
+def with_health(situation: Situation, condition: Condition) -> list[Item]:
+    """Return the guests in a condition, except those that count as down."""
     return [
         Item(
             topic="health",
@@ -57,7 +57,7 @@ def not_healthy(situation: Situation) -> list[Item]:
         )
         for guest in sorted(situation.status.subjects, key=lambda guest: not guest.is_unhealthy)
         if (health := guest.health) is not None
-        and health.condition is not Condition.HEALTHY
+        and health.condition is condition
         and guest.name not in situation.outages
     ]
 

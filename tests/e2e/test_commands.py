@@ -58,7 +58,10 @@ def test_plan_is_applied_and_shown_by_all_reading_commands(
 
     code, out, err = qlop(capsys, "status")
     assert (code, "10/10 guests match their manifests" in out) == (0, True)
-    assert err == "no daemon answers, so the cluster was read now\n"
+    assert err.splitlines() == [
+        "this command does not wait for health checks; the daemon runs them",
+        "no daemon answers, so the cluster was read now",
+    ]
     code, out, _ = qlop(capsys, "status", "--fresh", "--json")
     assert json.loads(out)["ready"] == 10
 

@@ -49,6 +49,14 @@ def too_long(text):
     return [row for row in text.splitlines() if row[80:] and not re.fullmatch(r" *`.*`\S*", row)]
 
 
+def test_unknown_health_is_not_called_bad() -> None:
+    text = text_of(
+        with_last(health=Health(condition=Condition.UNKNOWN, since=worlds.NOW, message="?"))
+    )
+
+    assert ("\nHealth unknown\n  app-299: ?" in text, "Not healthy" in text) == (True, False)
+
+
 def test_good_day_is_short_and_the_whole_status_has_the_rest() -> None:
     short, whole = text_of(GOOD), text_of(GOOD, is_whole=True)
 

@@ -59,10 +59,13 @@ def _status_now(
     from qlop.cli.support import read_cluster
     from qlop.controller.loop import DEFAULT_INTERVAL
     from qlop.controller.prediction.preview import problem_of
+    from qlop.model.guest.health import Condition
     from qlop.render.status import status_document, status_lines
 
     result, _ = read_cluster.read(options.settings_of(config, overrides))
     found = result.status
+    if any(one.health and one.health.condition is Condition.UNKNOWN for one in found.subjects):
+        terminal.show_note("this command does not wait for health checks; the daemon runs them")
     lines = status_lines(found, now=found.at, stale_after=DEFAULT_INTERVAL, is_whole=is_whole)
     reply = DaemonReply(document=status_document(found), lines=tuple(lines))
     return reply, options.ERROR if problem_of(result) else 0
