@@ -64,6 +64,7 @@ _ABSENT = {
             "mknod",
             "force_rw_sys",
             "fstrim_cloned_disks",
+            "foldersharing",
             "pre-enrolled-keys",
         ],
         "0",
@@ -88,6 +89,7 @@ _ABSENT = {
             "period=1000",
             "watchdog.model=i6300esb",
             "agent.type=virtio",
+            "audio0.driver=spice",
             "ostype=other",
         ]
     ),
