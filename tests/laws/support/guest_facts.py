@@ -70,7 +70,16 @@ _ABSENT = {
         "0",
     ),
     **dict.fromkeys(
-        ["kvm", "tablet", "sockets", "replicate", "console", "ciupgrade", "freeze-fs-on-backup"],
+        [
+            "acpi",
+            "kvm",
+            "tablet",
+            "sockets",
+            "replicate",
+            "console",
+            "ciupgrade",
+            "freeze-fs-on-backup",
+        ],
         "1",
     ),
     **dict(
