@@ -68,6 +68,19 @@ def put(kind: str, option: str, roles: Mapping[str, frozenset[str]]) -> SimRespo
     )
 
 
+@pytest.mark.parametrize(
+    ("features", "status"), [("fuse=1,mknod=0,nesting=1", 200), ("fuse=1,nesting=1", 403)]
+)
+def test_other_spelling_of_a_feature_is_no_change(features: str, status: int) -> None:
+    lab = Lab(granted(cluster_spec.hospital(), ROLES))
+    config = f"{made(lab)}/config"
+    lab.cluster.world.guests[200].config["features"] = "fuse=on,mknod=off"
+
+    answer = lab.call("PUT", config, as_=f"PVEAPIToken={CREDENTIAL}", features=features)
+
+    assert answer.status == status
+
+
 def without(*gone: str) -> dict[str, frozenset[str]]:
     """Return the roles of the page without some privileges."""
     return {name: privileges - set(gone) for name, privileges in ROLES.items()}

@@ -14,6 +14,7 @@ from pvesim.guests import drives
 from pvesim.messages import Row
 from pvesim.qemu import options as qemu_options
 from pvesim.schema import schema
+from pvesim.schema.params import as_digit
 
 FAST = {
     "description",
@@ -138,7 +139,10 @@ def _check_features(call: Call, old: str, new: str, *, unprivileged: bool) -> No
         raise denied(
             "changing feature flags for privileged container is only allowed for root@pam"
         )
-    before, after = (drives.parse(value, "nesting").items() for value in (old, new))
+    before, after = (
+        {(name, as_digit(text)) for name, text in drives.parse(value, "nesting").items()}
+        for value in (old, new)
+    )
     if {name for name, _ in before ^ after} - {"nesting"}:
         raise denied("changing feature flags (except nesting) is only allowed for root@pam")
     call.demand(f"/vms/{call.vmid}", "VM.Allocate")

@@ -132,8 +132,13 @@ def _check_limits(spec: Spec, value: str) -> str:
 _WORDS = {"on": "1", "yes": "1", "true": "1", "off": "0", "no": "0", "false": "0"}
 
 
+def as_digit(value: str) -> str:
+    """Return a boolean of a property string as ``1`` or ``0``. Other values stay."""
+    return _WORDS.get(value.lower(), value)
+
+
 def _check_key(name: str, spec: Spec, value: str) -> str:
     """Check one key of a property string. It may contain booleans such as ``on``."""
     if spec.type == "b":
-        value = _WORDS.get(value.lower(), value)
+        value = as_digit(value)
     return check(name, spec, value)
