@@ -121,3 +121,45 @@ def test_backups_are_verified_on_request(lab: Lab) -> None:
 def test_invalid_command_is_refused(lab: Lab, command: str) -> None:
     with pytest.raises(ScriptError, match="pbs"):
         lab.by_hand(command)
+
+
+@pytest.mark.parametrize(
+    ("accident", "error"),
+    [
+        ("lose", "missing key - manifest was created with key {}"),
+        ("new", "wrong key - manifest's"),
+    ],
+)
+def test_backups_without_their_key_are_listed_but_not_read(
+    lab: Lab, accident: str, error: str
+) -> None:
+    for words in ("pbs pbs key new", "backup 101 pbs", "backup 201 pbs"):
+        lab.by_hand(words)
+    key = lab.get("/storage/pbs")["encryption-key"]
+    lab.by_hand(f"pbs pbs key {accident}")
+
+    rows = lab.get(f"{PBS}/content")
+    container, vm = (row["volid"] for row in rows)
+    read = lab.call("GET", "/nodes/pve1/vzdump/extractconfig", volume=vm)
+    form = {"vmid": 202, "ostemplate": container, "restore": 1, "storage": "local-lvm"}
+
+    assert [row["encrypted"] for row in rows] == [key, key]
+    assert read.status == 500
+    assert f"proxmox-backup-client failed: Error: {error.format(key[:23])}" in read.reason
+    assert "exit code 255" in lab.do("POST", "/nodes/pve2/qemu", vmid=102, archive=vm)
+    assert "exit code 255" in lab.do("POST", "/nodes/pve2/lxc", **form)
+
+    lab.by_hand("pbs pbs key back")
+
+    assert "name: db" in lab.get("/nodes/pve1/vzdump/extractconfig", volume=vm)
+    assert lab.do("POST", "/nodes/pve2/qemu", vmid=103, archive=vm) == "OK"
+
+
+def test_backup_from_before_the_encryption_needs_no_key(lab: Lab) -> None:
+    lab.by_hand("backup 101 pbs")
+    lab.by_hand("pbs pbs key new")
+
+    [row] = lab.get(f"{PBS}/content")
+
+    assert "encrypted" not in row
+    assert "name: db" in lab.get("/nodes/pve1/vzdump/extractconfig", volume=row["volid"])

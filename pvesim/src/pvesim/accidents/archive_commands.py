@@ -1,6 +1,7 @@
 """Run the commands ``backup``, ``archive`` and ``pbs`` of ``pvesim do``."""
 
 import datetime as dt
+import hashlib
 from dataclasses import replace
 
 from pvesim.accidents.guest_commands import guest_of
@@ -20,7 +21,10 @@ archive VMID | VOLID damage app                  restores succeed, but services 
 pbs STORAGE verify                               verify all backups on a Proxmox Backup Server
 pbs STORAGE prune allow | deny                   give or take its user's right to delete backups
 pbs STORAGE list SECONDS                         its time for each backup in a list
+pbs STORAGE key new | lose | back                encrypt with a new key, lose it, or enter the key
+                                                 of the newest encrypted backup again
 """
+_PBS_USAGE = "pbs STORAGE verify | prune allow|deny | list SECONDS | key new|lose|back"
 
 
 def backup(cluster: Cluster, words: list[str]) -> str:
@@ -84,7 +88,7 @@ def archive(cluster: Cluster, words: list[str]) -> str:
 
 
 def backup_server(cluster: Cluster, words: list[str]) -> str:
-    """Run ``pbs STORAGE verify | prune allow | prune deny | list SECONDS``.
+    """Run ``pbs STORAGE verify | prune allow|deny | list SECONDS | key new|lose|back``.
 
     Raises:
         ScriptError: the storage is not a Proxmox Backup Server, or the command is unknown.
@@ -99,9 +103,24 @@ def backup_server(cluster: Cluster, words: list[str]) -> str:
             storage.may_prune = word == "allow"
         case ["list", seconds]:
             storage.list_s_per_backup = float(seconds)
+        case ["key", "lose"]:
+            storage.options.pop(pbs.KEY, None)
+        case ["key", "new"]:
+            seed = repr((pbs.key_of(storage), _keys_of(cluster.world, storage)))
+            storage.options[pbs.KEY] = hashlib.sha256(seed.encode()).digest().hex(":")
+        case ["key", "back"]:
+            if not (keys := _keys_of(cluster.world, storage)):
+                raise ScriptError(f"storage '{storage.name}' has no encrypted backup")
+            storage.options[pbs.KEY] = keys[-1]
         case _:
-            raise ScriptError("pbs STORAGE verify | prune allow | prune deny | list SECONDS")
+            raise ScriptError(_PBS_USAGE)
     return f"backup server {storage.name}: {' '.join(words[1:])}"
+
+
+def _keys_of(world: World, storage: Storage) -> list[str]:
+    """Return the key of each encrypted backup on a storage, oldest first."""
+    backups = sorted(world.volumes.values(), key=lambda one: one.ctime)
+    return [one.key for one in backups if one.storage == storage.name and one.key]
 
 
 def _server_of(world: World, name: str) -> Storage:

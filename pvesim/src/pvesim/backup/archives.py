@@ -146,6 +146,7 @@ def write(
             notes=_filled(world, guest, notes),
             protected=is_protected,
             verification="ok" if is_pbs and storage.verifies_new else "",
+            key=pbs.key_of(storage),
             config=replace(guest, config=config, pending={}, deletes={}, snapshots={}).text(),
         ),
     )

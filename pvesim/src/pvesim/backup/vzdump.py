@@ -374,6 +374,7 @@ def extract_config(call: Call) -> Json:
         call.demand(f"/vms/{volume_access.named(storage, parts[1]).owner}", "VM.Backup")
     volume = volumes.need(call.world, volid, call.node)
     pbs.check_finished(volume)
+    pbs.check_key(call.world.storages[volume.storage], volume)
     return volume.config
 
 

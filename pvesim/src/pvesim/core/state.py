@@ -76,6 +76,8 @@ class Volume:
     """The snapshots of replication: the job and the time of each."""
     written_until: float = 0.0
     """It has the guest's writes until then. Not current while the guest runs on it."""
+    key: str = ""
+    """For a backup on a Proxmox Backup Server: the fingerprint of its key. Empty: not encrypted."""
 
     @property
     def storage(self) -> str:

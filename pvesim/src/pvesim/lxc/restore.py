@@ -63,6 +63,7 @@ def _restore(call: Call, task: Task, given: dict[str, str]) -> Worker:
         check_replaced(guest)
         task.say(f"recovering backed-up configuration from '{call.params['ostemplate']}'")
         archive = volumes.need(world, call.params["ostemplate"], call.node)
+        pbs.check_key_in_task(task, world.storages[archive.storage], archive, "pct.conf")
         config = _recovered(archive)
         _check_rights(call, guest, config, given)
         wanted = _wanted_mounts(call, config, given)

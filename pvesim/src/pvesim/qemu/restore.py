@@ -87,6 +87,7 @@ def _restore(call: Call, task: Task, archive: Volume) -> Worker:
         _check(call, guest)
         yield 0.5
         _check_kind(world, archive)
+        pbs.check_key_in_task(task, world.storages[archive.storage], archive, "index.json")
         _check_rights(call, archive)
         is_reading = True
         firewall_file.write(world, vmid, archive.firewall)

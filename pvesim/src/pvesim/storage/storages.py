@@ -253,7 +253,7 @@ def _content_row(storage: Storage, volume: Volume) -> Row:
             row["notes"] = volume.notes.partition("\n")[0]
         if volume.protected:
             row["protected"] = 1
-    return row | pbs.row(storage, volume) if storage.is_pbs else row
+    return row | pbs.row(volume) if storage.is_pbs else row
 
 
 def _parent(storage: Storage, volume: Volume) -> str:
