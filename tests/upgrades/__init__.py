@@ -5,6 +5,7 @@ settings that it read. ``pve.yaml`` has the simulated guests as it left them. Ne
 files again: add a folder for a later release.
 
 ecd46e65 had only the journal, and no commands. cdb9d628 had no dumps, and wrote no settings.
+4b3fe4d0 has its example site, and the digests and ids that it computed.
 """
 
 from pathlib import Path

@@ -1,0 +1,12 @@
+# APM: prints the dates of the next visits for patients.
+apiVersion: qlop/v1
+kind: Service
+metadata:
+  name: apm-control-plan
+  labels: {system: apm}
+spec:
+  profiles: [debian-container, patient-facing]
+  description: APM control-plan printing
+  memory: 1GiB
+  networks:
+    - {bridge: vmbr0, vlan: 20, firewall: true, address: 10.10.20.22/24, gateway: 10.10.20.1}
