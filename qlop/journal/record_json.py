@@ -16,7 +16,7 @@ from qlop.journal.json_values import (
     to_fields,
     to_line,
 )
-from qlop.model.action.action import Verb
+from qlop.model.action.traits import TRAITS
 from qlop.model.guest.impact import Impact
 from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.commits import CommitActive, CommitDone
@@ -64,18 +64,6 @@ _KINDS: Mapping[type[JournalRecord], tuple[str, int]] = {
 }
 """The name of each kind in the journal, and the oldest format that supports it."""
 
-_NEW_VERBS = {
-    Verb.PROVISION: 5,
-    Verb.UPDATE_PACKAGES: 5,
-    Verb.CHECK_SOFTWARE: 5,
-    Verb.RESTART_UNIT: 5,
-    Verb.RESTART: 5,
-    Verb.RESET: 5,
-    Verb.WRITE_FILE: 5,
-    Verb.SET_SERVERS: 5,
-}
-"""Actions that older versions don't know, and the oldest format that supports them."""
-
 _KINDS_BY_NAME = {name: kind for kind, (name, _) in _KINDS.items()}
 
 _STORED_NAMES = {
@@ -100,9 +88,10 @@ def encode(record: JournalRecord) -> str:
     """Return ``record`` as one line of JSON."""
     kind, version = _KINDS[type(record)]
     fields = {_STORED_NAMES.get(name, name): value for name, value in to_fields(record).items()}
+    if isinstance(record, Intended | ObjectIntended):
+        version = max(version, TRAITS[record.verb].journal_format)
     if isinstance(record, Intended):
         fields["impact"] = record.impact.name.lower()
-        version = _NEW_VERBS.get(record.verb, version)
     elif isinstance(record, Heartbeat):
         fields["uptime_us"] = record.uptime // timedelta(microseconds=1)
     return to_line({"format": version, "record": kind} | fields)

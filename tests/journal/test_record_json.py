@@ -82,6 +82,36 @@ def test_each_record_has_the_oldest_format_that_supports_it() -> None:
     assert formats == [1, 1, 1, 1, 1, 2, 2, 3, 4, 6, 5, 5]
 
 
+NEW_IN_FORMAT = {
+    1: "assign-pool clone configure create delete-snapshot destroy migrate reboot"
+    " regenerate-cloud-init resize resume shutdown snapshot start",
+    2: "hand-over replace rollback",
+    4: "add edit remove",
+    5: "back-up check-software delete-backup delete-copy protect-backup provision reset restart"
+    " restart-unit restore set-servers stop-copy update-packages write-file",
+    6: "clean-identity make-template",
+}
+"""The actions that the released readers of each format know first. Never add one to a row."""
+
+
+@pytest.mark.parametrize("verb", Verb)
+def test_action_has_a_format_whose_readers_know_it(verb: Verb) -> None:
+    """So an older qlop says that a newer one wrote the journal, and not that it is damaged."""
+    entry = intended(0, verb) if verb in GUEST_VERBS else replace(object_intended(0), verb=verb)
+    released = [number for number, verbs in NEW_IN_FORMAT.items() if verb.value in verbs.split()]
+
+    written = json.loads(record_json.encode(entry))["format"]
+
+    assert written in (released or range(max(NEW_IN_FORMAT) + 1, record_json.FORMAT + 1))
+
+
+@pytest.mark.parametrize("verb", GUEST_VERBS)
+def test_action_that_was_stored_with_a_too_old_format_is_read(verb: Verb) -> None:
+    fields = json.loads(record_json.encode(intended(0, verb))) | {"format": 1}
+
+    assert record_json.decode(json.dumps(fields)) == intended(0, verb)
+
+
 @pytest.mark.parametrize(
     ("change", "complaint"),
     [

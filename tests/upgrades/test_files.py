@@ -30,6 +30,7 @@ def check_nothing_is_lost(stored: list[str], again: list[str]) -> None:
     """Check that each stored value is still there when it is written again."""
     for pair in zip(stored, again, strict=True):
         old, new = (json.loads(text.replace('+00:00"', 'Z"')) for text in pair)
+        assert new.pop("format") >= old.pop("format")  # Some actions had a too old format.
         assert with_keys_of(old, new) == old
 
 

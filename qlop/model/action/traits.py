@@ -85,6 +85,8 @@ class Channel(Enum):
 class ActionTraits:
     """The effects of an action."""
 
+    journal_format: int
+    """The oldest format whose readers know the action. A new action needs a new format."""
     effect: Effect
     tasks: tuple[str, ...] = ()
     """The types of PVE task that the action can start."""
@@ -104,6 +106,7 @@ class ActionTraits:
 
 
 _CHANGING_RUN = ActionTraits(
+    journal_format=5,
     effect=Effect.RUN,
     downtime=Downtime.BY_IMPACT,
     fuse=Disruption.REBOOT,
@@ -114,24 +117,28 @@ _CHANGING_RUN = ActionTraits(
 
 TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.CREATE: ActionTraits(
+        journal_format=1,
         effect=Effect.CREATED,
         tasks=("qmcreate", "vzcreate"),
         is_creation=True,
         is_final=True,
     ),
     Verb.CLONE: ActionTraits(
+        journal_format=1,
         effect=Effect.CREATED,
         tasks=("qmclone", "vzclone"),
         is_creation=True,
         is_final=True,
     ),
     Verb.RESTORE: ActionTraits(
+        journal_format=5,
         effect=Effect.CREATED,
         tasks=("qmrestore", "vzrestore"),
         is_creation=True,
         is_final=True,
     ),
     Verb.CONFIGURE: ActionTraits(
+        journal_format=1,
         effect=Effect.CONFIGURED,
         tasks=("qmconfig",),
         downtime=Downtime.BY_IMPACT,
@@ -139,6 +146,7 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         is_change=True,
     ),
     Verb.REPLACE: ActionTraits(
+        journal_format=2,
         effect=Effect.CONFIGURED,
         downtime=Downtime.STOPPED,
         fuse=Disruption.STOP,
@@ -147,35 +155,40 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         is_final=True,
     ),
     Verb.HAND_OVER: ActionTraits(
+        journal_format=2,
         effect=Effect.DISK_MOVED,
         tasks=("qmmove", "move_volume"),
         downtime=Downtime.STOPPED,
     ),
     Verb.RESIZE: ActionTraits(
+        journal_format=1,
         effect=Effect.CONFIGURED,
         tasks=("resize",),
         downtime=Downtime.BY_IMPACT,
         is_change=True,
     ),
     Verb.REGENERATE: ActionTraits(
-        effect=Effect.NOTHING, downtime=Downtime.BY_IMPACT, is_change=True
+        journal_format=1, effect=Effect.NOTHING, downtime=Downtime.BY_IMPACT, is_change=True
     ),
-    Verb.ASSIGN_POOL: ActionTraits(effect=Effect.NOTHING, queues=()),
+    Verb.ASSIGN_POOL: ActionTraits(journal_format=1, effect=Effect.NOTHING, queues=()),
     Verb.START: ActionTraits(
+        journal_format=1,
         effect=Effect.RUNNING,
         tasks=("qmstart", "vzstart", "hastart"),
         brings_up=True,
     ),
     Verb.RESUME: ActionTraits(
-        effect=Effect.RUNNING, tasks=("qmresume", "vzresume"), brings_up=True
+        journal_format=1, effect=Effect.RUNNING, tasks=("qmresume", "vzresume"), brings_up=True
     ),
     Verb.SHUTDOWN: ActionTraits(
+        journal_format=1,
         effect=Effect.STOPPED,
         tasks=("qmshutdown", "vzshutdown", "hastop"),
         downtime=Downtime.ALWAYS,
         fuse=Disruption.STOP,
     ),
     Verb.REBOOT: ActionTraits(
+        journal_format=1,
         effect=Effect.TASK,
         tasks=("qmreboot", "vzreboot"),
         downtime=Downtime.ALWAYS,
@@ -184,20 +197,26 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         brings_up=True,
     ),
     Verb.RESTART_UNIT: ActionTraits(
+        journal_format=5,
         effect=Effect.NOTHING,
         downtime=Downtime.ALWAYS,
         brings_up=True,
         channel=Channel.GUEST,
     ),
     Verb.WRITE_FILE: ActionTraits(
-        effect=Effect.FILE, downtime=Downtime.BY_IMPACT, is_change=True, channel=Channel.GUEST
+        journal_format=5,
+        effect=Effect.FILE,
+        downtime=Downtime.BY_IMPACT,
+        is_change=True,
+        channel=Channel.GUEST,
     ),
     Verb.PROVISION: _CHANGING_RUN,
     Verb.UPDATE_PACKAGES: _CHANGING_RUN,
     Verb.CHECK_SOFTWARE: ActionTraits(
-        effect=Effect.RUN, queues=(Queue.RUN,), channel=Channel.GUEST
+        journal_format=5, effect=Effect.RUN, queues=(Queue.RUN,), channel=Channel.GUEST
     ),
     Verb.RESTART: ActionTraits(
+        journal_format=5,
         effect=Effect.TASK,
         tasks=("qmreboot", "vzreboot"),
         downtime=Downtime.ALWAYS,
@@ -205,27 +224,35 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         brings_up=True,
     ),
     Verb.RESET: ActionTraits(
+        journal_format=5,
         effect=Effect.TASK,
         tasks=("qmreset",),
         downtime=Downtime.ALWAYS,
         fuse=Disruption.REBOOT,
         brings_up=True,
     ),
-    Verb.SET_SERVERS: ActionTraits(effect=Effect.SERVERS, queues=(), channel=Channel.GUEST),
+    Verb.SET_SERVERS: ActionTraits(
+        journal_format=5, effect=Effect.SERVERS, queues=(), channel=Channel.GUEST
+    ),
     Verb.MIGRATE: ActionTraits(
+        journal_format=1,
         effect=Effect.MOVED,
         tasks=("qmigrate", "vzmigrate", "hamigrate"),
         downtime=Downtime.BY_IMPACT,
         fuse=Disruption.MOVE,
         queues=(Queue.NODE, Queue.TARGET, Queue.MIGRATION),
     ),
-    Verb.SNAPSHOT: ActionTraits(effect=Effect.TASK, tasks=("qmsnapshot", "vzsnapshot")),
+    Verb.SNAPSHOT: ActionTraits(
+        journal_format=1, effect=Effect.TASK, tasks=("qmsnapshot", "vzsnapshot")
+    ),
     Verb.DELETE_SNAPSHOT: ActionTraits(
+        journal_format=1,
         effect=Effect.TASK,
         tasks=("qmdelsnapshot", "vzdelsnapshot"),
         may_lose_data=True,
     ),
     Verb.ROLLBACK: ActionTraits(
+        journal_format=2,
         effect=Effect.TASK,
         tasks=("qmrollback", "vzrollback"),
         downtime=Downtime.ALWAYS,
@@ -233,6 +260,7 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         may_lose_data=True,
     ),
     Verb.DESTROY: ActionTraits(
+        journal_format=1,
         effect=Effect.DELETED,
         tasks=("qmdestroy", "vzdestroy"),
         downtime=Downtime.STOPPED,
@@ -242,25 +270,33 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         is_final=True,
     ),
     Verb.BACK_UP: ActionTraits(
+        journal_format=5,
         effect=Effect.TASK,
         tasks=("vzdump",),
         downtime=Downtime.BY_IMPACT,
         queues=(Queue.BACKUP,),
     ),
-    Verb.DELETE_BACKUP: ActionTraits(effect=Effect.NOTHING, tasks=("imgdel",), may_lose_data=True),
-    Verb.PROTECT_BACKUP: ActionTraits(effect=Effect.NOTHING),
-    Verb.STOP_COPY: ActionTraits(effect=Effect.STOPPED, tasks=("qmstop", "vzstop")),
+    Verb.DELETE_BACKUP: ActionTraits(
+        journal_format=5, effect=Effect.NOTHING, tasks=("imgdel",), may_lose_data=True
+    ),
+    Verb.PROTECT_BACKUP: ActionTraits(journal_format=5, effect=Effect.NOTHING),
+    Verb.STOP_COPY: ActionTraits(
+        journal_format=5, effect=Effect.STOPPED, tasks=("qmstop", "vzstop")
+    ),
     Verb.DELETE_COPY: ActionTraits(
+        journal_format=5,
         effect=Effect.DELETED,
         tasks=("qmdestroy", "vzdestroy"),
         queues=(Queue.NODE, Queue.DESTRUCTION),
     ),
-    Verb.CLEAN_IDENTITY: ActionTraits(effect=Effect.NOTHING, channel=Channel.GUEST),
-    Verb.MAKE_TEMPLATE: ActionTraits(effect=Effect.TASK, tasks=("qmtemplate",)),
+    Verb.CLEAN_IDENTITY: ActionTraits(
+        journal_format=6, effect=Effect.NOTHING, channel=Channel.GUEST
+    ),
+    Verb.MAKE_TEMPLATE: ActionTraits(journal_format=6, effect=Effect.TASK, tasks=("qmtemplate",)),
     # Firewall rules count for the fuse with their guests: see `PlannedObject.disconnected`.
-    Verb.ADD: ActionTraits(effect=Effect.OPTIONS, queues=()),
-    Verb.EDIT: ActionTraits(effect=Effect.OPTIONS, queues=()),
-    Verb.REMOVE: ActionTraits(effect=Effect.DELETED, queues=()),
+    Verb.ADD: ActionTraits(journal_format=4, effect=Effect.OPTIONS, queues=()),
+    Verb.EDIT: ActionTraits(journal_format=4, effect=Effect.OPTIONS, queues=()),
+    Verb.REMOVE: ActionTraits(journal_format=4, effect=Effect.DELETED, queues=()),
 }
 assert TRAITS.keys() == {*Verb}, "an action has no row"
 
