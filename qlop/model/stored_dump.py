@@ -34,6 +34,8 @@ class StoredDatabase:
     """The comment on a database of MariaDB. PostgreSQL has it in the dump."""
     flaws: tuple[str, ...] = ()
     """Why the dump is not an exact copy of the database at one time, each with its remedy."""
+    objects: tuple[str, ...] = ()
+    """The kind and name of each trigger, routine, view and event that the server had."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

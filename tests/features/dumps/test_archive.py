@@ -15,10 +15,10 @@ import pytest
 from qlop.features.dumps.plan.former_folders import former_folders
 from qlop.features.dumps.run import limit, worker
 from qlop.features.dumps.run.archive import DumpFolder, kept
+from qlop.features.dumps.run.comparison import difference
 from qlop.features.dumps.run.directory import Directory
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.job import Access, Job
-from qlop.features.dumps.run.restore import difference
 from qlop.features.dumps.run.take import missing_bytes
 from qlop.model.desired.backup_retention import Retention
 from qlop.model.desired.features.dumps import DatabaseEngine, DesiredDump, LocalFolder

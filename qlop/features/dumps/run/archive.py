@@ -15,12 +15,14 @@ from typing import Final
 
 from pydantic import TypeAdapter, ValidationError
 
-from qlop.features.dumps.run import limit
+from qlop.age import AgeError
+from qlop.features.dumps.run import encrypted_stream, limit
+from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError
 from qlop.model.desired import backup_retention
 from qlop.model.desired.backup_retention import Retention
 from qlop.model.local_time import is_usable
-from qlop.model.stored_dump import RestoreTest, StoredDump
+from qlop.model.stored_dump import RestoreTest, StoredDump, StoredFile
 from qlop.ports import ErrorKind, FileReader, FileStorage, PortError
 
 DESCRIPTION: Final = "dump.json"
@@ -141,6 +143,19 @@ class DumpFolder:
         partial = f"{self.path}/{PARTIAL}{DESCRIPTION}"
         await self._write(partial, text)
         await self.storage.rename(partial, f"{self.path_of(dump)}/{DESCRIPTION}")
+
+    async def decrypt(self, dump: StoredDump, file: StoredFile, write: Write, key: str) -> None:
+        """Decrypt a file of ``dump`` into ``write``, and compare its checksum."""
+        path = f"{self.path_of(dump)}/{file.name}"
+        async with self.storage.open(path) as stored:
+            try:
+                digest = await encrypted_stream.decrypt(parts_of(stored), write, key)
+            except AgeError as error:
+                raise DumpError(f"{file.name} can't be decrypted: {error}.") from None
+        if digest.sha256 != file.sha256:
+            raise DumpError(
+                f"{file.name} has a wrong checksum: the file has changed since the dump."
+            )
 
     async def remove_expired(self, keep: Retention, zone: str) -> None:
         """Remove the dumps that ``keep`` does not name."""

@@ -9,6 +9,7 @@ from enum import Enum
 from typing import Any, Final, Protocol, TypeVar
 
 from qlop.features.dumps.run import limit
+from qlop.features.dumps.run.dumped import DumpedDatabase, Survey
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError, failed_command
 from qlop.features.dumps.run.sql_session import Contents
@@ -49,31 +50,6 @@ class Purpose(Enum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Survey:
-    """The version of a server, and the databases of its users."""
-
-    version: str
-    databases: tuple[str, ...]
-    own_account: str = ""
-    """The account that dumps, if ``dump_accounts`` needs to know it."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DumpedDatabase:
-    """Facts about a dumped database.
-
-    The number of rows in the dump of each table is between two counts, which are the same where
-    the server can count exactly what it dumps. ``properties`` are needed to create it again.
-    """
-
-    rows: Mapping[str, tuple[int, int]]
-    properties: str
-    checksums: Mapping[str, str]
-    comment: str = ""
-    flaws: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class Load:
     """The compressed dump of database ``original``, to be restored as ``name``."""
 
@@ -96,8 +72,19 @@ class DatabaseServer(Protocol):
     async def survey(self) -> Survey:
         """Return what a dump needs to know first. The errors are those of ``version``."""
 
-    async def dump(self, database: str, store: Store) -> DumpedDatabase:
-        """Store a compressed dump of ``database``, and return what it should contain."""
+    async def check_privileges(self, databases: Sequence[str]) -> None:
+        """Check that the account can read all that belongs into a dump of ``databases``."""
+
+    async def dump(
+        self, database: str, store: Store, scratch: Sequence[str] = ()
+    ) -> DumpedDatabase:
+        """Store a compressed dump of ``database``, and return what it should contain.
+
+        ``scratch`` are the patterns of tables whose rows do not count.
+        """
+
+    async def objects(self, database: str) -> frozenset[str]:
+        """Return the kind and name of each trigger, routine, view and event of a database."""
 
     async def dump_accounts(self, survey: Survey, store: Store) -> None:
         """Store a compressed script that creates the accounts and their privileges."""

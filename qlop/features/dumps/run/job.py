@@ -38,6 +38,7 @@ class TakeDump:
     """Take a new dump."""
 
     source: ReachableGuest
+    is_manual: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,27 +10,26 @@ from typing import Final
 
 from typing_extensions import override
 
-from qlop.features.dumps.run import mariadb_scripts, mariadb_tables, sql_session
+from qlop.features.dumps.run import mariadb_dump, mariadb_scripts, mariadb_tables, sql_session
 from qlop.features.dumps.run.database_server import (
     EXPAND,
     IDLE_TIMEOUT_S,
     LONGEST_S,
     TEST_ROLE,
     DatabaseServer,
-    DumpedDatabase,
     Load,
     Purpose,
     Store,
-    Survey,
     checked,
     exchange,
     feed_of,
     store_output,
     version_numbers,
 )
+from qlop.features.dumps.run.dumped import DumpedDatabase, Survey
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError, failed_command
-from qlop.features.dumps.run.mariadb_dump import PACKET, Dumper
+from qlop.features.dumps.run.mariadb_dump import PACKET
 from qlop.features.dumps.run.mariadb_tables import literal, quoted
 from qlop.features.dumps.run.sql_session import Contents, SqlSession, unhex
 from qlop.ports import CommandResult, GuestShell, PortError
@@ -52,10 +51,6 @@ _ANY_CLIENT: Final = (
     '{ hash mysql && ! hash mariadb; } 2>/dev/null && exec mysql "$@"; exec mariadb "$@"'
 )
 """Servers that are not supported have only the client ``mysql``."""
-_DATABASES: Final = """
-SELECT hex(SCHEMA_NAME) FROM information_schema.SCHEMATA WHERE SCHEMA_NAME NOT IN
-('information_schema', 'mysql', 'performance_schema', 'sys') ORDER BY 1
-"""
 _ACCOUNTS: Final = """
 mariadb-dump --system=users --insert-ignore --default-character-set=utf8mb4 || exit
 mariadb -BNr --default-character-set=utf8mb4 -e 'SHOW GRANTS FOR PUBLIC' 2>/dev/null | sed 's/$/;/'
@@ -102,19 +97,29 @@ class Mariadb(DatabaseServer):
     async def survey(self) -> Survey:
         version = await self.version()
         async with self._connected() as session:
-            databases = tuple(unhex(row[0]) for row in await session.rows(_DATABASES))
-        return Survey(version=version, databases=databases)
+            return await mariadb_dump.survey(session, version)
 
     @override
-    async def dump(self, database: str, store: Store) -> DumpedDatabase:
-        async with self._connected(database) as before, self._connected(database) as after:
-            return await Dumper(
-                shell=self.shell,
-                database=database,
-                before=before,
-                after=after,
-                idle_timeout_s=self.idle_timeout_s,
-            ).dump(store)
+    async def check_privileges(self, databases: Sequence[str]) -> None:
+        await mariadb_dump.check_privileges(self._connected, databases)
+
+    @override
+    async def dump(
+        self, database: str, store: Store, scratch: Sequence[str] = ()
+    ) -> DumpedDatabase:
+        return await mariadb_dump.dump(
+            self.shell,
+            self._connected,
+            database,
+            store,
+            scratch=scratch,
+            idle_timeout_s=self.idle_timeout_s,
+        )
+
+    @override
+    async def objects(self, database: str) -> frozenset[str]:
+        async with self._connected(database) as session:
+            return await mariadb_tables.objects(session)
 
     @override
     async def dump_accounts(self, survey: Survey, store: Store) -> None:

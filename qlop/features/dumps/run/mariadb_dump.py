@@ -15,7 +15,6 @@ from typing import Final
 from qlop.features.dumps.run import mariadb_tables
 from qlop.features.dumps.run.database_server import (
     LONGEST_S,
-    DumpedDatabase,
     Store,
     checked,
     next_part,
@@ -23,8 +22,9 @@ from qlop.features.dumps.run.database_server import (
     together,
     version_numbers,
 )
+from qlop.features.dumps.run.dumped import DumpedDatabase, Survey
 from qlop.features.dumps.run.mariadb_tables import Measured, Table, quoted
-from qlop.features.dumps.run.sql_session import SqlSession, unhex
+from qlop.features.dumps.run.sql_session import Connect, SqlSession, unhex
 from qlop.ports import GuestShell
 
 PACKET: Final = "--max-allowed-packet=1G"
@@ -40,6 +40,10 @@ _COMPRESSED: Final = (
 )
 """The first 4 KiB are sent at once. They are more than the header, so the snapshot exists by then."""
 _SNAPSHOT: Final = "START TRANSACTION WITH CONSISTENT SNAPSHOT"
+_DATABASES: Final = """
+SELECT hex(SCHEMA_NAME) FROM information_schema.SCHEMATA WHERE SCHEMA_NAME NOT IN
+('information_schema', 'mysql', 'performance_schema', 'sys') ORDER BY 1
+"""
 _PROPERTIES: Final = """
 SELECT concat(DEFAULT_CHARACTER_SET_NAME, ' ', DEFAULT_COLLATION_NAME), hex(SCHEMA_COMMENT)
 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = database()
@@ -52,6 +56,39 @@ _FIRST_WITH_HISTORY: Final = (10, 11)
 _NEXT_SECOND: Final = "DO sleep(1.1 - microsecond(now(6)) / 1e6)"
 _LONG_AGO_S: Final = 10
 """The time of a write can be the start of its transaction, which may end much later."""
+
+
+async def survey(session: SqlSession, version: str) -> Survey:
+    """Return the databases of the server's users."""
+    databases = tuple(unhex(row[0]) for row in await session.rows(_DATABASES))
+    return Survey(version=version, databases=databases)
+
+
+async def check_privileges(connect: Connect, databases: Sequence[str]) -> None:
+    """Check that the account can connect to ``databases``."""
+    for database in databases:
+        async with connect(database) as session:
+            await session.rows()
+
+
+async def dump(
+    shell: GuestShell,
+    connect: Connect,
+    database: str,
+    store: Store,
+    *,
+    scratch: Sequence[str],  # noqa: ARG001
+    idle_timeout_s: float,
+) -> DumpedDatabase:
+    """Store the compressed dump, and return what it should contain."""
+    async with connect(database) as before, connect(database) as after:
+        return await Dumper(
+            shell=shell,
+            database=database,
+            before=before,
+            after=after,
+            idle_timeout_s=idle_timeout_s,
+        ).dump(store)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

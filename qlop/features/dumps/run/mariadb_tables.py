@@ -22,6 +22,16 @@ _WRITTEN_AT: Final = """
 SELECT hex(TABLE_NAME), ifnull(unix_timestamp(UPDATE_TIME), 0) FROM information_schema.TABLES
 WHERE TABLE_SCHEMA = database() AND TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED')
 """
+_OBJECTS: Final = """
+SELECT 'view', hex(TABLE_NAME) FROM information_schema.TABLES
+WHERE TABLE_SCHEMA = database() AND TABLE_TYPE = 'VIEW'
+UNION ALL SELECT 'trigger', hex(TRIGGER_NAME) FROM information_schema.TRIGGERS
+WHERE EVENT_OBJECT_SCHEMA = database()
+UNION ALL SELECT lower(ROUTINE_TYPE), hex(ROUTINE_NAME) FROM information_schema.ROUTINES
+WHERE BINARY ROUTINE_SCHEMA = database()
+UNION ALL SELECT 'event', hex(EVENT_NAME) FROM information_schema.EVENTS
+WHERE BINARY EVENT_SCHEMA = database()
+"""
 _WITHOUT_ROWS: Final = frozenset(
     {"MRG_MYISAM", "MRG_ISAM", "CONNECT", "OQGRAPH", "SPIDER", "VP", "FEDERATED"}
 )
@@ -75,6 +85,12 @@ async def tables(session: SqlSession) -> list[Table]:
                 )
             )
     return found
+
+
+async def objects(session: SqlSession) -> frozenset[str]:
+    """Return the kind and name of each view, trigger, routine and event of a database."""
+    found = await session.rows(_OBJECTS)
+    return frozenset(f"{kind} {quoted(unhex(name))}" for kind, name in found)
 
 
 async def written_at(session: SqlSession) -> Mapping[str, int]:

@@ -1,7 +1,4 @@
-"""Dump and restore databases of PostgreSQL.
-
-A snapshot is exported, so that the checksums are those of exactly what is dumped.
-"""
+"""Dump and restore databases of PostgreSQL."""
 
 import json
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -11,53 +8,44 @@ from typing import Final
 
 from typing_extensions import override
 
-from qlop.features.dumps.run import postgresql_scripts, postgresql_tables, sql_session
+from qlop.features.dumps.run import (
+    postgresql_dump,
+    postgresql_scripts,
+    postgresql_tables,
+    sql_session,
+)
 from qlop.features.dumps.run.database_server import (
     EXPAND,
     IDLE_TIMEOUT_S,
     LONGEST_S,
     TEST_ROLE,
     DatabaseServer,
-    DumpedDatabase,
     Load,
     Purpose,
     Store,
-    Survey,
     checked,
     exchange,
     feed_of,
     store_output,
-    together,
 )
+from qlop.features.dumps.run.dumped import DumpedDatabase, Survey
 from qlop.features.dumps.run.failure import DumpError
+from qlop.features.dumps.run.postgresql_dump import connection
 from qlop.features.dumps.run.sql_session import Contents, SqlSession, unhex
 from qlop.ports import GuestShell
 
 OLDEST: Final = 13
-_MAINTENANCE: Final = "postgres"
-"""A database that exists on each server."""
-_LOCK_WAIT: Final = "60s"
-"""How long to wait for somebody who changes a table. A dump must not wait all night."""
+_MAINTENANCE: Final = postgresql_dump.MAINTENANCE
 _SETTINGS: Final = (
     "SET client_encoding = 'UTF8'",
     "SET standard_conforming_strings = on",
     "SET statement_timeout = 0",
-    f"SET lock_timeout = '{_LOCK_WAIT}'",
+    f"SET lock_timeout = '{postgresql_dump.LOCK_WAIT}'",
     "SET row_security = off",  # An error is better than a count of some rows.
     "SET idle_in_transaction_session_timeout = 0",
     "SET default_transaction_read_only = off",
     *postgresql_tables.SETTINGS,
 )
-_DATABASES: Final = """
-SELECT encode(convert_to(datname, 'UTF8'), 'hex') FROM pg_database
-WHERE datallowconn AND NOT datistemplate ORDER BY datname
-"""
-_ACCOUNTS_SCRIPT: Final = (
-    f"set -o pipefail; pg_dumpall --no-password --globals-only --database={_MAINTENANCE}"
-    ' | grep --invert-match --fixed-strings -e "ROLE $1;" -e "ROLE $1 WITH"'
-)
-"""All roles but the one that dumps. Where dumps are restored, it has more privileges, and would
-lose them."""
 _TEST_ACCOUNTS: Final = f"""
 SELECT encode(convert_to(quote_ident(r.rolname), 'UTF8'), 'hex')
 FROM pg_auth_members JOIN pg_roles r ON r.oid = member JOIN pg_roles mark ON mark.oid = roleid
@@ -82,45 +70,36 @@ class Postgresql(DatabaseServer):
 
     @override
     async def survey(self) -> Survey:
+        version = await self.version()
         async with self._connected(_MAINTENANCE) as session:
-            version = await _version(session)
-            found = [unhex(row[0]) for row in await session.rows(_DATABASES)]
-            is_empty = not await postgresql_tables.tables(session)
-            role = await session.value("SELECT quote_ident(current_user)")
-        databases = tuple(one for one in found if one != _MAINTENANCE or not is_empty)
-        return Survey(version=version, databases=databases, own_account=role)
+            return await postgresql_dump.survey(session, version)
 
     @override
-    async def dump(self, database: str, store: Store) -> DumpedDatabase:
-        async with self._connected(database) as session:
-            await session.rows("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
-            snapshot = await session.value("SELECT pg_export_snapshot()")
-            properties = await session.value(
-                "SELECT to_json(d) FROM pg_database d WHERE datname = current_database()"
-            )
-            command = (
-                "pg_dump", "--no-password", "--format=custom", "--compress=0", f"--snapshot={snapshot}",
-                f"--lock-wait-timeout={_LOCK_WAIT}", f"--dbname={_connection(database)}",
-            )  # fmt: skip
-            tables = await postgresql_tables.lock(session)
-            found, _ = await together(
-                postgresql_tables.measure_and_unlock(session, tables),
-                store_output(self.shell, command, store, self.idle_timeout_s),
-            )
-        return DumpedDatabase(
-            rows={table: (one.rows, one.rows) for table, one in found.items()},
-            checksums={table: one.checksum for table, one in found.items()},
-            properties=properties,
+    async def check_privileges(self, databases: Sequence[str]) -> None:
+        await postgresql_dump.check_privileges(self._connected, databases)
+
+    @override
+    async def dump(
+        self, database: str, store: Store, scratch: Sequence[str] = ()
+    ) -> DumpedDatabase:
+        return await postgresql_dump.dump(
+            self.shell,
+            self._connected,
+            database,
+            store,
+            scratch=scratch,
+            idle_timeout_s=self.idle_timeout_s,
         )
+
+    @override
+    async def objects(self, database: str) -> frozenset[str]:
+        async with self._connected(database) as session:
+            return await postgresql_tables.objects(session)
 
     @override
     async def dump_accounts(self, survey: Survey, store: Store) -> None:
-        await store_output(
-            self.shell,
-            ("bash", "-c", _ACCOUNTS_SCRIPT, "pg_dumpall", survey.own_account),
-            store,
-            self.idle_timeout_s,
-        )
+        command = postgresql_dump.accounts_command(survey)
+        await store_output(self.shell, command, store, self.idle_timeout_s)
 
     @override
     async def create_accounts(self, script: str, purpose: Purpose) -> None:
@@ -168,7 +147,7 @@ class Postgresql(DatabaseServer):
     @override
     async def load(self, load: Load) -> None:
         command = [
-            "pg_restore", "--no-password", "--exit-on-error", f"--dbname={_connection(load.name)}",
+            "pg_restore", "--no-password", "--exit-on-error", f"--dbname={connection(load.name)}",
             *(["--no-subscriptions"] if load.purpose is Purpose.TEST else []),
             *([] if await self._uses_tablespaces(load) else ["--no-tablespaces"]),
         ]  # fmt: skip
@@ -202,7 +181,7 @@ class Postgresql(DatabaseServer):
 
     async def _run(self, database: str, statements: Sequence[str]) -> None:
         """Run ``statements``. The first error ends this."""
-        command = ("psql", "-Xqw", "--set=ON_ERROR_STOP=1", f"--dbname={_connection(database)}")
+        command = ("psql", "-Xqw", "--set=ON_ERROR_STOP=1", f"--dbname={connection(database)}")
         result = await exchange(self.shell, '"$@"', *command, feed=feed_of("\n".join(statements)))
         checked("psql", result)
 
@@ -210,7 +189,7 @@ class Postgresql(DatabaseServer):
     async def _connected(self, database: str) -> AsyncIterator[SqlSession]:
         command = (
             "psql", "--no-psqlrc", "--no-password", "--no-align", "--tuples-only", "--quiet",
-            "--field-separator=\t", "--set=ON_ERROR_STOP=1", f"--dbname={_connection(database)}",
+            "--field-separator=\t", "--set=ON_ERROR_STOP=1", f"--dbname={connection(database)}",
         )  # fmt: skip
         async with sql_session.connected(
             self.shell,
@@ -258,12 +237,6 @@ def database_options(properties: str) -> list[str]:
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         raise DumpError("The properties of the database in dump.json are invalid.") from None
     return options
-
-
-def _connection(database: str) -> str:
-    """Return a connection string: a bare name with ``=`` in it would be read as one."""
-    escaped = database.replace("\\", "\\\\").replace("'", "\\'")
-    return f"dbname='{escaped}'"
 
 
 def _name(name: str) -> str:

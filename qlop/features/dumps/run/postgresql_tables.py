@@ -34,6 +34,21 @@ WHERE relkind = 'r' AND nspname !~ '^pg_' AND nspname <> 'information_schema' AN
 ) ORDER BY 1
 """
 """Tables that an extension creates are created by it again."""
+_OBJECTS: Final = """
+SELECT kind, encode(convert_to(format('%I.%I', nspname, name) || detail, 'UTF8'), 'hex') FROM (
+    SELECT 'view', tableoid, oid, relnamespace, relname, '' FROM pg_class WHERE relkind IN ('v', 'm')
+    UNION ALL SELECT 'routine', tableoid, oid, pronamespace, proname,
+    '(' || oidvectortypes(proargtypes) || ')' FROM pg_proc
+    UNION ALL SELECT 'trigger', c.tableoid, c.oid, relnamespace, relname, '.' || quote_ident(tgname)
+    FROM pg_trigger JOIN pg_class c ON c.oid = tgrelid WHERE NOT tgisinternal AND tgparentid = 0
+    UNION ALL SELECT 'event trigger', e.tableoid, e.oid, pronamespace, evtname, ''
+    FROM pg_event_trigger e JOIN pg_proc p ON p.oid = evtfoid
+) o (kind, catalog, id, schema, name, detail) JOIN pg_namespace n ON n.oid = schema
+WHERE nspname !~ '^pg_' AND nspname <> 'information_schema' AND NOT EXISTS (
+    SELECT FROM pg_depend WHERE classid = catalog AND objid = id AND deptype IN ('e', 'i')
+)
+"""
+"""Without those that an extension or a type creates by itself."""
 _ANY_HASH: Final = "hash_array_extended(ARRAY[{}], {})"
 _HASHES: Final = {
     "boolean": "hashint4extended({}::int4, {})",
@@ -72,6 +87,11 @@ async def tables(session: SqlSession) -> Tables:
     """Return the tables of a database that a dump contains."""
     found = await session.rows(_TABLES)
     return {unhex(name): json.loads(unhex(columns)) for name, columns in found}
+
+
+async def objects(session: SqlSession) -> frozenset[str]:
+    """Return the kind and name of each view, routine and trigger of a database."""
+    return frozenset(f"{kind} {unhex(name)}" for kind, name in await session.rows(_OBJECTS))
 
 
 async def lock(session: SqlSession) -> Tables:

@@ -7,14 +7,13 @@ databases or accounts.
 import asyncio
 import contextlib
 import itertools
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from qlop.age import AgeError
-from qlop.features.dumps.run import encrypted_stream
-from qlop.features.dumps.run.archive import DumpFolder, parts_of
+from qlop.features.dumps.run import comparison
+from qlop.features.dumps.run.archive import DumpFolder
 from qlop.features.dumps.run.database_server import (
     EXPAND,
     DatabaseServer,
@@ -27,7 +26,6 @@ from qlop.features.dumps.run.database_server import (
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.job import Report
-from qlop.features.dumps.run.sql_session import Contents
 from qlop.model.desired.features.dumps import DatabaseEngine
 from qlop.model.stored_dump import RestoreTest, StoredDatabase, StoredDump, StoredFile
 from qlop.ports import PortError
@@ -176,7 +174,7 @@ class Restorer:
             feed = partial(self._read, self.dump.accounts)
             script = checked("zstd", await exchange(self.server.shell, EXPAND, feed=feed))
             await self.server.create_accounts(script, purpose)
-        loaded: list[Load] = []
+        loaded: list[tuple[StoredDatabase, Load]] = []
         problems: list[str] = []
         for database, name in wanted:
             report(f"restoring {database.name} as {name} in {self.guest}")
@@ -187,16 +185,16 @@ class Restorer:
             except (DumpError, PortError) as error:
                 problems.insert(0, str(error))
                 break
-            loaded.append(load)
+            loaded.append((database, load))
             with _noting(problems, f"Database {name} was restored, but differs from the dump:"):
-                found = await self.server.contents(name, like=database.checksums)
-                _compare(database, found, checksums=not is_newer)
+                await comparison.compare_rows(self.server, database, name, checksums=not is_newer)
         if accounts:
             with _noting(problems, "The tables were restored, but privileges are missing:"):
                 await self.server.grant(script, purpose)
-        for load in loaded:
+        for database, load in loaded:
             with _noting(problems, f"Database {load.name} has its tables, but is incomplete:"):
                 await self.server.finish(load)
+                await comparison.compare_objects(self.server, database, load.name)
         if problems:
             raise DumpError(" ".join(problems[:3]))
 
@@ -224,16 +222,7 @@ class Restorer:
 
     async def _read(self, file: StoredFile, write: Write) -> None:
         """Decrypt ``file`` into ``write``, and compare its checksum."""
-        path = f"{self.folder.path_of(self.dump)}/{file.name}"
-        async with self.folder.storage.open(path) as stored:
-            try:
-                digest = await encrypted_stream.decrypt(parts_of(stored), write, self.key_file)
-            except AgeError as error:
-                raise DumpError(f"{file.name} can't be decrypted: {error}.") from None
-        if digest.sha256 != file.sha256:
-            raise DumpError(
-                f"{file.name} has a wrong checksum: the file has changed since the dump."
-            )
+        await self.folder.decrypt(self.dump, file, write, self.key_file)
 
     def _major(self, version: str) -> tuple[int, ...]:
         return major_version(self.dump.engine, version)
@@ -256,27 +245,6 @@ def _noting(problems: list[str], meaning: str) -> Iterator[None]:
         yield
     except DumpError as error:
         problems.append(f"{meaning} {error}")
-
-
-def _compare(database: StoredDatabase, found: Contents, *, checksums: bool) -> None:
-    """Raise the first difference. Another major version may write values as another text."""
-    if problem := difference(database.rows, {table: one.rows for table, one in found.items()}):
-        raise DumpError(problem)
-    for table, checksum in database.checksums.items() if checksums else ():
-        if found[table].checksum != checksum:
-            raise DumpError(f"table {table} has other values than the dumped server had.")
-
-
-def difference(expected: Mapping[str, tuple[int, int]], found: Mapping[str, int]) -> str:
-    """Return the first difference in the rows of restored and dumped tables, empty if there is none."""
-    if missing := sorted(expected.keys() - found.keys()):
-        return f"table {missing[0]} is missing."
-    for table, count in sorted(found.items()):
-        low, high = expected.get(table, (0, 0))
-        if not low <= count <= high:
-            wanted = f"{low:,}" if low == high else f"{low:,} to {high:,}"
-            return f"table {table} has {count:,} rows instead of {wanted}."
-    return ""
 
 
 async def _discard(_: bytes) -> None:

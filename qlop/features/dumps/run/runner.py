@@ -265,7 +265,8 @@ class DumpRunner:
         try:
             match request:
                 case TakeRequest():
-                    problem = await self._take(state, report) or await self._test(state, report)
+                    problem = await self._take(state, report, is_manual=True)
+                    problem = problem or await self._test(state, report)
                 case VerifyRequest():
                     problem = await self._test(state, report)
                 case RestoreRequest():
@@ -305,7 +306,9 @@ class DumpRunner:
         self._succeeded(state)
         state.failed, state.retry_at = Due.NOTHING, now + SHORT_PAUSE
 
-    async def _take(self, state: DumpState, report: Report = _ignore) -> str:
+    async def _take(
+        self, state: DumpState, report: Report = _ignore, *, is_manual: bool = False
+    ) -> str:
         """Take a dump. Return the reason if this failed, otherwise an empty text."""
         dump = state.dump
         async with self._occupied(dump.guest) as guest:
@@ -314,7 +317,7 @@ class DumpRunner:
             source = self.source()
             clocks_agree = source is not None and not source.cluster_ahead
             # By a wrong clock, dumps look older than they are.
-            steps: list[Step] = [TakeDump(source=guest)]
+            steps: list[Step] = [TakeDump(source=guest, is_manual=is_manual)]
             steps += [RemoveExpired()] if clocks_agree else []
             result = await self._job(state, steps, report)
         if result.problem:

@@ -1,8 +1,8 @@
 """Run SQL statements in a guest, with the command-line client of the database server."""
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -59,6 +59,10 @@ class SqlSession:
         if len(rows) != 1 or len(rows[0]) != 1:
             raise DumpError(f"{self.program} printed {len(rows)} rows instead of one value")
         return rows[0][0]
+
+
+Connect = Callable[[str], AbstractAsyncContextManager[SqlSession]]
+"""Opens a new connection to a database."""
 
 
 @asynccontextmanager

@@ -9,7 +9,7 @@ from qlop.features.dumps.run import encrypted_stream
 from qlop.features.dumps.run.archive import Archive, DumpFolder
 from qlop.features.dumps.run.database_server import DatabaseServer, Store
 from qlop.features.dumps.run.failure import DumpError
-from qlop.model.desired.features.dumps import DatabaseEngine
+from qlop.model.desired.features.dumps import DatabaseEngine, DesiredDump
 from qlop.model.stored_dump import StoredDatabase, StoredDump, StoredFile
 from qlop.model.units import rounded_size
 
@@ -25,6 +25,18 @@ class Request:
     engine: DatabaseEngine
     databases: tuple[str, ...]
     recipients: tuple[str, ...]
+    is_manual: bool = False
+
+    @classmethod
+    def of(cls, dump: DesiredDump, *, is_manual: bool) -> "Request":
+        """Return the request for the dump of a manifest."""
+        return cls(
+            guest=dump.guest,
+            engine=dump.engine,
+            databases=dump.databases,
+            recipients=(dump.test_recipient, dump.offline_recipient),
+            is_manual=is_manual,
+        )
 
 
 async def take(request: Request, server: DatabaseServer, folder: DumpFolder) -> None:

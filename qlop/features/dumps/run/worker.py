@@ -148,12 +148,7 @@ async def _do(step: Step, job: Job, folder: DumpFolder, report: Report) -> None:
     match step:
         case TakeDump(source=guest):
             report(f"dumping {dump.guest}")
-            request = Request(
-                guest=dump.guest,
-                engine=dump.engine,
-                databases=dump.databases,
-                recipients=(dump.test_recipient, dump.offline_recipient),
-            )
+            request = Request.of(dump, is_manual=step.is_manual)
             async with database_server(dump, guest) as server:
                 await take(request, server, folder)
         case RemoveExpired():

@@ -1,0 +1,38 @@
+"""Compare a restored database with what the dumped server had."""
+
+from collections.abc import Mapping
+
+from qlop.features.dumps.run.database_server import DatabaseServer
+from qlop.features.dumps.run.failure import DumpError
+from qlop.model.stored_dump import StoredDatabase
+
+
+async def compare_objects(server: DatabaseServer, database: StoredDatabase, name: str) -> None:
+    """Raise an error if the finished database ``name`` lacks a trigger, routine, view or event."""
+    if database.objects and (missing := sorted({*database.objects} - await server.objects(name))):
+        more = f", and {len(missing) - 1} more" if missing[1:] else ""
+        raise DumpError(f"{missing[0]} is missing{more}.")
+
+
+async def compare_rows(
+    server: DatabaseServer, database: StoredDatabase, name: str, *, checksums: bool
+) -> None:
+    """Raise the first difference. Another major version may write values as another text."""
+    found = await server.contents(name, like=database.checksums)
+    if problem := difference(database.rows, {table: one.rows for table, one in found.items()}):
+        raise DumpError(problem)
+    for table, checksum in database.checksums.items() if checksums else ():
+        if found[table].checksum != checksum:
+            raise DumpError(f"table {table} has other values than the dumped server had.")
+
+
+def difference(expected: Mapping[str, tuple[int, int]], found: Mapping[str, int]) -> str:
+    """Return the first difference in the rows of restored and dumped tables, empty if there is none."""
+    if missing := sorted(expected.keys() - found.keys()):
+        return f"table {missing[0]} is missing."
+    for table, count in sorted(found.items()):
+        low, high = expected.get(table, (0, 0))
+        if not low <= count <= high:
+            wanted = f"{low:,}" if low == high else f"{low:,} to {high:,}"
+            return f"table {table} has {count:,} rows instead of {wanted}."
+    return ""
