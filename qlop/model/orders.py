@@ -215,6 +215,8 @@ class Recreate(ReplicaOrder):
     """
 
     missing_since: datetime
+    empty: tuple[str, ...] | None = field(default=None, repr=False)
+    """The disks with data that come back empty. None in orders of older versions."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

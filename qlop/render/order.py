@@ -92,8 +92,9 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
             return f"approve fuse {fuse} ({'; '.join(filter(None, parts))})"
         case kind.Undelete():
             return f"keep {_guest(order)}"
-        case kind.Recreate():
-            return f"recreate {_guest(order)}, empty"
+        case kind.Recreate(empty=empty):
+            disks = f" {', '.join(empty)}" if empty else ""
+            return f"recreate {_guest(order)}, empty{disks}"
         case kind.Restore(volume=volume):
             dump = f", then its dump {order.dump}" if order.dump else ""
             return f"restore {_guest(order)} from {volume}{dump}"

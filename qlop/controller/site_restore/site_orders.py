@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from qlop.controller.site_restore.site_plan import SitePlan
-from qlop.model.desired.state import DesiredGuest, WhenMissing
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.history.records import History
 from qlop.model.order_head import Head
 from qlop.model.orders import (
@@ -95,7 +95,7 @@ def _keep_missing(
     """Yield the orders that keep a guest from being restored or created."""
     if want.name in plan.wishes.skip and (given := plan.ordered(want)):
         yield Revoke(**sign(), order=given.id)
-    is_held = want.replica in plan.vanished and want.when_missing is WhenMissing.HOLD
+    is_held = want.replica in plan.vanished and want.has_data
     if want.name not in plan.suspensions and (not is_held or plan.is_confirmed(want)):
         why = "has no backup" if row.way is Way.LOST else "was left out of the restore"
         order = Suspend(

@@ -15,7 +15,7 @@ from qlop.guests.placement import choose_node
 from qlop.guests.restore import missing
 from qlop.model.action.action import RestoreGuest
 from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.state import DesiredGuest, ExistingSource, WhenMissing
+from qlop.model.desired.state import DesiredGuest, ExistingSource
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import GuestName, NodeName, OrderId, ReplicaId, StorageId
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
@@ -86,7 +86,7 @@ class SitePlan:
         if want.name in self.suspensions:
             return False
         if want.replica in self.vanished:
-            is_free = want.when_missing is WhenMissing.RECREATE and not self.has_gap
+            is_free = not want.has_data and not self.has_gap
             return is_free or missing_guest.recreation(self.builder, want) is not None
         confirmed = self.builder.orders.confirmed
         if confirmed is None or confirmed.id == self.source.history.former_confirmation:
@@ -110,7 +110,7 @@ class SitePlan:
         if note := self._why_left(want, gone):
             return replace(row, way=Way.LEFT, note=note)
         service = self.source.desired.services[want.service]
-        if want.when_missing is WhenMissing.RECREATE or service.balancer or service.vpn:
+        if not want.has_data or service.balancer or service.vpn:
             return replace(row, way=Way.BUILD)
         can_be_built = not isinstance(want.source, ExistingSource)
         is_agreed = want.name in self.wishes.empty or self.is_confirmed(want)

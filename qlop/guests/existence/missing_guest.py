@@ -7,7 +7,7 @@ use the VMID that a restore needs, and let the retention delete the good backups
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import last_seen, own_backups
 from qlop.guests.ownership import ownership
-from qlop.model.desired.state import DesiredGuest, ExistingSource, WhenMissing
+from qlop.model.desired.state import DesiredGuest, ExistingSource
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
 from qlop.model.local_time import utc_text
@@ -29,7 +29,7 @@ def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     if line is not None and line.is_in_doubt:
         return _doubt_hold(want, line.line[-1].vmid)
     gone = last_seen.vanished(builder).get(want.replica)
-    if gone is None or want.when_missing is WhenMissing.RECREATE:
+    if gone is None or not want.has_data:
         return None
     if not gone.guest.has_run and not gone.guest.generation:
         return None  # A successor stands for a guest that has run, also before its first start.

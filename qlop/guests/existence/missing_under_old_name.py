@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import last_seen
 from qlop.model import guest_addresses
-from qlop.model.desired.state import DesiredGuest, WhenMissing
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 from qlop.model.plan.verdict import Held, Hold
@@ -25,7 +25,7 @@ def lookalike(builder: PlanBuilder, want: DesiredGuest) -> VanishedGuest | None:
     A guest that was deleted after its removal from the manifests is not missing.
     """
     source, vanished = builder.source, last_seen.vanished(builder)
-    if want.when_missing is WhenMissing.RECREATE or want.replica in vanished:
+    if not want.has_data or want.replica in vanished:
         return None
     # The answer of a person stays valid after the end of the order.
     answers = {

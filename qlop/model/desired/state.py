@@ -303,6 +303,16 @@ class DesiredGuest:
         """Return the service and the index."""
         return self.service, self.index
 
+    @property
+    def has_data(self) -> bool:
+        """Return whether any disk holds data, once the guest has run."""
+        return self.when_missing is WhenMissing.HOLD or any(one.persistent for one in self.disks)
+
+    def holds_data(self, slot: str) -> bool:
+        """Return whether a disk holds data. ``whenMissing: recreate`` spares persistent disks."""
+        is_persistent = any(one.persistent and one.slot == slot for one in self.disks)
+        return is_persistent or (self.when_missing is WhenMissing.HOLD and slot != "efidisk0")
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DesiredService:
