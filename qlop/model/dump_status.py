@@ -29,6 +29,8 @@ class DumpStatus:
     """Folders among the dumps that can't be used."""
     missing_bytes: int = 0
     """Missing space for the next dump."""
+    ordered: "DumpTask | None" = None
+    """How far the dump is that was ordered with a backup of the guest."""
 
     @property
     def verified_at(self) -> datetime | None:
@@ -43,6 +45,8 @@ class DumpTask:
     doing: str
     has_ended: bool = False
     problem: str = ""
+    note: str = ""
+    """What a restore did besides loading, such as where it keeps the old databases."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

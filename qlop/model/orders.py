@@ -239,6 +239,14 @@ class Restore(ReplicaOrder):
     dump: str = field(default="", repr=False)
     dump_at: datetime | None = field(default=None, repr=False)
     """The dump that replaces the databases of the restored guest. The order is revoked then."""
+    more_dumps: tuple[tuple[str, datetime], ...] | None = field(default=None, repr=False)
+    """The same for the other DatabaseDumps of the guest. The order is revoked after the last."""
+
+    @property
+    def dumps(self) -> dict[str, datetime]:
+        """Return the time of each ordered dump, by the name of its DatabaseDump."""
+        first = {self.dump: self.dump_at} if self.dump_at is not None else {}
+        return first | dict(self.more_dumps or ())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -96,7 +96,7 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
             disks = f" {', '.join(empty)}" if empty else ""
             return f"recreate {_guest(order)}, empty{disks}"
         case kind.Restore(volume=volume):
-            dump = f", then its dump {order.dump}" if order.dump else ""
+            dump = f", then its dump {' and '.join(order.dumps)}" if order.dumps else ""
             return f"restore {_guest(order)} from {volume}{dump}"
         case kind.MakeCopy(purpose=purpose, volume=volume):
             commit = f", with commit {order.commit.id}" if order.commit is not None else ""

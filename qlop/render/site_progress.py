@@ -35,6 +35,8 @@ class GuestProgress:
     message: str
     exists: bool = False
     restoring_since: datetime | None = None
+    is_error: bool = False
+    """Whether ``message`` is about a failed attempt, which a waiting person has to see."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -43,7 +43,7 @@ def plan_lines(guests: Sequence[Comeback], now: datetime) -> list[Line]:
                 Span(", ".join(row.storages) or "-"),
             )
         )
-    notes = [(row.name, text) for row in guests for text in (row.note, _dump_text(row)) if text]
+    notes = [(row.name, text) for row in guests for text in (row.note, *_dump_texts(row)) if text]
     return [
         *table(rows),
         line(),
@@ -51,14 +51,22 @@ def plan_lines(guests: Sequence[Comeback], now: datetime) -> list[Line]:
     ]
 
 
-def _dump_text(row: Comeback) -> str:
-    if row.dump_at is None:
-        return ""
-    if row.restores_dump:
-        return f"The dump from {utc_text(row.dump_at)} replaces the databases of the backup."
-    return (
-        f"The dump from {utc_text(row.dump_at)} is newer than the backup. To use it, add --dumps."
+def _dump_texts(row: Comeback) -> list[str]:
+    use = (
+        "replaces the databases of the backup."
+        if row.restores_dump
+        else "is newer than the backup. To use it, add --dumps."
     )
+    offered = [
+        f"The dump {one.name} from {utc_text(one.at)} {use}"
+        + (f" This dump is not verified: {one.doubt}" if one.doubt else "")
+        for one in row.dumps
+    ]
+    return offered + [
+        f"No dump of {name} is restored, so its databases stay as in the backup."
+        f" To see its dumps: `qlop dumps {name}`."
+        for name in row.dumps_left_out
+    ]
 
 
 def time_line(total: timedelta, rate: float, *, is_measured: bool) -> Line:

@@ -61,12 +61,9 @@ def _of(
     if suspension is not None and row.way not in _MISSING:
         yield Revoke(**sign(), order=suspension.id)
     if row.way is Way.RESTORE and gone is not None:
-        dump = row.dump if row.restores_dump else ""
-        if not given or (given.volume, given.storage, given.dump) != (
-            row.backup,
-            row.storage,
-            dump,
-        ):
+        dumps = {one.name: one.at for one in row.dumps if row.restores_dump}
+        wanted = (row.backup, row.storage, dumps)
+        if not given or (given.volume, given.storage, given.dumps) != wanted:
             order = Restore(
                 **sign(),
                 service=want.service,
@@ -76,7 +73,10 @@ def _of(
                 storage=row.storage,
                 missing_since=gone.since,
             )
-            yield replace(order, dump=dump, dump_at=row.dump_at, until=NO_END) if dump else order
+            if dumps:
+                (name, at), *more = dumps.items()
+                order = replace(order, dump=name, dump_at=at, more_dumps=tuple(more) or None)
+            yield replace(order, until=NO_END) if dumps else order
     elif row.way in _NEW and gone is not None and not plan.is_confirmed(want):
         yield Recreate(
             **sign(),

@@ -1,11 +1,12 @@
 """Decide how each missing guest comes back. This only depends on its input."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Final
 
 from qlop.controller.cycle import CycleResult
+from qlop.features.dumps.plan import newer_dumps
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.creation import creation_actions, restored_disks
@@ -40,8 +41,7 @@ class Wishes:
     empty: frozenset[GuestName] = frozenset()
     skip: frozenset[GuestName] = frozenset()
     with_dumps: bool = False
-    dumps: Mapping[GuestName, tuple[str, Sequence[datetime]]] = field(default_factory=dict)
-    """The name of the DatabaseDump of each server, and the times of its verified dumps."""
+    dumps: Mapping[GuestName, newer_dumps.Restorable] = field(default_factory=dict)
 
 
 class SitePlan:
@@ -156,20 +156,20 @@ class SitePlan:
         if found.doubt and not same:
             return f"Its newest backup may be of another guest, because {found.doubt}."
         backup = found.backup
-        name, times = wishes.dumps.get(want.name, ("", ()))
-        newer = [at for at in times if backup.taken_at < at <= (wishes.at or at)]
         row = Comeback(
             name=want.name,
             way=Way.RESTORE,
             backup=backup.volume,
             taken_at=backup.taken_at,
             storage=wishes.storage or (given.storage if given else ""),
-            dump=name if newer else "",
-            dump_at=max(newer, default=None),
-            restores_dump=bool(newer) and wishes.with_dumps,
         )
-        if same and given is not None and given.dump:
-            row = replace(row, dump=given.dump, dump_at=given.dump_at, restores_dump=True)
+        row = newer_dumps.added(
+            row,
+            wishes.dumps.get(want.name, {}),
+            until=wishes.at,
+            are_wanted=wishes.with_dumps,
+            given=given if same else None,
+        )
         content = self.source.observed.backup_contents.get(backup.volume)
         if isinstance(content, Known):
             row = self._with_content(want, row, content.value, gone.guest)

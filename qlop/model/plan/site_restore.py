@@ -23,6 +23,16 @@ class Way(Enum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class OfferedDump:
+    """A dump of the DatabaseDump ``name`` that was restored in a test."""
+
+    name: str
+    at: datetime
+    doubt: str = ""
+    """Why it is not verified, empty if it is."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Comeback:
     """The plan for one guest. ``hold`` is why it can't come back now, ``note`` explains."""
 
@@ -38,7 +48,11 @@ class Comeback:
     queues: tuple[str, ...] = ()
     dump: str = ""
     dump_at: datetime | None = None
-    """The newest verified dump, if it is newer than the backup."""
+    """The first of ``dumps``."""
     restores_dump: bool = False
     hold: Hold | None = None
     note: str = ""
+    dumps: tuple[OfferedDump, ...] = ()
+    """The newest restorable dump of each DatabaseDump, if it is newer than the backup."""
+    dumps_left_out: tuple[str, ...] = ()
+    """The other DatabaseDumps of the guest, if dumps were asked for."""

@@ -11,7 +11,7 @@ from qlop.controller.site_restore import refusals, site_orders
 from qlop.controller.site_restore.site_plan import Wishes
 from qlop.model.command_error import CommandError
 from qlop.model.orders import Revoke
-from qlop.model.plan.site_restore import Way
+from qlop.model.plan.site_restore import OfferedDump, Way
 from qlop.model.plan.verdict import Hold
 from qlop.render.order_progress import Stage
 from tests import virtual_time
@@ -117,7 +117,8 @@ async def test_smaller_cluster_gets_the_urgent_guests_in_their_order(new):
 async def test_dependent_guest_starts_only_after_the_dump(new):
     site = new()
     times = [BEGAN - timedelta(hours=1), BEGAN + timedelta(hours=5)]
-    wishes = Wishes(dumps={"db": ("records", times)}, with_dumps=True)
+    dumps = [OfferedDump(name="records", at=at) for at in times]
+    wishes = Wishes(dumps={"db": {"records": dumps}}, with_dumps=True)
 
     await site.restore(wishes)
 
@@ -135,7 +136,8 @@ async def test_dependent_guest_starts_only_after_the_dump(new):
 @on_new_site
 async def test_dump_needs_consent_and_must_be_newer_than_the_backup(new):
     for hours, consent in ((5, False), (-5, True)):
-        dumps = {"db": ("records", [BEGAN + timedelta(hours=hours)])}
+        dump = OfferedDump(name="records", at=BEGAN + timedelta(hours=hours))
+        dumps = {"db": {"records": [dump]}}
         plan = await new().plan(Wishes(dumps=dumps, with_dumps=consent))
 
         assert not any(row.restores_dump for row in plan.guests)

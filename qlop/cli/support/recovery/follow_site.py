@@ -76,7 +76,9 @@ class _Follower:
         self._meter.note(found)
         for name in self._end.names:
             guest = found.guests.get(name)
-            is_news = guest is not None and (guest.restoring_since or guest.stage is Stage.DONE)
+            is_news = guest is not None and (
+                guest.restoring_since or guest.is_error or guest.stage is Stage.DONE
+            )
             if guest is not None and is_news and self._shown.get(name) != guest.message:
                 self._shown[name] = guest.message
                 terminal.show_note(f"{name}: {guest.message}")

@@ -1,7 +1,6 @@
-"""Read when the verified dumps of each database server were taken, with or without a daemon."""
+"""Read which dumps of each database server can be restored, with or without a daemon."""
 
 import asyncio
-from collections.abc import Sequence
 from datetime import datetime
 from pathlib import Path
 
@@ -14,34 +13,35 @@ from qlop.features.dumps.run.runner import DumpAccess
 from qlop.model.desired.features.dumps import DesiredDump
 from qlop.model.ids import GuestName
 from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.site_restore import OfferedDump
 from qlop.settings.settings import Settings
-from qlop.text.json_value import documents_in
+from qlop.text.json_value import documents_in, texts_in
 
 
 def read(
     settings: Settings, socket: Path, source: PlanInput, *, are_needed: bool
-) -> dict[GuestName, tuple[str, Sequence[datetime]]]:
-    """Return the name and the times of the dumps of each server.
+) -> dict[GuestName, dict[str, list[OfferedDump]]]:
+    """Return the restorable dumps of each DatabaseDump of each server.
 
     Raises:
         CommandError: if some can't be read, and ``are_needed``.
     """
-    found: dict[GuestName, tuple[str, Sequence[datetime]]] = {}
+    found: dict[GuestName, dict[str, list[OfferedDump]]] = {}
     for dump in source.desired.dumps:
-        times = _times(settings, socket, source, dump)
-        if isinstance(times, str):
-            message = f"The dumps of {dump.name} can't be read: {times}"
+        dumps = _restorable(settings, socket, source, dump)
+        if isinstance(dumps, str):
+            message = f"The dumps of {dump.name} can't be read: {dumps}"
             if are_needed:
                 raise terminal.CommandError(message, "correct this, or go on without --dumps")
             terminal.show_note(message)
-        elif times:
-            found.setdefault(dump.guest, (dump.name, times))
+        else:
+            found.setdefault(dump.guest, {})[dump.name] = dumps
     return found
 
 
-def _times(
+def _restorable(
     settings: Settings, socket: Path, source: PlanInput, dump: DesiredDump
-) -> list[datetime] | str:
+) -> list[OfferedDump] | str:
     if settings.guest_ssh is None or settings.dumps is None:
         return "The settings guest_ssh and dumps are missing."
     answer = daemon_client.ask(socket, "dumps", dump.name)
@@ -50,7 +50,15 @@ def _times(
         listed = documents_in(server.get("dumps"))
         if not listed:
             return str(server.get("problem") or "The daemon has found none yet.")
-        return [datetime.fromisoformat(str(one["began_at"])) for one in listed if one["verified"]]
+        return [
+            OfferedDump(
+                name=dump.name,
+                at=datetime.fromisoformat(str(one["began_at"])),
+                doubt="".join(texts_in(one.get("flaws"))[:1]),
+            )
+            for one in listed
+            if one["restorable"]
+        ]
     if answer is not None:
         return answer.message
     locks = settings.journal.parent
@@ -66,4 +74,8 @@ def _times(
     result = asyncio.run(process.run(job, lambda _: None))
     if result.archive is None:
         return result.problem
-    return [one.began_at for one in result.archive.dumps if one.is_verified]
+    return [
+        OfferedDump(name=dump.name, at=one.began_at, doubt="".join(one.flaws[:1]))
+        for one in result.archive.dumps
+        if one.is_restorable
+    ]

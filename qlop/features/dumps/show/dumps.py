@@ -116,4 +116,9 @@ def _dump_document(dump: StoredDump) -> Document:
 
 def task_document(task: DumpTask) -> Document:
     """Return the state of a dump or restore that a person started."""
-    return {"doing": task.doing, "has_ended": task.has_ended, "problem": task.problem}
+    return {
+        "doing": task.doing,
+        "has_ended": task.has_ended,
+        "problem": task.problem,
+        "note": task.note,
+    }

@@ -1,0 +1,40 @@
+"""Choose the dumps that follow the backup of a guest: one of each of its DatabaseDumps."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime
+
+from qlop.model.orders import Restore
+from qlop.model.plan.site_restore import Comeback, OfferedDump
+
+Restorable = Mapping[str, Sequence[OfferedDump]]
+"""The dumps that were restored in a test, for each DatabaseDump of a guest."""
+
+
+def added(
+    row: Comeback,
+    restorable: Restorable,
+    *,
+    until: datetime | None,
+    are_wanted: bool,
+    given: Restore | None,
+) -> Comeback:
+    """Return ``row`` with the newest dumps after its backup, or with those of the order ``given``."""
+    assert row.taken_at is not None, "the guest has a backup"
+    ordered = given.dumps if given is not None else {}
+    chosen = {name: OfferedDump(name=name, at=at) for name, at in ordered.items()}
+    for name, dumps in restorable.items():
+        newer = [one for one in dumps if row.taken_at < one.at <= (until or one.at)]
+        if ordered:
+            newer = [one for one in newer if one.at == ordered.get(name)]
+        if newer:
+            chosen[name] = max(newer, key=lambda one: one.at)
+    first = next(iter(chosen.values()), None)
+    return replace(
+        row,
+        dump=first.name if first is not None else "",
+        dump_at=first.at if first is not None else None,
+        dumps=tuple(chosen.values()),
+        restores_dump=bool(ordered or (chosen and are_wanted)),
+        dumps_left_out=tuple(name for name in restorable if are_wanted and name not in chosen),
+    )
