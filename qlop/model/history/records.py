@@ -330,6 +330,8 @@ class Reservation:
     name: GuestName | None = None
     fingerprint: str = ""
     """The revision of the service from which the guest was created."""
+    at: datetime | None = field(default=None, compare=False)
+    """When the creation began."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -136,8 +136,24 @@ def _scheduled_tests(builder: PlanBuilder) -> Iterator[_DueTest]:
             for name in builder.source.desired.services[service].guests:
                 want = builder.source.desired.guests[name]
                 replica = want.replica
-                if replica in builder.ownership.owned and not _has_ended(builder, replica, run):
+                is_open = replica in builder.ownership.owned and not _has_ended(
+                    builder, replica, run
+                )
+                if is_open and not _awaits_first_backup(builder, want, due):
                     yield _DueTest(original=want, run=run, asked_at=due, cause=test)
+
+
+def _awaits_first_backup(builder: PlanBuilder, want: DesiredGuest, due: datetime) -> bool:
+    """Return whether a guest has no backup, and was too new to have one when its test was due."""
+    created = builder.source.history.reservations.get(want.replica)
+    if created is None or created.at is None:
+        return False
+    policy = builder.source.desired.services[want.service].backup
+    first = next_due(policy.schedule, created.at) if policy is not None else created.at
+    if first is None or first < due:
+        return False
+    _, problem = newest_backup(builder, want)
+    return problem is not None and problem[0] is TestResult.FAILED
 
 
 def _is_running(builder: PlanBuilder, test: _DueTest) -> bool:

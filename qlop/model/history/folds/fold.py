@@ -249,6 +249,7 @@ class HistoryFold:
                 by=record.verb,
                 fingerprint=record.fingerprint,
                 name=record.subject,
+                at=record.at,
             )
 
     def _dispatch(self, record: Dispatched) -> None:
