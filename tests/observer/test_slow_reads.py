@@ -57,7 +57,7 @@ async def test_slow_reads_continue_after_the_observation() -> None:
     await asyncio.sleep(15)
     second = await reader.observe(NO_EXTRAS)
 
-    changed = Unknown("the configuration has changed and could not be read yet")
+    changed = Unknown("it has changed, and is being read again")
     assert [first.guests[VmId(vmid)].config for vmid in (100, 101)] == [changed] * 2
     assert first.gaps == ("2 guests could not be read in time; they are read in the next cycle",)
     assert [config_of(second, vmid).options["memory"] for vmid in (100, 101)] == ["2048"] * 2
@@ -116,7 +116,7 @@ async def test_configuration_is_unknown_until_a_change_was_read() -> None:
     seen = await reader.observe(NO_EXTRAS)
 
     reading: Reading[GuestConfig] = seen.guests[VmId(100)].config
-    assert reading == Unknown("the configuration has changed and could not be read yet")
+    assert reading == Unknown("it has changed, and is being read again")
 
 
 async def test_guest_deleted_during_the_observation_is_unknown_until_the_next_list() -> None:

@@ -20,7 +20,7 @@ from qlop.model.guest.restore_test_copy import Purpose, purpose_of
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, ReplicaId, VmId
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.observed.reading import Known
+from qlop.model.observed.reading import CHANGED, Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import first_names
@@ -167,7 +167,15 @@ def unread_hold(found: Ownership, consequence: str) -> Held | None:
     """
     if not found.unread:
         return None
-    listed = first_names([str(guest.vmid) for guest in found.unread], 5)
+    failed = [guest for guest in found.unread if guest.config != CHANGED]
+    listed = first_names([str(guest.vmid) for guest in failed or found.unread], 5)
+    if not failed:
+        return Held(
+            reason=Hold.CONFIG_UNREAD,
+            message=f"The configuration of {listed} has changed, and is being read again."
+            f" {consequence}",
+            remedy="No action needed.",
+        )
     return Held(
         reason=Hold.CONFIG_UNREAD,
         message=f"The configuration of {listed} could not be read. {consequence}",

@@ -26,3 +26,6 @@ class Unknown:
 
 
 Reading = Known[T_co] | Absent | Unknown
+
+CHANGED = Unknown("it has changed, and is being read again")
+"""The last value is outdated. No read has failed."""

@@ -8,7 +8,7 @@ from typing import TypeVar
 
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.reading import Known, Reading, Unknown
+from qlop.model.observed.reading import CHANGED, Known, Reading, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.units import counted
 from qlop.observer.cluster.guest_cache import (
@@ -33,7 +33,6 @@ REREADS_MAX = 16
 FAILURES_MAX = 3
 """After failures, the guests of a node are read again until so many fail in one observation. So an
 outage needs few requests, and the data is complete soon after it."""
-CHANGED = Unknown("the configuration has changed and could not be read yet")
 
 
 class GuestReader:
