@@ -73,8 +73,10 @@ def progress(  # noqa: C901 - a case for each order
             found = _copy(order, want, source, status)
         case DeleteCopy():
             found = OrderProgress(Stage.DONE, f"{want.name} has no test copy any more.")
-            if order in status.orders:
-                found = _unfinished(status.guest_named(name_of_copy(Purpose.TEST_COPY, want.name)))
+            copy = status.guest_named(name_of_copy(Purpose.TEST_COPY, want.name))
+            held = held_in(copy.verdict) if copy is not None else None
+            if order in status.orders or (held and held.reason is Hold.CONFIG_UNREAD):
+                found = _unfinished(copy)
         case Restart():
             found = _restart(order, want, source, status, records)
         case Restore() | UndoRestore() | Recreate():

@@ -5,6 +5,7 @@ was stopped at any step. A restore test has passed only when its copy is deleted
 """
 
 from collections.abc import Collection, Iterable
+from dataclasses import replace
 
 from qlop.features.restore_tests.plan import existing_copy, restore_copy, result
 from qlop.features.restore_tests.plan.existing_copy import ExistingCopy
@@ -12,6 +13,7 @@ from qlop.features.restore_tests.plan.wanted import WantedCopy, wanted_copies
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, removed_guest_name
 from qlop.guests.existence import interrupted_creation
+from qlop.guests.ownership import ownership
 from qlop.guests.preconditions import in_flight
 from qlop.model.action.action import DeleteCopy
 from qlop.model.guest.guest import Power
@@ -19,6 +21,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.restore_test_copy import Purpose, name_of_copy, original_service, purpose_of
 from qlop.model.history.restore_tests import CopyRun, TestResult
 from qlop.model.ids import GuestName, ReplicaId
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Precondition, ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 
@@ -36,13 +39,19 @@ def plan_wanted(
 ) -> None:
     """Plan the next step of ``copies``, and of all existing copies with these purposes."""
     wanted = {copy.replica: copy for copy in copies}
-    for replica in sorted({*wanted, *builder.ownership.copies, *_interrupted(builder)}):
+    unread = _unread(builder)
+    for replica in sorted({*wanted, *builder.ownership.copies, *unread, *_interrupted(builder)}):
         if purpose_of(replica[0]) not in purposes:
             continue
         name = _name(builder, replica)
         if in_flight.hold(builder, name, replica):
             continue
         guest = builder.ownership.copies.get(replica)
+        if guest is None and replica in unread:
+            owners = replace(builder.ownership, unread=(unread[replica],))
+            held = ownership.unread_hold(owners, "It may be the copy.")
+            builder.add_actions(name, None, replica, Proposal(held=held))
+            continue
         if guest is None:
             proposal = _missing(builder, replica, name, wanted.get(replica))
             if proposal is not None:
@@ -56,6 +65,13 @@ def plan_wanted(
             run=builder.source.history.copies.get(replica),
         )
         builder.add_actions(name, guest.vmid, replica, existing_copy.next_step(builder, copy))
+
+
+def _unread(builder: PlanBuilder) -> dict[ReplicaId, ObservedGuest]:
+    """Return the copies whose VMID has a guest that can't be read. They may still exist."""
+    guests = {guest.vmid: guest for guest in builder.ownership.unread}
+    runs = builder.source.history.copies
+    return {replica: guests[run.vmid] for replica, run in runs.items() if run.vmid in guests}
 
 
 def _interrupted(builder: PlanBuilder) -> set[ReplicaId]:

@@ -207,11 +207,13 @@ def _place(
     ):
         return _Place(vmid=remains.vmid, runner=runner, over_remains=True)
     vmid = builder.free_vmid(*network.vmids)
-    if vmid is None or choose_vmid.unread_hold(builder, vmid):
+    if vmid is not None and (held := choose_vmid.unread_hold(builder, vmid)):
+        return held
+    if vmid is None:
         low, high = network.vmids
         return Held(
             reason=Hold.NO_FREE_VMID,
-            message=f"No VMID from {low} to {high} (testNetwork.vmids) is known to be free.",
+            message=f"No VMID from {low} to {high} (testNetwork.vmids) is free.",
             remedy="Delete the guests, disks and backups that use them, or choose a larger range.",
         )
     builder.vmids.add(vmid)
