@@ -36,7 +36,7 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import FIRST, Questions
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.secret import SecretRef
-from qlop.model.status import NodeStatus, Status
+from qlop.model.status import NodeStatus, Status, SubjectStatus
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.planner import planner
 from qlop.planner.unchanged import is_unchanged
@@ -141,6 +141,8 @@ class CycleRunner:
     _wanted: tuple[Desired, WantedReads] | None = None
     """The wanted reads of the last manifests."""
     _backups_judged_at: datetime | None = None
+    _subjects: tuple[SubjectStatus, ...] = ()
+    """The guests of the last plan, without the progress of their actions."""
     failure_check: FailureCheck = field(default_factory=FailureCheck)
     outlook: OutlookCheck = field(default_factory=OutlookCheck)
     failovers: FailoverWatch = field(default_factory=FailoverWatch)
@@ -319,9 +321,10 @@ class CycleRunner:
             (observed.taken_at, source.now) if observed.complete else times
         )
         if last is not None and plan is last.plan:
-            subjects, nodes = last.status.subjects, last.status.nodes
+            subjects, nodes = self._subjects, last.status.nodes
         else:
             subjects = status.subjects(source.desired, observed, source.history, plan)
+            self._subjects = subjects
             nodes = self._nodes(source)
         leading = self.is_leading()
         progress = self.executor.progress if self.executor is not None else {}
@@ -341,7 +344,7 @@ class CycleRunner:
             has_lost_quorum=observed.quorate == Known(False),
             zone=source.desired.cluster.policy.timezone,
             nodes=nodes,
-            subjects=subjects,
+            subjects=with_progress(subjects, progress),
             objects=with_progress(status.objects(source.history, plan), progress),
             unmanaged=plan.unmanaged,
             unknown=plan.unknown,

@@ -140,9 +140,10 @@ class Executor:
 
     @property
     def progress(self) -> dict[SubjectId, str]:
-        """Return how far the running transfers of files are."""
+        """Return how far the running transfers of files are, and which tasks can't be read."""
         meters = self._sender.transfers.meters if self._sender.transfers is not None else {}
-        return {subject: meter.text for subject, meter in meters.items() if meter.text}
+        texts = {subject: meter.text for subject, meter in meters.items() if meter.text}
+        return texts | self._sender.watch.unread
 
     @property
     def journal_error(self) -> str:

@@ -185,7 +185,7 @@ class Sender:
         is_file = isinstance(intended, ObjectIntended) and images.VOLUME in intended.options
         files, report = self.transfers if is_file else None, self._progress(intended)
         async with files.following(intended.subject, upid, report) if files else nullcontext():
-            end = await self.watch.end_of(upid)
+            end = await self.watch.end_of(upid, intended.subject)
         if end.error is not None:
             return self.records.failed(intended, end.error, end.message)
         if files is not None and isinstance(intended, ObjectIntended):

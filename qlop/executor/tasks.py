@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import structlog
 
-from qlop.model.ids import NodeName, Upid
+from qlop.model.ids import NodeName, SubjectId, Upid
 from qlop.model.masking import without_queries
 from qlop.model.observed.reading import Known
 from qlop.ports import Clock, ErrorKind, Method, PortError, PveApi, PveCall, port_error
@@ -53,8 +53,10 @@ class TaskWatch:
         self._api = api
         self._clock = clock
         self._watched = 0
+        self.unread: dict[SubjectId, str] = {}
+        """Why the task of a subject can't be read, while that lasts."""
 
-    async def end_of(self, upid: Upid) -> TaskEnd:
+    async def end_of(self, upid: Upid, subject: SubjectId | None = None) -> TaskEnd:
         """Return the result of a task, and wait for it without a deadline.
 
         If a request fails, it is repeated. ``AMBIGUOUS`` means that the node no longer knows
@@ -65,11 +67,18 @@ class TaskWatch:
             return TaskEnd(error=ErrorKind.AMBIGUOUS, message=f"{upid!r:.80} is not a UPID")
         self._watched += 1
         try:
-            return await self._end_of(parts.node, upid)
+            return await self._end_of(parts.node, upid, subject)
         finally:
+            self._note(subject, "")
             self._watched -= 1
 
-    async def _end_of(self, node: NodeName, upid: Upid) -> TaskEnd:
+    def _note(self, subject: SubjectId | None, error: str) -> None:
+        if subject is not None and error:
+            self.unread[subject] = error
+        elif subject is not None:
+            self.unread.pop(subject, None)
+
+    async def _end_of(self, node: NodeName, upid: Upid, subject: SubjectId | None) -> TaskEnd:
         waited_s = 0.0
         unanswered_s = 0.0
         while True:
@@ -87,10 +96,12 @@ class TaskWatch:
                     )
                 if not unanswered_s:
                     log.warning("task can't be read", upid=upid, node=node, error=str(error))
+                self._note(subject, f"the state of its task on {node} can't be read: {error}")
                 unanswered_s += pause_s
                 continue
             if unanswered_s:
                 log.info("task can be read again", upid=upid, node=node)
+                self._note(subject, "")
                 unanswered_s = 0.0
             if exit_status is not None:
                 return await self._result(node, upid, exit_status)

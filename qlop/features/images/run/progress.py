@@ -6,14 +6,17 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from datetime import timedelta
+from typing import TypeVar
 
 from qlop.model.ids import SubjectId, Upid
 from qlop.model.observed.reading import Known
-from qlop.model.status import ObjectStatus
+from qlop.model.status import ObjectStatus, SubjectStatus
 from qlop.ports import Clock, PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse import parse_task_log
 from qlop.pve.parsers.upid import parse_upid
+
+S = TypeVar("S", ObjectStatus, SubjectStatus)
 
 PERIOD = timedelta(seconds=5)
 
@@ -57,19 +60,17 @@ class Meter:
                     self.step, self.done, self.total = "downloading", int(found[1]), 100
 
 
-def with_progress(
-    objects: tuple[ObjectStatus, ...], progress: Mapping[SubjectId, str]
-) -> tuple[ObjectStatus, ...]:
-    """Return the status of objects, with the progress of those that are being transferred."""
+def with_progress(subjects: tuple[S, ...], progress: Mapping[SubjectId, str]) -> tuple[S, ...]:
+    """Return the status of objects or guests, with the progress of their running actions."""
 
-    def shown(one: ObjectStatus) -> ObjectStatus:
+    def shown(one: S) -> S:
         if one.inflight is None or one.name not in progress:
             return one
         summary = f"{progress[one.name]} ({one.inflight.intended.summary})"
         intended = replace(one.inflight.intended, summary=summary)
         return replace(one, inflight=replace(one.inflight, intended=intended))
 
-    return tuple(map(shown, objects))
+    return tuple(map(shown, subjects)) if progress else subjects
 
 
 @asynccontextmanager
