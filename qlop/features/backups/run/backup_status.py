@@ -79,7 +79,7 @@ def _status(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> BackupStatu
     guest = source.observed.guests.get(vmid) if vmid is not None else None
     policy, found = service.backup, _find(source, want, judged)
     usual = _usual_size(found.usable)
-    state, message = BackupState.UNDECLARED, ""
+    state, message = BackupState.UNDECLARED, found.doubt
     if policy is not None:
         state, message = _judge(policy, found, usual, source.cluster_now)
     newest = found.usable[-1] if found.usable else None
@@ -113,6 +113,8 @@ def _find(source: PlanInput, want: DesiredGuest, judged: Sequence[Judged[Archive
     doubt = ""
     if unread := backup_list.unread_storages(source, want):
         doubt = f"storage {', '.join(unread)} does not answer"
+    elif source.observed.archives is None:
+        doubt = "the storages have not answered yet"
     elif doubtful:
         doubt = f"{doubtful[0].backup.volume} may be of another guest: {doubtful[0].doubt}"
     backups = tuple(one.backup for one in reversed(possible) if one not in doubtful)
@@ -149,7 +151,7 @@ def _judge(
     if newest.size_bytes < usual * SMALL_SHARE:
         sizes = f"{rounded_size(newest.size_bytes)} instead of {rounded_size(usual)}"
         return BackupState.SMALL, f"the newest backup has {sizes}; check the data of the guest"
-    return BackupState.GOOD, ""
+    return BackupState.GOOD, found.doubt
 
 
 def _needed_since(policy: BackupPolicy, now: datetime) -> datetime:

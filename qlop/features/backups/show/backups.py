@@ -49,7 +49,9 @@ def dependent_rows(status: Status) -> list[tuple[str, str]]:
 
 def list_lines(found: GuestBackups, *, now: datetime) -> list[Line]:
     """Return a row for each backup of a guest. Its time can be given to ``--at``."""
-    title = line(Span(found.guest, Tone.STRONG), f": {counted(len(found.backups), 'backup')}")
+    number = counted(len(found.backups), "backup")
+    is_unknown = found.unread and not found.backups
+    title = line(Span(found.guest, Tone.STRONG), f": {'not known' if is_unknown else number}")
     unread = [
         line(Span(f"  Storage {name} does not answer. It may have more.", Tone.BAD))
         for name in found.unread
@@ -92,7 +94,8 @@ def problem_rows(status: Status) -> list[tuple[str, str]]:
 
 
 def _row(found: BackupStatus, now: datetime) -> tuple[Span, ...]:
-    newest, size = "no backup", ""
+    is_sure = found.state is BackupState.MISSING or not found.message
+    newest, size = "no backup" if is_sure else "not known", ""
     if found.newest_at is not None:
         newest = f"{age_text(now - found.newest_at)} ago on {found.storage}"
         size = rounded_size(found.size_bytes)
