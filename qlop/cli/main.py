@@ -15,6 +15,7 @@ from qlop.cli.help.command_table import COMMANDS, GROUPS, OLD_COMMANDS
 from qlop.cli.help.command_text import PlainCommand, PlainGroup
 from qlop.cli.support import options, terminal
 from qlop.cli.support.find_zone import with_site_zone
+from qlop.cli.support.recovery.unread import with_failed_reads
 from qlop.cli.support.site_zone import SITE_ZONE
 from qlop.cli.support.terminal import CommandError
 from qlop.version import full_version
@@ -37,6 +38,8 @@ def application(names: Collection[str] = (*COMMANDS, *OLD_COMMANDS)) -> typer.Ty
                 inner.callback, inner.cls = with_site_zone(inner.callback), PlainCommand
             app.add_typer(group, name=name, cls=PlainGroup, hidden=bool(successor))
         else:
+            if module.startswith("recovery."):
+                command = with_failed_reads(command)
             text = f"The old form of `{successor}`.\n\n{inspect.getdoc(command)}"
             app.command(
                 name, cls=PlainCommand, help=text if successor else None, hidden=bool(successor)

@@ -27,6 +27,7 @@ from qlop.journal.sqlite import SqliteJournal
 from qlop.model.event import Event
 from qlop.model.history.records import AnyIntended, Finished
 from qlop.ports import PortError, PveApi
+from qlop.pve.reads.failed_reads import watched
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock
 from qlop.telemetry.metrics import Metrics
@@ -75,7 +76,7 @@ def components(
             trail = trail or Trail(settings.log.audit_socket)
             parts.cycle_runner.trail = DecisionTrail(trail, ledger.history)
             parts.recorded = RecordedApi(api=acting, trail=trail, token_id=settings.api.token_id)
-            _add_executor(parts, parts.recorded, ledger, metrics, lease)
+            _add_executor(parts, watched(parts.recorded), ledger, metrics, lease)
             yield parts
 
 

@@ -31,6 +31,7 @@ from qlop.observer.observer import Observer
 from qlop.ports import ErrorKind, GuestLogins, Method, PortError, PveApi
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.reads.booting_agents import BootingAgents
+from qlop.pve.reads.failed_reads import watched
 from qlop.secrets.store import SecretStore
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock, SystemIds
@@ -80,7 +81,7 @@ def assemble(
         observer.touch(vmid)
         triggers.request_cycle()
 
-    agents = BootingAgents(api, clock, ledger.history, read_again)
+    agents = BootingAgents(watched(api), clock, ledger.history, read_again)
     observer = Observer(agents, clock, shell=shell, logins=_logins(api, settings))
     prober = NetworkProber(settings.simulated_network)
     secrets = SecretStore(settings.secrets)
