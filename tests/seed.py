@@ -50,7 +50,7 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_protocol() -> bool | None:
     """Leave out the remaining tests when the time for exploring is over."""
-    return time.time() > float(os.environ.get(UNTIL, "inf")) or None
+    return time.clock_gettime(time.CLOCK_REALTIME) > float(os.environ.get(UNTIL, "inf")) or None
 
 
 def pytest_terminal_summary(

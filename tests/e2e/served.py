@@ -292,7 +292,7 @@ def run(settings: Mapping[str, str], *arguments: str) -> CommandResult:
 def clean_environment(settings: Mapping[str, str]) -> dict[str, str]:
     """Return an environment with these settings of qlop and no others."""
     others = {name: text for name, text in os.environ.items() if not name.startswith("QLOP_")}
-    return {**others, "PYTHONPATH": str(ROOT), **settings}
+    return {**others, "PYTHONPATH": f"{ROOT}:{others.get('PYTHONPATH', ROOT)}", **settings}
 
 
 @dataclass(slots=True)

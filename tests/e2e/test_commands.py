@@ -30,6 +30,7 @@ def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[SimServe
         yield server
 
 
+@pytest.mark.begins_at("2026-11-29T04:02+07:00")  # The weekly restore test is due.
 @pytest.mark.usefixtures("server")
 def test_plan_is_applied_and_shown_by_all_reading_commands(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
