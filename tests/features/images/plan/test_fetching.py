@@ -62,6 +62,7 @@ def test_newest_archive_for_the_architecture_is_chosen():
         (OCI, "registry down", "connection refused", "reach its registry"),
     ],
 )
+@pytest.mark.slow  # simulates hours of retries
 def test_broken_mirror_holds_the_guest_until_it_is_repaired(source, fault, error, cure):
     async def main():
         site = Site(source)
@@ -77,6 +78,7 @@ def test_broken_mirror_holds_the_guest_until_it_is_repaired(source, fault, error
     virtual_time.run(main())
 
 
+@pytest.mark.slow  # simulates hours of retries
 def test_wrong_checksum_is_tried_rarely_and_a_correction_at_once():
     async def main():
         site = Site(download("a.qcow2", checksum=WRONG))
