@@ -613,6 +613,16 @@ groups:
             qlop tries again, up to every four hours. Run `qlop dumps {{ $labels.dump }}` for the
             reason.
 
+      - alert: QlopDumpSmall
+        expr: qlop_dump_small == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The newest database dump {{ $labels.dump }} is much smaller than the one before.
+          description: >-
+            Run `qlop dumps {{ $labels.dump }}`, and check the data. If rows were deleted on
+            purpose, this alert ends after a week.
+
       - alert: QlopDumpSpaceMissing
         expr: qlop_dump_missing_bytes > 0
         for: 1h

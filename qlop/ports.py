@@ -339,6 +339,9 @@ class FileStorage(Protocol):
     async def names(self, path: str) -> tuple[str, ...]:
         """Return the names in a folder, in order."""
 
+    async def sizes(self, path: str) -> Mapping[str, int]:
+        """Return the size of each file in a folder."""
+
     async def free_bytes(self) -> int | None:
         """Return the free space, None if it is unknown."""
 

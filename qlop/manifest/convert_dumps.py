@@ -108,6 +108,7 @@ def _lower(
         test_on=guest_of(spec.test_on, 1),
         max_data_loss=spec.max_data_loss or DEFAULT_MAX_DATA_LOSS,
         origin=entry.origin,
+        scratch_tables=tuple(spec.scratch_tables or ()),
     )
 
 

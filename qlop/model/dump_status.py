@@ -37,6 +37,11 @@ class DumpStatus:
         """Return the time to which the newest verified dump restores the data."""
         return max((one.began_at for one in self.dumps if one.is_verified), default=None)
 
+    @property
+    def small(self) -> str:
+        """Return what is unusually small in the newest dump, empty if nothing is."""
+        return self.dumps[-1].small if self.dumps else ""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DumpTask:

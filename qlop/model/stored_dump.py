@@ -36,6 +36,10 @@ class StoredDatabase:
     """Why the dump is not an exact copy of the database at one time, each with its remedy."""
     objects: tuple[str, ...] = ()
     """The kind and name of each trigger, routine, view and event that the server had."""
+    unchecked: tuple[str, ...] = ()
+    """Tables that are not compared: scratch tables, and those that a flaw names."""
+    notes: tuple[str, ...] = ()
+    """Known differences from the database that change no value as a client reads it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,16 +73,52 @@ class StoredDump:
     test: RestoreTest | None = None
     format: int = 1
     """The version of this description."""
+    is_manual: bool = False
+    """Whether a person asked for the dump."""
+    small: str = ""
+    """What is much smaller than in an earlier dump, empty if nothing is."""
+    damage: str = ""
+    """Why the files are not those that were written. Each read of the folder finds this again."""
+
+    @property
+    def files(self) -> tuple[StoredFile, ...]:
+        """Return all encrypted files."""
+        return (*(one.file for one in self.databases), self.accounts)
+
+    @property
+    def problem(self) -> str:
+        """Return why the dump is not verified, empty if it is verified or not tested yet."""
+        return self.damage or (self.test.problem if self.test is not None else "")
 
     @property
     def is_verified(self) -> bool:
-        """Return whether the dump was restored in a test. Only then it counts as a backup."""
-        return self.test is not None and not self.test.problem
+        """Return whether the dump was restored in a test and is intact. Only then it is a backup."""
+        return self.test is not None and not self.problem
+
+    @property
+    def was_restored(self) -> bool:
+        """Return whether the last test restored all databases."""
+        return self.test is not None and (self.test.only_flaws or not self.test.problem)
 
     @property
     def is_restorable(self) -> bool:
-        """Return whether the dump was restored in a test, even if it has flaws."""
-        return self.is_verified or (self.test is not None and self.test.only_flaws)
+        """Return whether the dump was restored in a test and is intact, even if it has flaws."""
+        return self.was_restored and not self.damage
+
+    @property
+    def only_counted(self) -> tuple[str, ...]:
+        """Return the tables of which a test compares only the number of rows."""
+        return tuple(
+            f"{one.name}.{table}"
+            for one in self.databases
+            for table in one.rows
+            if table not in one.checksums
+        )
+
+    @property
+    def unchecked(self) -> tuple[str, ...]:
+        """Return the tables that a test does not compare."""
+        return tuple(f"{one.name}.{table}" for one in self.databases for table in one.unchecked)
 
     @property
     def flaws(self) -> tuple[str, ...]:
@@ -88,7 +128,7 @@ class StoredDump:
     @property
     def size(self) -> int:
         """Return the size of its files."""
-        return sum(one.file.size for one in self.databases) + self.accounts.size
+        return sum(one.size for one in self.files)
 
     @property
     def duration(self) -> timedelta:

@@ -2,7 +2,8 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Awaitable
+import os
+from collections.abc import AsyncIterator, Awaitable, Mapping
 from contextlib import asynccontextmanager
 from typing import Final, TypeVar
 
@@ -45,6 +46,12 @@ class SftpFolder(FileStorage):
         client = await self._checked_client()
         names = await self._call(client.listdir(self._below(path)))
         return tuple(sorted(name for name in names if name not in _OWN_DOTS))
+
+    @override
+    async def sizes(self, path: str) -> Mapping[str, int]:
+        client = await self._checked_client()
+        found = await self._call(client.readdir(self._below(path)))
+        return {os.fsdecode(one.filename): one.attrs.size or 0 for one in found}
 
     @override
     async def free_bytes(self) -> int | None:

@@ -67,13 +67,14 @@ def test_defaults_are_filled_in() -> None:
 def test_everything_can_be_said() -> None:
     more = (
         SPEC.replace("{directory: /srv/dumps}", "{sftp: {host: nas, user: qlop, path: /dumps}}")
-        + "databases: [lis]\nkeep: {daily: 7}\nmaxDataLoss: 30h\n"
+        + "databases: [lis]\nkeep: {daily: 7}\nmaxDataLoss: 30h\nscratchTables: [tmp_*]\n"
     )
     found = converted(more)
 
     assert found.to == RemoteFolder(host="nas", port=22, user="qlop", path="/dumps")
     assert (found.databases, found.keep) == (("lis",), Retention(daily=7))
     assert found.max_data_loss == timedelta(hours=30)
+    assert found.scratch_tables == ("tmp_*",)
 
 
 @pytest.mark.parametrize(
@@ -88,6 +89,7 @@ def test_everything_can_be_said() -> None:
         ("/srv/dumps", "srv/dumps", "malformed", "is not a valid absolute path"),
         ("{directory: /srv/dumps}", "{}", "contradiction", "expected either directory or sftp"),
         ('"02:15"', '"25:15"', "malformed", "25:15"),
+        ("testOn:", "scratchTables: ['*.*']\ntestOn:", "malformed", "not a valid name of a table"),
         ("testOn:", "teston:", "unknown-key", "unknown key teston"),
     ],
 )

@@ -180,6 +180,7 @@ CAUSES: dict[str, Scrape] = {
     "DumpTooOld dump=lis": {'qlop_dump_verified_timestamp_seconds{dump="lis"}': 0},
     "LoadTestFailed": {"qlop_load_tests_failed": 1},
     "DumpFailed dump=lis": {'qlop_dump_failed{dump="lis"}': 1},
+    "DumpSmall dump=lis": {'qlop_dump_small{dump="lis"}': 1},
     "DumpSpaceMissing dump=lis": {'qlop_dump_missing_bytes{dump="lis"}': 1000},
     "ExporterDown guest=db": {EXPORTER: 0},
 }

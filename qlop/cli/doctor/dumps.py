@@ -1,10 +1,12 @@
-"""Check that qlop supports the database servers that it dumps, and those that test the dumps."""
+"""Check that qlop can dump the database servers, and supports those that test the dumps."""
 
 import asyncio
 
 from qlop.features.dumps.run import reachable_guest
+from qlop.features.dumps.run.database_server import DatabaseServer
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.restore import major_version
+from qlop.features.dumps.run.take import Request, readable_databases
 from qlop.features.dumps.run.worker import database_server
 from qlop.guests.ownership import ownership
 from qlop.model.check_result import CheckResult, failure, passed, skipped
@@ -43,7 +45,7 @@ async def check(
             return failure(f"{about}: {reached}", _GUIDE)
         try:
             async with asyncio.timeout(TIMEOUT_S), database_server(dump, reached) as server:
-                return await server.version()
+                return await _version(dump, name, server)
         except (DumpError, PortError) as error:
             return failure(f"{about}: {error}", _GUIDE)
         except TimeoutError:
@@ -56,6 +58,14 @@ async def check(
         return [one for one in (source, test) if not isinstance(one, str)]
 
     return [one for found in await asyncio.gather(*map(results, desired.dumps)) for one in found]
+
+
+async def _version(dump: DesiredDump, name: GuestName, server: DatabaseServer) -> str:
+    """Return the version of a server. The dumped one gets the same checks as before a dump."""
+    if name != dump.guest:
+        return await server.version()
+    survey, _ = await readable_databases(Request.of(dump, is_manual=True), server)
+    return survey.version
 
 
 def _compared(dump: DesiredDump, source: str, test: str) -> CheckResult:

@@ -42,7 +42,10 @@ def test_dump_is_taken_by_the_daemon(tmp_path: Path, capsys: pytest.CaptureFixtu
     ((request, by),) = control.dump_requests
     assert request == TakeRequest(dump="lis")
     assert "@" in by
-    assert capsys.readouterr().out == "verified: all rows of the dump lis were restored\n"
+    assert capsys.readouterr().out == (
+        "verified: all rows of the dump lis were restored\n"
+        "Only the number of rows is compared in lis.public.p.\n"
+    )
 
 
 def test_dump_that_fails_is_an_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -68,13 +68,20 @@ class Pair:
     source: Guest
     test: Guest
 
-    def take(self, root: Path, *databases: str, idle_timeout_s: float = 60) -> StoredDump:
+    def take(
+        self,
+        root: Path,
+        *databases: str,
+        idle_timeout_s: float = 60,
+        scratch: tuple[str, ...] = (),
+    ) -> StoredDump:
         """Take a dump, and return what its folder says of it."""
         request = Request(
             guest="lis-db",
             engine=DatabaseEngine(self.source.server.engine),
             databases=databases,
             recipients=RECIPIENTS,
+            scratch=scratch,
         )
         folder = folder_in(root)
         self.source.using(

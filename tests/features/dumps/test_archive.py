@@ -64,6 +64,9 @@ def add(folder: DumpFolder, *dumps: StoredDump) -> None:
     async def added() -> None:
         for one in dumps:
             async with folder.new_dump() as path:
+                for file in one.files:
+                    async with folder.storage.create(f"{path}/{file.name}") as written:
+                        await written.write(b"x" * file.size)
                 await folder.finish(path, one)
 
     asyncio.run(added())
@@ -230,10 +233,48 @@ FLAWED = RestoreTest(at=NOW, guest="lis-test", problem="not consistent", only_fl
                      id="without-any-good-one-the-rules-apply"),
         pytest.param([dump(3), dump(2, FLAWED), dump(1, FLAWED), dump(0, BAD)], Retention(last=1),
                      {0, 1, 3}, id="a-worse-dump-pushes-out-no-better-one"),
+        pytest.param([dump(3), dump(2), replace(dump(1), small="x"), replace(dump(0), small="x")],
+                     Retention(last=2), {0, 1, 2, 3}, id="small-dumps-push-out-nothing"),
+        pytest.param([dump(2), dump(1), replace(dump(0), damage="x")], Retention(last=1), {0, 1},
+                     id="a-damaged-dump-pushes-out-nothing"),
+        pytest.param([dump(4), *(replace(dump(day), is_manual=True) for day in (3, 2, 0))],
+                     Retention(last=1), {0, 4}, id="old-manual-dumps-push-out-only-each-other"),
     ],
 )  # fmt: skip
 def test_retention(dumps: list[StoredDump], keep: Retention, days: set[int]) -> None:
     assert kept(dumps, keep, "UTC") == {NOW - timedelta(days=one) for one in days}
+
+
+def test_manual_dumps_push_out_no_dump_of_their_day() -> None:
+    manual = [replace(dump(0), began_at=NOW + timedelta(hours=n), is_manual=True) for n in (1, 2)]
+
+    found = kept([dump(1), dump(0), *manual], Retention(daily=1), "UTC")
+
+    assert found == {NOW, *(one.began_at for one in manual)}
+
+
+@pytest.mark.parametrize("name", ["lis.pgdump.zst.age", "accounts.zst.age"])
+@pytest.mark.parametrize(
+    ("content", "text"),
+    [
+        (None, "is missing."),
+        (b"", "has 0 bytes instead of 3."),
+        (b"1234", "has 4 bytes instead of 3."),
+    ],
+)
+def test_dump_is_not_verified_while_a_file_is_gone_or_has_another_size(
+    folder: DumpFolder, tmp_path: Path, name: str, content: bytes | None, text: str
+) -> None:
+    add(folder, dump(0))
+    file = tmp_path / folder.path_of(dump(0)) / name
+    file.unlink() if content is None else file.write_bytes(content)
+
+    (found,) = dumps_in(folder)
+
+    assert (found.is_verified, found.is_restorable) == (False, False)
+    assert found.problem == f"File {name} {text}"
+    file.write_bytes(b"xxx")
+    assert dumps_in(folder) == (dump(0),)
 
 
 def test_missing_space_is_reported_before_the_disk_is_full(folder: DumpFolder) -> None:

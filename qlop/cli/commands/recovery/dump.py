@@ -17,6 +17,10 @@ def dump(name: Name, *, config: options.Config = None, overrides: options.Overri
 
     Ctrl-C ends only this command. The dump continues.
     """
-    dump_tasks.do(TakeRequest(dump=name), options.socket_of(config, overrides))
+    socket = options.socket_of(config, overrides)
+    dump_tasks.do(TakeRequest(dump=name), socket)
+    warnings = dump_tasks.dumps_of(name, socket)[0][-1].get("warnings")
     terminal.say(Span("verified", Tone.GOOD), f": all rows of the dump {name} were restored")
+    for warning in warnings if isinstance(warnings, list) else ():
+        terminal.say(Span(str(warning), Tone.WARN))
     return options.CONVERGED

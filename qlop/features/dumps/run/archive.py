@@ -6,8 +6,9 @@ renamed when it is complete.
 """
 
 import contextlib
+import hashlib
 import re
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -27,11 +28,20 @@ from qlop.ports import ErrorKind, FileReader, FileStorage, PortError
 
 DESCRIPTION: Final = "dump.json"
 CHECKSUMS: Final = "SHA256SUMS"
+DAMAGED: Final = "DAMAGED"
+"""This file is in the folder of a dump that could not be read, until a test has read it."""
 PARTIAL: Final = ".partial-"
 _TIME: Final = "%Y-%m-%dT%H-%M-%SZ"
 """File servers of Windows allow no colon."""
 _NAME: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ")
 CLOCK_TOLERANCE: Final = timedelta(minutes=10)
+MANUAL_KEPT: Final = timedelta(days=1)
+_BETTER: Final[Sequence[Callable[[StoredDump], bool]]] = (
+    lambda dump: dump.is_restorable,
+    lambda dump: dump.is_verified,
+    lambda dump: not dump.small,
+    lambda dump: not dump.is_manual,
+)
 _DUMP: Final = TypeAdapter(StoredDump)
 
 
@@ -108,7 +118,7 @@ class DumpFolder:
                 # Otherwise no dump would be due until then.
                 problems.append(f"{self.title}/{name} is from the future: check the clock")
             else:
-                dumps.append(dump)
+                dumps.append(replace(dump, damage=await self._damage(dump)))
         dumps.sort(key=lambda one: one.began_at)
         free = await self.storage.free_bytes()
         return Archive(dumps=tuple(dumps), problems=tuple(problems), free_bytes=free)
@@ -131,31 +141,68 @@ class DumpFolder:
 
     async def finish(self, path: str, dump: StoredDump) -> None:
         """Describe the new dump, and give it its name."""
-        files = [*(one.file for one in dump.databases), dump.accounts]
-        sums = "".join(f"{file.sha256}  {file.name}\n" for file in files)
+        sums = "".join(f"{file.sha256}  {file.name}\n" for file in dump.files)
         await self._write(f"{path}/{CHECKSUMS}", sums.encode())
         await self._write(f"{path}/{DESCRIPTION}", _description(dump))
         await self.storage.rename(path, self.path_of(dump))
 
     async def note_test(self, dump: StoredDump, test: RestoreTest) -> None:
         """Store the result of a test with ``dump``."""
-        text = _description(replace(dump, test=test))
+        text = _description(replace(dump, test=test, damage=""))
         partial = f"{self.path}/{PARTIAL}{DESCRIPTION}"
         await self._write(partial, text)
         await self.storage.rename(partial, f"{self.path_of(dump)}/{DESCRIPTION}")
+        if dump.damage and replace(dump, test=test).was_restored:
+            with contextlib.suppress(PortError):  # Then the dump still counts as damaged.
+                await self.storage.remove(f"{self.path_of(dump)}/{DAMAGED}")
 
     async def decrypt(self, dump: StoredDump, file: StoredFile, write: Write, key: str) -> None:
-        """Decrypt a file of ``dump`` into ``write``, and compare its checksum."""
-        path = f"{self.path_of(dump)}/{file.name}"
-        async with self.storage.open(path) as stored:
-            try:
-                digest = await encrypted_stream.decrypt(parts_of(stored), write, key)
-            except AgeError as error:
-                raise DumpError(f"{file.name} can't be decrypted: {error}.") from None
+        """Decrypt a file of ``dump`` into ``write``. If it is damaged, the dump is marked.
+
+        Raises:
+            DumpError: if the file has changed, or the key does not fit.
+            PortError: if the file can't be read.
+        """
+        try:
+            async with contextlib.aclosing(self._parts(dump, file)) as parts:
+                digest = await encrypted_stream.decrypt(parts, write, key)
+        except AgeError as error:
+            found = hashlib.sha256()  # A wrong key says nothing about the file.
+            async for part in self._parts(dump, file):
+                found.update(part)
+            if found.hexdigest() != file.sha256:
+                await self._mark(dump, file)
+            raise DumpError(f"{file.name} can't be decrypted: {error}.") from None
         if digest.sha256 != file.sha256:
+            await self._mark(dump, file)
             raise DumpError(
                 f"{file.name} has a wrong checksum: the file has changed since the dump."
             )
+
+    async def _parts(self, dump: StoredDump, file: StoredFile) -> AsyncGenerator[bytes, None]:
+        try:
+            async with self.storage.open(f"{self.path_of(dump)}/{file.name}") as stored:
+                while part := await stored.read():
+                    yield part
+        except PortError:
+            await self._mark(dump, file)
+            raise
+
+    async def _mark(self, dump: StoredDump, file: StoredFile) -> None:
+        """Mark a dump as damaged. A storage that has failed as a whole takes no mark."""
+        with contextlib.suppress(PortError):
+            text = f"qlop could not read {file.name} as it was written.\n"
+            await self._write(f"{self.path_of(dump)}/{DAMAGED}", text.encode())
+
+    async def _damage(self, dump: StoredDump) -> str:
+        """Return what is wrong with the files of a dump, without reading them."""
+        sizes = await self.storage.sizes(self.path_of(dump))
+        for file in dump.files:
+            if file.name not in sizes:
+                return f"File {file.name} is missing."
+            if sizes[file.name] != file.size:
+                return f"File {file.name} has {sizes[file.name]:,} bytes instead of {file.size:,}."
+        return "A file was damaged or unreadable at the last restore." if DAMAGED in sizes else ""
 
     async def remove_expired(self, keep: Retention, zone: str) -> None:
         """Remove the dumps that ``keep`` does not name."""
@@ -205,7 +252,7 @@ def parse_description(text: bytes) -> StoredDump | None:
     except ValidationError:
         return None
     times = [dump.began_at, dump.ended_at, *([dump.test.at] if dump.test else [])]
-    numbers = [dump.accounts.size, *(one.file.size for one in dump.databases)]
+    numbers = [one.size for one in dump.files]
     numbers += [rows for one in dump.databases for pair in one.rows.values() for rows in pair]
     return dump if all(map(is_usable, times)) and max(map(abs, numbers)) < 2**64 else None
 
@@ -226,13 +273,15 @@ async def parts_of(file: FileReader) -> AsyncIterator[bytes]:
 def kept(dumps: Sequence[StoredDump], keep: Retention, zone: str) -> frozenset[datetime]:
     """Return the start times of the dumps to keep.
 
-    The rules apply to all dumps, again to the restorable ones, and again to the verified ones. So a
-    worse dump never replaces a better one. The newest restorable and verified dumps are always kept.
+    The rules apply to all dumps, and again to those that are better in any way. So a dump never
+    replaces a better one, or one that a schedule took. A manual dump stays for at least a day.
     """
-    found = backup_retention.kept([one.began_at for one in dumps], keep, zone)
-    for better in (
-        [one.began_at for one in dumps if one.is_restorable],
-        [one.began_at for one in dumps if one.is_verified],
-    ):
-        found |= backup_retention.kept(better, keep, zone) | frozenset(better[-1:])
-    return found
+    groups = [dumps]
+    for is_better in _BETTER:
+        groups += [[one for one in group if is_better(one)] for group in groups]
+    times = {frozenset(one.began_at for one in group) for group in groups}
+    recent = max((one.began_at - MANUAL_KEPT for one in dumps), default=None)
+    manual = frozenset(
+        one.began_at for one in dumps if one.is_manual and recent and one.began_at > recent
+    )
+    return manual.union(*(backup_retention.kept(group, keep, zone) for group in times))

@@ -19,7 +19,8 @@ async def compare_rows(
 ) -> None:
     """Raise the first difference. Another major version may write values as another text."""
     found = await server.contents(name, like=database.checksums)
-    if problem := difference(database.rows, {table: one.rows for table, one in found.items()}):
+    rows = {table: one.rows for table, one in found.items() if table not in database.unchecked}
+    if problem := difference(database.rows, rows):
         raise DumpError(problem)
     for table, checksum in database.checksums.items() if checksums else ():
         if found[table].checksum != checksum:

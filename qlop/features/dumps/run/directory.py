@@ -9,7 +9,7 @@ import contextlib
 import errno
 import os
 import shutil
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import BinaryIO, Final, Literal, ParamSpec, TypeVar
@@ -45,6 +45,10 @@ class Directory(FileStorage):
     async def names(self, path: str) -> tuple[str, ...]:
         await self._call(_check_root, self._root)
         return tuple(sorted(await self._call(os.listdir, self._root / path)))
+
+    @override
+    async def sizes(self, path: str) -> Mapping[str, int]:
+        return await self._call(_sizes, self._root / path)
 
     @override
     async def free_bytes(self) -> int | None:
@@ -129,6 +133,10 @@ def _write(file: BinaryIO, data: bytes) -> None:
 def _sync(file: BinaryIO) -> None:
     file.flush()
     os.fsync(file.fileno())
+
+
+def _sizes(folder: Path) -> dict[str, int]:
+    return {one.name: one.stat().st_size for one in folder.iterdir() if one.is_file()}
 
 
 def _remove(path: Path) -> None:

@@ -36,8 +36,7 @@ class DumpState:
     def current_problem(self) -> str:
         """Return the current problem, empty if there is none. A restart keeps the last test result."""
         dumps = self.archive.dumps if self.archive is not None else ()
-        test = dumps[-1].test if dumps else None
-        return self.unread or self.problem or (test.problem if test is not None else "")
+        return self.unread or self.problem or (dumps[-1].problem if dumps else "")
 
     @property
     def is_idle(self) -> bool:

@@ -1,6 +1,7 @@
 """What a server says about itself and about a database that it has dumped."""
 
-from collections.abc import Mapping
+import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 
@@ -27,3 +28,16 @@ class DumpedDatabase:
     checksums: Mapping[str, str]
     comment: str = ""
     flaws: tuple[str, ...] = ()
+    objects: frozenset[str] = frozenset()
+    unchecked: frozenset[str] = frozenset()
+    notes: tuple[str, ...] = ()
+
+
+def is_scratch(patterns: Sequence[str], owner: str, table: str) -> bool:
+    """Return whether a pattern names a table, with or without its database or schema ``owner``."""
+    return any(
+        re.fullmatch(
+            re.escape(one).replace(r"\*", ".*"), f"{owner}.{table}" if "." in one else table
+        )
+        for one in patterns
+    )

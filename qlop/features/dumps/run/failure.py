@@ -24,6 +24,10 @@ class DumpError(Exception):
     """A dump could not be taken, tested or restored. The message is for users."""
 
 
+class ChangedError(DumpError):
+    """Somebody has changed or locked a table at a bad moment. Another attempt can succeed."""
+
+
 def failed_command(program: str, result: CommandResult) -> DumpError:
     """Return the error of a command in a guest that did not succeed."""
     said = [line.strip() for line in result.errors.splitlines()]

@@ -6,13 +6,17 @@ known checksum. Of the others, only limits for the number of rows are known.
 
 Tables of other engines than InnoDB are in no snapshot. They are read before and after the whole
 dump. If one has changed, the dump is not consistent.
+
+A snapshot does not cover definitions: a table that is renamed or altered can show other rows. Then
+the dump is taken again.
 """
 
+import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
-from qlop.features.dumps.run import mariadb_tables
+from qlop.features.dumps.run import mariadb_privileges, mariadb_tables
 from qlop.features.dumps.run.database_server import (
     LONGEST_S,
     Store,
@@ -22,8 +26,9 @@ from qlop.features.dumps.run.database_server import (
     together,
     version_numbers,
 )
-from qlop.features.dumps.run.dumped import DumpedDatabase, Survey
-from qlop.features.dumps.run.mariadb_tables import Measured, Table, quoted
+from qlop.features.dumps.run.dumped import DumpedDatabase, Survey, is_scratch
+from qlop.features.dumps.run.failure import ChangedError, DumpError
+from qlop.features.dumps.run.mariadb_tables import Loss, Measured, Table, quoted
 from qlop.features.dumps.run.sql_session import Connect, SqlSession, unhex
 from qlop.ports import GuestShell
 
@@ -52,6 +57,10 @@ _CHANGES: Final = """
 SELECT VARIABLE_NAME, VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS
 WHERE VARIABLE_NAME IN ('HANDLER_WRITE', 'HANDLER_UPDATE', 'HANDLER_DELETE')
 """
+_ATTEMPTS: Final = 3
+_UNSETTLED: Final = -1
+_TABLE_CHANGED: Final = re.compile(r"(?i)(error:? |\()(1146|1213|1412)\b")
+"""The errors for a table that is gone, in a deadlock, or newer than the snapshot."""
 _FIRST_WITH_HISTORY: Final = (10, 11)
 _NEXT_SECOND: Final = "DO sleep(1.1 - microsecond(now(6)) / 1e6)"
 _LONG_AGO_S: Final = 10
@@ -65,10 +74,12 @@ async def survey(session: SqlSession, version: str) -> Survey:
 
 
 async def check_privileges(connect: Connect, databases: Sequence[str]) -> None:
-    """Check that the account can connect to ``databases``."""
-    for database in databases:
-        async with connect(database) as session:
-            await session.rows()
+    """Check that the account can read all of ``databases``; without names, of all."""
+    async with connect("") as session:
+        account = await session.value("SELECT current_user()")
+        grants = [row[0] for row in await session.rows("SHOW GRANTS")]
+        wanted = databases or (await survey(session, "")).databases
+    mariadb_privileges.check(grants, account, wanted, are_all=not databases)
 
 
 async def dump(
@@ -77,18 +88,31 @@ async def dump(
     database: str,
     store: Store,
     *,
-    scratch: Sequence[str],  # noqa: ARG001
+    scratch: Sequence[str],
     idle_timeout_s: float,
 ) -> DumpedDatabase:
     """Store the compressed dump, and return what it should contain."""
-    async with connect(database) as before, connect(database) as after:
-        return await Dumper(
-            shell=shell,
-            database=database,
-            before=before,
-            after=after,
-            idle_timeout_s=idle_timeout_s,
-        ).dump(store)
+    cause = ""
+    for attempt in range(1, _ATTEMPTS + 1):
+        try:
+            async with connect(database) as before, connect(database) as after:
+                return await Dumper(
+                    shell=shell,
+                    database=database,
+                    before=before,
+                    after=after,
+                    idle_timeout_s=idle_timeout_s,
+                    scratch=scratch,
+                    attempt=attempt,
+                ).dump(store)
+        except DumpError as error:
+            if not (isinstance(error, ChangedError) or _TABLE_CHANGED.search(str(error))):
+                raise
+            cause = str(error)
+    raise DumpError(
+        f"Tables of database {database} were emptied or altered in {_ATTEMPTS} attempts to dump it."
+        f" Dump at another time, or name such tables in `scratchTables`. {cause}"
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -138,20 +162,31 @@ class Dumper:
     before: SqlSession
     after: SqlSession
     idle_timeout_s: float
+    scratch: Sequence[str]
+    attempt: int
 
     async def dump(self, store: Store) -> DumpedDatabase:
         """Store the compressed dump, and return what it should contain."""
         ((properties, comment),) = await self.before.rows(_PROPERTIES)
-        tables = await mariadb_tables.tables(self.before)
+        listed = await self._settled_tables()
+        scratch = [one for one in listed if self._is_scratch(one)]
+        tables = [one for one in listed if not self._is_scratch(one)]
+        stale = await mariadb_tables.stale_views(self.before)
+        objects = await mariadb_tables.objects(self.before)
         lost_history = await self._lost_history(tables)
         history = not lost_history and any(one.period for one in tables)
         plain = [one for one in tables if not one.is_in_snapshots]
+        options = ["--dump-history"] * history
+        options += [f"--ignore-table={self.database}.{one}" for one in stale]
+        if self.attempt > 1:  # A TRUNCATE of one of these may have ended the first attempt.
+            emptied = (one.bare_name for one in scratch if one.is_in_snapshots)
+            options += [f"--ignore-table-data={self.database}.{one}" for one in emptied]
 
         at_first = await _changes(self.before)
         written = await mariadb_tables.written_at(self.before)
         before = await mariadb_tables.measure(self.before, plain, history=history)
-        seen = await self._dump(
-            store, [one for one in tables if one.is_in_snapshots], history=history
+        seen, at_start = await self._dump(
+            store, [one for one in tables if one.is_in_snapshots], options, history=history
         )
         after = await mariadb_tables.measure(self.before, plain, history=history)
         written_now = await mariadb_tables.written_at(self.before)
@@ -164,6 +199,14 @@ class Dumper:
             seen.append(
                 _Seen(table=table, before=before[name], after=after[name], changes=changes)
             )
+        at_end = await mariadb_tables.tables(self.before)
+        moved = ({*at_start} - {*listed}) | ({*listed} - {*at_end})
+        altered = sorted({one.name for one in moved if not self._is_scratch(one)})
+        if altered and self.attempt < _ATTEMPTS:
+            raise ChangedError(f"Table {altered[0]} was altered.")
+        seen = [one for one in seen if one.table.name not in altered]
+        objects &= await mariadb_tables.objects(self.before)
+        losses = self._losses(seen)
         return DumpedDatabase(
             rows={one.table.name: one.limits for one in seen},
             checksums={
@@ -173,12 +216,41 @@ class Dumper:
             },
             properties=properties,
             comment=unhex(comment),
-            flaws=(*self._flaws(seen), *lost_history),
+            flaws=(
+                *self._flaws(seen, altered, stale),
+                *(text for text, loss in losses.items() if loss is not Loss.ENUM),
+                *lost_history,
+            ),
+            notes=tuple(text for text, loss in losses.items() if loss is Loss.ENUM),
+            objects=objects - {f"view {quoted(one)}" for one in stale},
+            unchecked=frozenset(one.name for one in (*scratch, *moved)),
         )
 
-    async def _dump(self, store: Store, tables: Sequence[Table], *, history: bool) -> list[_Seen]:
-        """Store the dump, and return ``tables`` as they are in the snapshots around its own."""
-        command = ("mariadb-dump", *_OPTIONS, *["--dump-history"] * history, "--", self.database)
+    def _is_scratch(self, table: Table) -> bool:
+        return is_scratch(self.scratch, self.database, table.bare_name)
+
+    async def _settled_tables(self) -> list[Table]:
+        """Return the tables, so that each later change of a definition is a difference.
+
+        Two changes in one second look like one. So after a change, this waits for the next second.
+        """
+
+        async def listed(*first: str) -> list[Table]:
+            now = int(await self.before.value(*first, "SELECT unix_timestamp()"))
+            return [
+                replace(one, defined_at=_UNSETTLED) if 0 <= one.defined_at - now <= 1 else one
+                for one in await mariadb_tables.tables(self.before)
+            ]
+
+        tables = await listed()
+        is_settled = all(one.defined_at != _UNSETTLED for one in tables)
+        return tables if is_settled else await listed(_NEXT_SECOND)
+
+    async def _dump(
+        self, store: Store, tables: Sequence[Table], options: Sequence[str], *, history: bool
+    ) -> tuple[list[_Seen], list[Table]]:
+        """Store the dump. Return ``tables`` in the snapshots around its own, and all that it lists."""
+        command = ("mariadb-dump", *_OPTIONS, *options, "--", self.database)
         now, written = await self._last_writes()
         at_first = await _changes(self.before)
         await self.before.rows(_SNAPSHOT)
@@ -192,10 +264,14 @@ class Dumper:
                 await store(output_of(process, self.idle_timeout_s, first))
                 checked(command[0], await process.wait())
 
-            comparing = self._compare(tables, written, now, meanwhile, history=history)
-            seen, _ = await together(comparing, dumping())
+            async def comparing() -> tuple[list[_Seen], list[Table]]:
+                listed = await mariadb_tables.tables(self.after)
+                seen = await self._compare(tables, written, now, meanwhile, history=history)
+                return seen, listed
+
+            found, _ = await together(comparing(), dumping())
         await self.before.rows("COMMIT")
-        return seen
+        return found
 
     async def _last_writes(self) -> tuple[int, Mapping[str, int]]:
         """Return the present second, and that of the last write to each table.
@@ -256,20 +332,33 @@ class Dumper:
             if one.has_transaction_ids
         ]
 
-    def _flaws(self, seen: Sequence[_Seen]) -> list[str]:
+    def _flaws(
+        self, seen: Sequence[_Seen], altered: Sequence[str], stale: Sequence[str]
+    ) -> list[str]:
         changed = [
             f"Table {self._title(one.table)} ({one.table.engine}) changed during the dump, so the"
-            f" dump is not consistent. Run: ALTER TABLE {self._title(one.table)} ENGINE=InnoDB;"
+            " dump is not consistent. If nobody needs its rows, add it to `scratchTables`."
+            f" Otherwise convert it. Run: ALTER TABLE {self._title(one.table)} ENGINE=InnoDB;"
             for one in seen
             if not one.table.is_in_snapshots and not one.is_unchanged
         ]
-        rounded = [
-            f"Column {column} of table {self._title(one.table)} has FLOAT values that the dump"
-            " rounds to 6 digits. Change its type to DOUBLE."
-            for one in seen
-            for column in dict.fromkeys((*one.before.rounded, *one.after.rounded))
+        changed += [
+            f"Table {quoted(self.database)}.{name} was created, altered or renamed during the dump,"
+            " so its rows may be missing. Dump at another time, or add it to `scratchTables`."
+            for name in altered
         ]
-        return changed + rounded
+        return changed + [
+            f"View {quoted(self.database)}.{quoted(name)} is not in the dump, because it can't be"
+            " read. Correct or drop the view. If it calls a function, grant EXECUTE to qlop."
+            for name in stale
+        ]
+
+    def _losses(self, seen: Sequence[_Seen]) -> dict[str, Loss]:
+        return {
+            f"Column {probe.column} of table {self._title(one.table)} {probe.loss.value}": probe.loss
+            for one in seen
+            for probe in (*one.before.lost, *one.after.lost)
+        }
 
     def _title(self, table: Table) -> str:
         return f"{quoted(self.database)}.{table.name}"

@@ -1,18 +1,21 @@
 """Count the rows of tables of MariaDB, compute their checksums, and find what a dump would lose."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from enum import Enum
 from typing import Final
 
 from qlop.features.dumps.run.sql_session import Content, SqlSession, unhex
 
 _TABLES: Final = """
-SELECT hex(TABLE_NAME), ENGINE, TABLE_TYPE = 'SYSTEM VERSIONED' FROM information_schema.TABLES
+SELECT hex(TABLE_NAME), ENGINE, TABLE_TYPE = 'SYSTEM VERSIONED',
+if(ENGINE = 'InnoDB', ifnull(unix_timestamp(CREATE_TIME), 0), 0) FROM information_schema.TABLES
 WHERE TABLE_SCHEMA = database() AND TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') ORDER BY 1
 """
 _COLUMNS: Final = """
-SELECT hex(TABLE_NAME), hex(COLUMN_NAME), DATA_TYPE, IS_GENERATED = 'ALWAYS'
+SELECT hex(TABLE_NAME), hex(COLUMN_NAME), DATA_TYPE, IS_GENERATED = 'ALWAYS',
+ifnull(CHARACTER_SET_NAME, 'binary'), DATA_TYPE = 'enum' AND COLUMN_TYPE RLIKE '[(,]''''[,)]'
 FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = database() AND
 (IS_GENERATED = 'NEVER' OR GENERATION_EXPRESSION IN ('ROW START', 'ROW END'))
 ORDER BY ORDINAL_POSITION
@@ -21,6 +24,13 @@ ORDER BY ORDINAL_POSITION
 _WRITTEN_AT: Final = """
 SELECT hex(TABLE_NAME), ifnull(unix_timestamp(UPDATE_TIME), 0) FROM information_schema.TABLES
 WHERE TABLE_SCHEMA = database() AND TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED')
+"""
+_VIEWS: Final = """
+SELECT hex(TABLE_NAME) FROM information_schema.TABLES
+WHERE TABLE_SCHEMA = database() AND TABLE_TYPE = 'VIEW'
+"""
+_WITH_COLUMNS: Final = """
+SELECT DISTINCT hex(TABLE_NAME) FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = database()
 """
 _OBJECTS: Final = """
 SELECT 'view', hex(TABLE_NAME) FROM information_schema.TABLES
@@ -36,6 +46,28 @@ _WITHOUT_ROWS: Final = frozenset(
     {"MRG_MYISAM", "MRG_ISAM", "CONNECT", "OQGRAPH", "SPIDER", "VP", "FEDERATED"}
 )
 """These engines show rows that are stored elsewhere. mariadb-dump leaves them out."""
+_ANY_BYTES: Final = frozenset({"binary", "latin1", "utf8", "utf8mb3", "utf8mb4"})
+"""Each value that a column with one of these character sets accepts can be written as UTF-8."""
+
+
+class Loss(Enum):
+    """How a dump changes values of a column."""
+
+    FLOAT = "has FLOAT values that the dump rounds to 6 digits. Change its type to DOUBLE."
+    BYTES = (
+        "has bytes that are invalid in its character set, so the dump has ? for them."
+        " Correct these values."
+    )
+    ENUM = "has the invalid ENUM value 0. A restore makes it the member '', with the same text."
+
+
+@dataclass(frozen=True, slots=True)
+class Probe:
+    """SQL that is true for a value of ``column`` that a dump changes."""
+
+    column: str
+    loss: Loss
+    sql: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -45,11 +77,18 @@ class Table:
     name: str
     engine: str
     columns: tuple[str, ...]
-    floats: tuple[str, ...]
+    probes: tuple[Probe, ...]
     period: tuple[str, ...]
     """The columns with the start and end of a row's version, if the table keeps its history."""
     has_transaction_ids: bool
     """Whether these columns contain no times."""
+    defined_at: int
+    """The second in which a table of InnoDB was created, altered or renamed."""
+
+    @property
+    def bare_name(self) -> str:
+        """Return the name without quotes."""
+        return self.name[1:-1].replace("``", "`")
 
     @property
     def is_in_snapshots(self) -> bool:
@@ -59,19 +98,20 @@ class Table:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Measured:
-    """The content of a table, and its FLOAT columns with values that a dump rounds."""
+    """The content of a table, and its columns with values that a dump changes."""
 
     content: Content
-    rounded: tuple[str, ...]
+    lost: tuple[Probe, ...]
 
 
 async def tables(session: SqlSession) -> list[Table]:
     """Return the tables of a database whose rows a dump contains."""
-    columns = defaultdict(list)
-    for table, column, kind, is_period in await session.rows(_COLUMNS):
+    columns, probes = defaultdict(list), defaultdict[str, list[Probe]](list)
+    for table, column, kind, is_period, charset, has_empty in await session.rows(_COLUMNS):
         columns[table].append((quoted(unhex(column)), kind, is_period == "1"))
+        probes[table] += _probes(quoted(unhex(column)), kind, charset, has_empty=has_empty == "1")
     found = []
-    for table, engine, is_versioned in await session.rows(_TABLES):
+    for table, engine, is_versioned, defined_at in await session.rows(_TABLES):
         period = {name: kind for name, kind, is_period in columns[table] if is_period}
         if engine.upper() not in _WITHOUT_ROWS:
             found.append(
@@ -79,12 +119,30 @@ async def tables(session: SqlSession) -> list[Table]:
                     name=quoted(unhex(table)),
                     engine=engine,
                     columns=tuple(name for name, _, _ in columns[table] if name not in period),
-                    floats=tuple(name for name, kind, _ in columns[table] if kind == "float"),
+                    probes=tuple(probes[table]),
                     period=(tuple(period) or ("row_start", "row_end")) * int(is_versioned),
                     has_transaction_ids="bigint" in period.values(),
+                    defined_at=int(defined_at),
                 )
             )
     return found
+
+
+def _probes(column: str, kind: str, charset: str, *, has_empty: bool) -> Iterator[Probe]:
+    if kind == "float":
+        yield Probe(column, Loss.FLOAT, f"{column} <> cast(concat({column}) AS FLOAT)")
+    if has_empty:
+        yield Probe(column, Loss.ENUM, f"{column} + 0 = 0")
+    if charset not in _ANY_BYTES:
+        again = f"convert(convert({column} USING utf8mb4) USING {charset})"
+        yield Probe(column, Loss.BYTES, f"BINARY {column} <> BINARY {again}")
+
+
+async def stale_views(session: SqlSession) -> list[str]:
+    """Return the views that the server can't open, without quotes. It lists no columns of them."""
+    views = await session.rows(_VIEWS)
+    usable = {name for (name,) in await session.rows(_WITH_COLUMNS)} if views else set()
+    return sorted(unhex(name) for (name,) in views if name not in usable)
 
 
 async def objects(session: SqlSession) -> frozenset[str]:
@@ -113,18 +171,16 @@ async def measure(
         period = table.period if history else ()
         # A checksum of each value first, because a text can't be longer than max_allowed_packet.
         values = "".join(f", ifnull(crc32({one}), '')" for one in (*table.columns, *period))
-        floats = "".join(f", max({one} <> cast(concat({one}) AS FLOAT))" for one in table.floats)
-        ((rows, checksum, *rounded),) = await session.rows(
+        probes = "".join(f", max({one.sql})" for one in table.probes)
+        ((rows, checksum, *flags),) = await session.rows(
             *begin,
-            f"SELECT count(*), sum(crc32(concat_ws(',', ''{values}))){floats} FROM {table.name}"
+            f"SELECT count(*), sum(crc32(concat_ws(',', ''{values}))){probes} FROM {table.name}"
             + (" FOR SYSTEM_TIME ALL" if period else ""),
             *end,
         )
         found[table.name] = Measured(
             content=Content(rows=int(rows), checksum=checksum),
-            rounded=tuple(
-                one for one, flag in zip(table.floats, rounded, strict=True) if flag == "1"
-            ),
+            lost=tuple(one for one, flag in zip(table.probes, flags, strict=True) if flag == "1"),
         )
     return found
 

@@ -20,20 +20,23 @@ SETTINGS: Final = (
 )
 """With these, all servers write a value as the same text, and a checksum takes only one core."""
 
-_TABLES: Final = """
-SELECT encode(convert_to(format('%I.%I', nspname, relname), 'UTF8'), 'hex'), encode(convert_to((
+OF_USERS: Final = """
+pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+WHERE nspname !~ '^pg_' AND nspname <> 'information_schema' AND NOT EXISTS (
+    SELECT FROM pg_depend d
+    WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype = 'e'
+)"""
+"""The relations in a dump. Those that an extension creates are created by it again."""
+NAME: Final = "encode(convert_to(format('%I.%I', nspname, relname), 'UTF8'), 'hex')"
+_TABLES: Final = f"""
+SELECT {NAME}, encode(convert_to((
     SELECT coalesce(json_agg(
         ARRAY[quote_ident(attname), format_type(atttypid, NULL)] ORDER BY attname
     )::text, '[]')
     FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped
 ), 'UTF8'), 'hex')
-FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE relkind = 'r' AND nspname !~ '^pg_' AND nspname <> 'information_schema' AND NOT EXISTS (
-    SELECT FROM pg_depend d
-    WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype = 'e'
-) ORDER BY 1
+FROM {OF_USERS} AND relkind = 'r' ORDER BY 1
 """
-"""Tables that an extension creates are created by it again."""
 _OBJECTS: Final = """
 SELECT kind, encode(convert_to(format('%I.%I', nspname, name) || detail, 'UTF8'), 'hex') FROM (
     SELECT 'view', tableoid, oid, relnamespace, relname, '' FROM pg_class WHERE relkind IN ('v', 'm')
@@ -92,24 +95,6 @@ async def tables(session: SqlSession) -> Tables:
 async def objects(session: SqlSession) -> frozenset[str]:
     """Return the kind and name of each view, routine and trigger of a database."""
     return frozenset(f"{kind} {unhex(name)}" for kind, name in await session.rows(_OBJECTS))
-
-
-async def lock(session: SqlSession) -> Tables:
-    """Take the locks that pg_dump takes, and return the tables.
-
-    Without them, a ``TRUNCATE`` that waits for pg_dump would be ahead of the checksum.
-    """
-    found = await tables(session)
-    locks = [f"LOCK TABLE ONLY {one} IN ACCESS SHARE MODE" for one in found]
-    await session.rows("SAVEPOINT unlocked", *locks)
-    return found
-
-
-async def measure_and_unlock(session: SqlSession, locked: Tables) -> Contents:
-    """Return the contents of the tables, and release their locks. The snapshot stays."""
-    found = await measure(session, locked, like={})
-    await session.rows("ROLLBACK TO unlocked")
-    return found
 
 
 async def measure(session: SqlSession, wanted: Tables, *, like: Mapping[str, str]) -> Contents:

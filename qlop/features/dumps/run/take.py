@@ -1,13 +1,15 @@
 """Take a dump of a database server."""
 
 from collections.abc import AsyncIterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 from urllib.parse import quote
 
+from qlop.features.dumps.plan.small import small
 from qlop.features.dumps.run import encrypted_stream
 from qlop.features.dumps.run.archive import Archive, DumpFolder
 from qlop.features.dumps.run.database_server import DatabaseServer, Store
+from qlop.features.dumps.run.dumped import Survey
 from qlop.features.dumps.run.failure import DumpError
 from qlop.model.desired.features.dumps import DatabaseEngine, DesiredDump
 from qlop.model.stored_dump import StoredDatabase, StoredDump, StoredFile
@@ -25,6 +27,7 @@ class Request:
     engine: DatabaseEngine
     databases: tuple[str, ...]
     recipients: tuple[str, ...]
+    scratch: tuple[str, ...] = ()
     is_manual: bool = False
 
     @classmethod
@@ -35,6 +38,7 @@ class Request:
             engine=dump.engine,
             databases=dump.databases,
             recipients=(dump.test_recipient, dump.offline_recipient),
+            scratch=dump.scratch_tables,
             is_manual=is_manual,
         )
 
@@ -46,9 +50,9 @@ async def take(request: Request, server: DatabaseServer, folder: DumpFolder) -> 
         DumpError: if it failed. Its files are removed then.
         PortError: if the guest or the storage does not respond.
     """
-    _check_room(await folder.read(), folder)
-    survey = await server.survey()
-    databases = _chosen(request, survey.databases)
+    archive = await folder.read()
+    _check_room(archive, folder)
+    survey, databases = await readable_databases(request, server)
     began_at = folder.now()
     async with folder.new_dump() as path:
         files: dict[str, StoredFile] = {}
@@ -64,7 +68,7 @@ async def take(request: Request, server: DatabaseServer, folder: DumpFolder) -> 
         stored = []
         for database in databases:
             name = f"{quote(database, safe=' ')}.{SUFFIXES[request.engine]}.zst.age"
-            dumped = await server.dump(database, store_as(name))
+            dumped = await server.dump(database, store_as(name), request.scratch)
             stored.append(
                 StoredDatabase(
                     name=database,
@@ -74,6 +78,9 @@ async def take(request: Request, server: DatabaseServer, folder: DumpFolder) -> 
                     checksums=dumped.checksums,
                     comment=dumped.comment,
                     flaws=dumped.flaws,
+                    objects=tuple(sorted(dumped.objects)),
+                    unchecked=tuple(sorted(dumped.unchecked)),
+                    notes=dumped.notes,
                 )
             )
         await server.dump_accounts(survey, store_as(ACCOUNTS))
@@ -85,8 +92,9 @@ async def take(request: Request, server: DatabaseServer, folder: DumpFolder) -> 
             ended_at=folder.now(),
             databases=tuple(stored),
             accounts=files[ACCOUNTS],
+            is_manual=request.is_manual,
         )
-        await folder.finish(path, dump)
+        await folder.finish(path, replace(dump, small=small(dump, archive.dumps)))
 
 
 def missing_bytes(archive: Archive) -> int:
@@ -104,16 +112,20 @@ def _check_room(archive: Archive, folder: DumpFolder) -> None:
         )
 
 
-def _chosen(request: Request, existing: Sequence[str]) -> Sequence[str]:
-    """Return the databases to dump.
+async def readable_databases(
+    request: Request, server: DatabaseServer
+) -> tuple[Survey, Sequence[str]]:
+    """Return the survey of a server, and the databases to dump.
 
     Raises:
-        DumpError: if one does not exist.
+        DumpError: if one does not exist, or the account can't read all of it.
     """
+    survey = await server.survey()
     for name in request.databases:
-        if name not in existing:
+        if name not in survey.databases:
             raise DumpError(
                 f"Database {name} does not exist in guest {request.guest}. Its databases:"
-                f" {', '.join(existing) or 'none'}."
+                f" {', '.join(survey.databases) or 'none'}."
             )
-    return request.databases or existing
+    await server.check_privileges(request.databases)
+    return survey, request.databases or survey.databases

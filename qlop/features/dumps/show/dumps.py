@@ -6,9 +6,12 @@ from datetime import datetime, timedelta
 from qlop.model.dump_status import DumpStatus, DumpTask
 from qlop.model.local_time import local_text
 from qlop.model.stored_dump import StoredDump
-from qlop.model.units import format_span, rounded_size
+from qlop.model.text import first_names
+from qlop.model.units import counted, format_span, rounded_size
 from qlop.text.json_value import Document, Plain, json_value
 from qlop.text.line import Line, Span, Tone, line, table
+
+_NAMES_MAX = 10
 
 
 def summary_rows(dumps: Sequence[DumpStatus], now: datetime) -> list[tuple[Span, ...]]:
@@ -28,6 +31,8 @@ def dumps_lines(dumps: Sequence[DumpStatus], now: datetime) -> list[Line]:
         lines += [line("  ", Span(remark, Tone.WARN)) for remark in status.remarks]
         flaws = status.dumps[-1].flaws if status.dumps else ()
         lines += [line("  ", Span(flaw, Tone.BAD)) for flaw in flaws if flaw not in problem.text]
+        limits = _limits(status.dumps[-1]) if status.dumps else []
+        lines += [line("  ", Span(f"Newest dump: {one}", Tone.WARN)) for one in limits]
         lines += table([_row(one, status.zone) for one in reversed(status.dumps)], indent="  ")
         lines.append(line())
     return lines[:-1] or [
@@ -54,18 +59,40 @@ def _problem(status: DumpStatus) -> Span:
     if status.missing_bytes:
         missing = rounded_size(status.missing_bytes)
         return Span(f"The next dump does not fit: {missing} are missing.", Tone.BAD)
-    return Span("")
+    return Span(_small(status.small), Tone.WARN) if status.small else Span("")
+
+
+def _small(what: str) -> str:
+    return f"{what} Check the data. Larger dumps are kept."
+
+
+def _limits(dump: StoredDump) -> list[str]:
+    """Return what a test of the dump does not prove."""
+    tables = {
+        "Only the number of rows is compared in": dump.only_counted,
+        "No rows are compared in": dump.unchecked,
+    }
+    return [
+        *(f"{text} {first_names(names, _NAMES_MAX)}." for text, names in tables.items() if names),
+        *(note for one in dump.databases for note in one.notes),
+    ]
 
 
 def _row(dump: StoredDump, zone: str) -> tuple[Span, ...]:
-    if dump.test is None:
+    if dump.damage:
+        result = Span(f"not verified: {dump.damage}", Tone.BAD)
+    elif dump.test is None:
         result = Span("not verified yet", Tone.WARN)
     elif dump.test.only_flaws:
         result = Span(f"not verified, but restorable: {dump.flaws[0]}", Tone.BAD)
     elif dump.test.problem:
         result = Span(f"not verified: {dump.test.problem}", Tone.BAD)
     else:
-        result = Span(f"verified in {dump.test.guest}", Tone.GOOD)
+        count = len(dump.only_counted)
+        limit = f", {counted(count, 'table')} only counted" if count else ""
+        result = Span(f"verified in {dump.test.guest}{limit}", Tone.GOOD)
+    if dump.small:
+        result = Span(f"small, {result.text}", Tone.WARN if dump.is_verified else result.tone)
     return (
         Span(local_text(dump.began_at, zone)),
         Span(rounded_size(dump.size)),
@@ -110,6 +137,12 @@ def _dump_document(dump: StoredDump) -> Document:
         "verified": dump.is_verified,
         "restorable": dump.is_restorable,
         "flaws": [*dump.flaws],
+        "damage": dump.damage,
+        "small": dump.small,
+        "manual": dump.is_manual,
+        "only_counted": [*dump.only_counted],
+        "not_compared": [*dump.unchecked],
+        "warnings": [*([_small(dump.small)] if dump.small else []), *_limits(dump)],
         "test": json_value(dump.test),
     }
 

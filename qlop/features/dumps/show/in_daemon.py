@@ -13,15 +13,17 @@ from qlop.text.route import Answer, NoAnswerError, Routes
 
 
 def problems(status: Status, delay: timedelta) -> Problems:
-    """Yield the dumps that have failed or are too old."""
+    """Yield the dumps that have failed, are too old or are unusually small."""
     for dump in status.dumps:
         is_old = status.at - (dump.verified_at or status.at) > dump.max_data_loss
-        if dump.problem or (is_old and not dump.doing):
+        is_late = is_old and not dump.doing
+        if dump.problem or is_late or dump.small:
+            what = "has failed" if dump.problem else "is too old" if is_late else "is small"
             problem = Problem(
                 key=f"dump/{dump.name}",
                 topic=Topic.BACKUPS,
-                title=f"The dump {dump.name} {'has failed' if dump.problem else 'is too old'}.",
-                details=(dump.problem, f"See `qlop dumps {dump.name}`."),
+                title=f"The dump {dump.name} {what}.",
+                details=(dump.problem or dump.small, f"See `qlop dumps {dump.name}`."),
                 subject=dump.name,
                 proof=Proof.DUMP,
             )
@@ -67,6 +69,11 @@ GAUGES = (
         "failed",
         "1 if the last dump or its test failed; `qlop dumps` says why.",
         lambda dump: bool(dump.problem),
+    ),
+    _of_dumps(
+        "small",
+        "1 if the newest dump has at most half the usual rows or size.",
+        lambda dump: bool(dump.small),
     ),
     _of_dumps(
         "size_bytes",

@@ -104,7 +104,7 @@ def _dump_tests(status: DumpStatus) -> list[DumpTested]:
             at=dump.test.at,
             backup=dump.began_at.isoformat(),
             result=TestResult.PASSED if dump.is_verified else TestResult.NOT_VERIFIED,
-            message=dump.test.problem,
+            message=dump.problem,
             took=dump.test.took,
             age=dump.test.at - dump.began_at,
             time_max=None,

@@ -25,6 +25,9 @@ def _recipient(value: object) -> str:
 Recipient = Annotated[
     str, field_types.Formatted(_recipient, (("type", "string"), ("pattern", "^age1[0-9a-z]{58}$")))
 ]
+TablePattern = Annotated[
+    str, field_types.Matching(r"^[*.]*[^*.].*$", "name of a table, or a part of it with *")
+]
 
 
 class Recipients(ManifestModel):
@@ -90,4 +93,10 @@ class DatabaseDumpSpec(ManifestModel):
     max_data_loss: field_types.Span | None = Field(
         None,
         description="How old the newest verified dump may be before an alert; 24h by default.",
+    )
+    scratch_tables: list[TablePattern] | None = Field(
+        None,
+        description="Tables whose rows nobody needs after a restore, such as `temporary*`. They are"
+        " not compared, and may change during a dump. A name can begin with the database of"
+        " MariaDB or the schema of PostgreSQL, and a dot.",
     )

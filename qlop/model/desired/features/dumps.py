@@ -1,6 +1,6 @@
 """Describe which databases are dumped, when, and where the dumps are kept."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import timedelta
 from enum import Enum
 
@@ -57,6 +57,8 @@ class DesiredDump:
     test_on: GuestName
     max_data_loss: timedelta
     origin: Origin
+    scratch_tables: tuple[str, ...] = field(default=(), repr=False)
+    """Patterns of the tables whose rows do not count. Digests contain ``repr()``."""
 
     @property
     def retention(self) -> RetentionPolicy:

@@ -34,7 +34,7 @@ SCHEDULED = datetime(2026, 12, 18, 19, 15, tzinfo=UTC)
 
 def taken(at: datetime, problem: str | None = "") -> StoredDump:
     test = None if problem is None else RestoreTest(at=at, guest="lis-test", problem=problem)
-    return replace(dump(0), began_at=at, test=test)
+    return replace(dump(0), began_at=at, ended_at=at, test=test)
 
 
 @pytest.mark.parametrize(
@@ -51,6 +51,12 @@ def taken(at: datetime, problem: str | None = "") -> StoredDump:
                      id="another-test-mends-no-flaw"),
         pytest.param([taken(SCHEDULED - timedelta(days=1), "x")], 0, Due.TAKE,
                      id="a-new-dump-comes-before-an-old-test"),
+        pytest.param([replace(taken(SCHEDULED), damage="x")], 1, Due.TAKE,
+                     id="a-damaged-dump-is-replaced"),
+        pytest.param([replace(taken(SCHEDULED, "x"), damage="x")], 14, Due.NOTHING,
+                     id="a-dump-that-was-never-good-is-not-replaced-at-once"),
+        pytest.param([replace(taken(SCHEDULED, "x"), damage="x")], 15, Due.TAKE,
+                     id="but-after-a-pause"),
     ],
 )  # fmt: skip
 def test_due_work_is_chosen(dumps: list[StoredDump], minutes: int, expected: Due) -> None:

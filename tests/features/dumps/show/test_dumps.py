@@ -2,8 +2,9 @@
 
 import json
 from dataclasses import replace
+from datetime import timedelta
 
-from qlop.features.dumps.show import dumps
+from qlop.features.dumps.show import dumps, in_daemon
 from qlop.text import line
 from tests.features.dumps.test_archive import FLAWED, dump
 from tests.render import golden, worlds
@@ -31,9 +32,38 @@ def test_without_manifests_the_list_says_so() -> None:
     assert "the manifests have no DatabaseDump" in line.plain(dumps.dumps_lines((), worlds.NOW))
 
 
-def test_programs_get_the_dumps_without_their_tables() -> None:
-    first, *_ = dumps.dumps_document(worlds.DUMPS)
+def test_programs_get_the_dumps_without_the_tables_that_were_compared() -> None:
+    newest = worlds.stored_dump(5)
+    rows = {"public.p": (1, 1), "public.busy": (1, 2)}
+    database = replace(newest.databases[0], rows=rows, checksums={"public.p": "1"})
+    status = replace(worlds.DUMPS[0], dumps=(replace(newest, databases=(database,)),))
+
+    first, *_ = dumps.dumps_document([status])
 
     assert isinstance(first, dict)
     assert (first["verified_at"], first["zone"]) == ("2026-03-01T03:00:00.000Z", "Asia/Jakarta")
     assert "public.p" not in json.dumps(first)
+    assert '"only_counted": ["lis.public.busy"]' in json.dumps(first)
+
+
+def test_damaged_dump_is_verified_nowhere() -> None:
+    status = replace(worlds.DUMPS[0], dumps=(replace(dump(0), damage="File a is missing."),))
+
+    text = line.plain(dumps.dumps_lines([status], worlds.NOW))
+    (document,) = json.loads(json.dumps(dumps.dumps_document([status])))
+
+    assert "no verified dump" in text
+    assert "not verified: File a is missing." in text
+    assert (document["verified_at"], document["dumps"][0]["verified"]) == (None, False)
+
+
+def test_small_dump_is_a_problem() -> None:
+    newest = replace(worlds.stored_dump(5), small="Database lis has 0 rows.")
+    status = replace(worlds.DUMPS[0], dumps=(newest,))
+
+    ((problem, _),) = in_daemon.problems(replace(worlds.STATUS, dumps=(status,)), timedelta())
+    text = line.plain(dumps.dumps_lines([status], worlds.NOW))
+
+    assert problem.title == "The dump lis is small."
+    assert "Database lis has 0 rows. Check the data." in text
+    assert "small, verified in apm" in text

@@ -157,12 +157,12 @@ def test_missing_program_is_named(pair: Pair, tmp_path: Path) -> None:
         pair.take(tmp_path, "lab")
 
 
-def test_error_of_the_server_is_shown(pair: Pair, lab: Server, tmp_path: Path) -> None:
+def test_table_with_hidden_rows_stops_the_dump(pair: Pair, lab: Server, tmp_path: Path) -> None:
     lab.sql(
         f'ALTER TABLE results ENABLE ROW LEVEL SECURITY; ALTER ROLE "{USER}" NOBYPASSRLS', "lab"
     )
 
-    with pytest.raises(DumpError, match='row-level security policy for table "results"'):
+    with pytest.raises(DumpError, match=r"public.results .* row-level security policy"):
         pair.take(tmp_path, "lab")
 
 
