@@ -1,13 +1,13 @@
 """Switch the maintenance mode of PVE HA on a node. The API has no call for this."""
 
-from contextlib import suppress
 from datetime import timedelta
 
 from qlop.model.action.action import EditObject
 from qlop.model.history.drain import ENABLE, HA_MODE
-from qlop.model.observed.reading import Known
+from qlop.model.observed.reading import Known, Unknown
 from qlop.ports import Clock, ErrorKind, PortError, PveApi, RemoteShell
 from qlop.pve import migration
+from qlop.pve.reads import api_reads
 
 SEND_TIMEOUT_S = 60.0
 POLL = timedelta(seconds=3)
@@ -34,13 +34,14 @@ async def wait_for_effect(api: PveApi, clock: Clock, action: EditObject) -> None
         PortError: if it does not show it in time.
     """
     for _ in range(TIMEOUT // POLL):
-        with suppress(PortError):
-            found = migration.parse_maintenance(await api.call(migration.ha_manager()))
-            is_enabled = action.options[HA_MODE] == ENABLE
-            if isinstance(found, Known) and (action.about.name in found.value) == is_enabled:
-                return
+        found = await api_reads.ask(api, migration.ha_manager(), migration.parse_maintenance)
+        is_enabled = action.options[HA_MODE] == ENABLE
+        if isinstance(found, Known) and (action.about.name in found.value) == is_enabled:
+            return
         await clock.sleep(POLL)
     message = (
         "PVE HA did not carry out the request. Check with `ha-manager status` that HA is armed"
     )
+    if isinstance(found, Unknown):
+        message = f"the state of PVE HA could not be read: {found.reason}"
     raise PortError(ErrorKind.TRANSIENT, message)
