@@ -18,6 +18,8 @@ _NEXT_TABLE = re.compile(r"\n(?=[0-9]{1,19} )")
 _LOSSES = {
     "float": "A dump rounds FLOAT values to six digits: {}. To keep them, change these columns to"
     " DOUBLE, or copy the whole server without --path.",
+    "bytes": "A dump writes ? for bytes that are invalid in their character set: {}. Correct these"
+    " values, or copy the whole server without --path.",
     "history": "The dump leaves out the history of these tables: {}. To keep it, copy the whole"
     " server without --path.",
 }
@@ -27,6 +29,20 @@ async def losses(engine: Engine, source: Machine) -> list[str]:
     """Return a warning for each kind of data that a dump of this server does not keep."""
     lines = await source.do("dump_losses") if engine is Engine.MARIADB else []
     return machine.parsed(source.name, parse_losses, lines)
+
+
+async def other_settings(engine: Engine, source: Machine, guest: Machine) -> list[str]:
+    """Return a warning for each important setting that differs in the guest."""
+    old, new = [
+        dict(text.partition("=")[::2] for text in await one.do("settings", engine.value))
+        for one in (source, guest)
+    ]
+    return [
+        f"Setting {name} of {engine.value} is '{old[name]}' on the source, but '{new[name]}' in the"
+        " guest. It is not copied: change it in the guest before the switch."
+        for name in sorted(old.keys() & new.keys())
+        if old[name] != new[name]
+    ]
 
 
 def parse_losses(lines: list[str]) -> list[str]:

@@ -118,8 +118,37 @@ dump_losses() {
     echo "SELECT concat_ws('.', 'float', table_schema, table_name, column_name) FROM information_schema.columns
         JOIN information_schema.tables USING (table_schema, table_name) WHERE table_type <> 'VIEW'
         AND data_type = 'float' AND numeric_scale IS NULL AND table_schema $of_users;" | sql mariadb
+    invalid=$(sql mariadb << END
+SELECT concat('SELECT ', quote(concat_ws('.', 'bytes', table_schema, table_name, column_name)),
+    ' FROM \`', replace(table_schema, '\`', '\`\`'), '\`.\`', replace(table_name, '\`', '\`\`'), '\` WHERE BINARY ',
+    @c := concat('\`', replace(column_name, '\`', '\`\`'), '\`'), ' <> BINARY convert(convert(', @c,
+    ' USING utf8mb4) USING ', character_set_name, ') LIMIT 1;')
+FROM information_schema.columns JOIN information_schema.tables USING (table_schema, table_name)
+WHERE table_type <> 'VIEW' AND character_set_name NOT RLIKE '^(utf8|latin1|binary)' AND table_schema $of_users;
+END
+    )
+    printf '%s\n' "$invalid" | sql mariadb
     can_dump_history || echo "SELECT concat_ws('.', 'history', table_schema, table_name)
         FROM information_schema.tables WHERE table_type = 'SYSTEM VERSIONED';" | sql mariadb
+}
+
+# Print the settings that an application may depend on. No dump contains them.
+settings() {
+    if [ "$1" = postgresql ]; then
+        echo "SELECT name || '=' || current_setting(name) FROM pg_settings WHERE name IN ('TimeZone',
+            'DateStyle', 'archive_mode', 'listen_addresses', 'max_connections', 'max_locks_per_transaction',
+            'max_prepared_transactions', 'port', 'shared_buffers', 'shared_preload_libraries', 'ssl', 'wal_level');"
+    else
+        echo "SELECT concat(lower(variable_name), '=', variable_value) FROM information_schema.global_variables
+            WHERE variable_name IN ('bind_address', 'character_set_server', 'event_scheduler',
+            'innodb_buffer_pool_size', 'log_bin', 'lower_case_table_names', 'max_allowed_packet',
+            'max_connections', 'port', 'sql_mode', 'system_time_zone', 'time_zone', 'tx_isolation');"
+    fi | sql "$1"
+}
+
+# Fail if a definition of MariaDB can't be dumped, such as a view of a dropped table.
+try_dump() {
+    mariadb-dump --no-data --single-transaction --routines --events --no-tablespaces --databases -- "$@" > /dev/null
 }
 
 # Print the folders that tables name. The guest needs them too.
@@ -175,6 +204,9 @@ load_databases() {
     if [ "$1" = postgresql ]; then
         as_postgres pg_restore --no-password --create --clean --if-exists --exit-on-error --dbname=template1
     else
+        # A dump has whole rows in one statement, and they can be larger than any that was sent.
+        packet=$(echo "SELECT @@global.max_allowed_packet; SET GLOBAL max_allowed_packet = 1073741824;" | sql mariadb)
+        trap 'echo "SET GLOBAL max_allowed_packet = $packet;" | sql mariadb' EXIT
         sql mariadb
     fi
 }

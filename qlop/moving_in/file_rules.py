@@ -16,7 +16,7 @@ _VIRTUAL = frozenset({"tmpfs", "squashfs", "overlay", "nsfs", "rpc_pipefs", "fus
 _NEVER = ("/dev", "/proc", "/sys", "/run", "/tmp", "/var/tmp", "/boot")  # noqa: S108 - not used
 _OF_THE_MACHINE = (
     # Disks and boot
-    "lost+found/", "/swapfile", "/swap.img", "/vmlinuz*", "/initrd.img*", "/lib/modules",
+    "/lost+found/", "/swapfile", "/swap.img", "/vmlinuz*", "/initrd.img*", "/lib/modules",
     "/usr/lib/modules", "/etc/fstab", "/etc/crypttab", "/etc/mtab", "/etc/mdadm*", "/etc/lvm",
     "/etc/default/grub*", "/etc/grub.d", "/etc/initramfs-tools", "/etc/dracut.conf*", "/etc/modules",
     "/etc/udev/rules.d",
@@ -77,6 +77,11 @@ def virtual_mounts(mounts: Mapping[str, str], paths: Collection[str]) -> tuple[s
     )
 
 
+def lost_and_found(mounts: Mapping[str, str], paths: Iterable[str]) -> list[str]:
+    """Return the folder that fsck has in each file system. Other folders of this name are data."""
+    return [f"{one}/lost+found" for one in related(mounts, paths)]
+
+
 def related(mounts: Mapping[str, str], paths: Iterable[str]) -> tuple[str, ...]:
     """Return the file systems above and inside ``paths``, without those of the system."""
     found = {
@@ -119,8 +124,9 @@ def copy_filters(
     foreign = [one for mounts in (old, new) for one in foreign_mounts(mounts, paths)]
     virtual = [one for mounts in (old, new) for one in virtual_mounts(mounts, paths)]
     snapshots = [f"{one.rstrip('/')}/.zfs" for one, kind in old.items() if kind == "zfs"]
+    of_fsck = [one for mounts in (old, new) for one in lost_and_found(mounts, paths)]
     rules = (
-        *_excluded(record, (*foreign, *snapshots, *record.database_paths)),
+        *_excluded(record, (*foreign, *snapshots, *of_fsck, *record.database_paths)),
         *(f"- {_literal(one)}/*" for one in virtual),
         *(f"P {_literal(one)}" for one in related(new, paths)),  # A mount point can't be deleted.
         *(_PACKAGES_STAY if record.request.is_whole else ()),

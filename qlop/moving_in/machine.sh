@@ -36,6 +36,7 @@ facts() {
     done
     if arping -V 2>&1 | grep -q iputils; then echo "program arping"; fi
     if rsync -@-1 --version > /dev/null 2>&1; then echo "program rsync-nanoseconds"; fi
+    if rsync --zc=zstd --version > /dev/null 2>&1 && rsync --version | grep -q " zstd"; then echo "program rsync-zstd"; fi
     for name in id used; do
         if [ -e $folder/$name ]; then echo "$name $(cat $folder/$name)"; fi
     done
@@ -64,6 +65,22 @@ real_folders() {
 some_files() {
     found=$(rsync -rRn --min-size=1 --ignore-missing-args --out-format='file /%n' "$@" /run/qlop-copy-none/)
     printf '%s\n' "$found" | sed -n 's|^file /*\(/.*[^/]\)$|\1|p' | sed -n 1,5p
+}
+
+# Print the kind, number and name of each owner of the files that rsync finds with these arguments.
+owners() {
+    rsync -rlogRn --numeric-ids --out-format='owner %U %G' "$@" /run/qlop-copy-none/ |
+        awk '$1 == "owner" && !seen[$0]++ { print "passwd", $2; print "group", $3 }' | sort -u |
+        while read -r kind id; do echo "$kind $id $(getent "$kind" "$id" | cut -d: -f1)"; done
+}
+
+# Each argument is a line of `owners`. Print those that this machine lacks, and who has their number.
+missing_owners() {
+    printf '%s\n' "$@" | while read -r kind id name; do
+        if [ -n "$kind" ] && { [ -z "$name" ] || ! getent "$kind" "$name" > /dev/null; }; then
+            echo "$kind:$id:$name:$(getent "$kind" "$id" | cut -d: -f1)"
+        fi
+    done
 }
 
 require_free() {

@@ -25,6 +25,8 @@ _PARTIAL = 23
 """The exit status of rsync if a file was not copied, also because it shrank while it was read."""
 _OPTIONS = ("-aHAXS", "--relative", "--protect-args", "--stats")
 """``--one-file-system`` would skip subvolumes of btrfs without a word."""
+_COMPRESS = ("--compress", "--compress-choice=zstd", "--compress-level=1")
+"""rsync sends the holes of a file as zeros."""
 _NUMBER = "([0-9][0-9,]{0,25}+)"
 _STATISTICS = re.compile(
     rf"files transferred: {_NUMBER}\n.*\nTotal transferred file size: {_NUMBER}.*\nLiteral data: {_NUMBER}"
@@ -57,6 +59,7 @@ async def round_arguments(record: ServerRecord, source: Machine, guest: Machine)
         "--delete",
         *(["--numeric-ids"] if record.request.is_whole else []),
         *(["--modify-window=-1"] if is_exact else []),
+        *(_COMPRESS if "rsync-zstd" in old.programs & new.programs else ()),
         *file_rules.copy_filters(record, old.mounts, new.mounts),
         *paths,
     ]

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from ipaddress import IPv4Address
 
-from qlop.moving_in import databases, file_rules
+from qlop.moving_in import databases, file_rules, machine
 from qlop.moving_in.failure import CopyError
 from qlop.moving_in.machine import Facts, Machine
 from qlop.moving_in.server_record import Addresses, Database, Engine, Request, ServerRecord, Target
@@ -66,9 +66,10 @@ async def checked_record(
     losses = [] if request.is_whole else await _check_dumps(record, source, guest, new)
     if before is None:
         await _check_empty(record, guest, new)
+    owners = [] if request.is_whole else await _check_owners(record, machines, old, new)
     if record.addresses is not None:
         await source.do("require_free", record.addresses.source_device, record.addresses.spare)
-    return record, [*notes(record, old), *losses]
+    return record, [*notes(record, old), *owners, *losses]
 
 
 def addresses(request: Request, old: Facts, new: Facts) -> Addresses:
@@ -191,8 +192,8 @@ async def _check_virtual_mounts(request: Request, source: Machine, old: Facts, n
             )
 
 
-async def _dumpable(machine: Machine, facts: Facts) -> tuple[Database, ...]:
-    servers = await machine.databases(facts)
+async def _dumpable(host: Machine, facts: Facts) -> tuple[Database, ...]:
+    servers = await host.databases(facts)
     return tuple(one for one in servers if _DUMP_PROGRAMS.get(one.engine) in facts.programs)
 
 
@@ -202,19 +203,51 @@ async def _check_dumps(
     """Check that qlop can log in to each server that it dumps. Return what the dumps lose."""
     losses = []
     for database in record.databases:
-        await source.do("database_names", database.engine.value)
+        names = await source.do("database_names", database.engine.value)
+        if names and database.engine is Engine.MARIADB:
+            await source.do("try_dump", *names)
         if not any(one.engine is database.engine for one in await _dumpable(guest, new)):
             raise CopyError(
                 f"The source runs {database.engine.value}, but guest {guest.name} does not. Install and start it there."
             )
+        losses += await databases.other_settings(database.engine, source, guest)
         losses += await databases.losses(database.engine, source)
     return losses
+
+
+async def _check_owners(
+    record: ServerRecord, machines: tuple[Machine, Machine], old: Facts, new: Facts
+) -> list[str]:
+    """Check that no file goes to another account. rsync keeps the number of an unknown owner."""
+    source, guest = machines
+    filters = file_rules.copy_filters(record, old.mounts, new.mounts)
+    owners = await source.do("owners", *filters, *record.request.paths)
+    lines = await guest.do("missing_owners", *owners)
+    found = machine.parsed(guest.name, parse_missing_owners, lines)
+    if wrong := [text for text, is_taken in found if is_taken]:
+        raise CopyError("\n".join(wrong))
+    return [text for text, _ in found]
+
+
+def parse_missing_owners(lines: list[str]) -> list[tuple[str, bool]]:
+    """Return a message for each owner that the guest lacks, and whether another has its number."""
+    found = []
+    for text in lines:
+        kind, number, name, other = text.split(":")
+        noun, command = {"passwd": ("user", "useradd -N"), "group": ("group", "groupadd")}[kind]
+        result = f" They would belong to {other} there." if other else ""
+        remedy = f"Run in the guest: {command} {name}" if name else "Give them another owner."
+        if name or other:
+            about = f"Files belong to {noun} {name or number}, which the guest lacks."
+            found.append((f"{about}{result} {remedy}", bool(other)))
+    return found
 
 
 async def _check_empty(record: ServerRecord, guest: Machine, facts: Facts) -> None:
     paths, servers = record.request.paths, await _dumpable(guest, facts)
     skipped = [
         *file_rules.foreign_mounts(facts.mounts, paths),
+        *file_rules.lost_and_found(facts.mounts, paths),
         *(path for one in servers for path in one.paths),
     ]
     found = await guest.do("some_files", *file_rules.data_filters(record, skipped), *paths)

@@ -42,6 +42,43 @@ def test_dumps_and_undo_continue_after_a_kill_in_each_step(move: Move) -> None:
     assert move.kills == {Step.REBOOT_GUEST}
 
 
+def test_settings_owners_and_views_are_checked_before_the_switch(move: Move) -> None:
+    for machine in (move.old, move.new):
+        old_server.add_mariadb(machine)
+    move.old.sh(
+        "mariadb -e 'SET GLOBAL max_allowed_packet = 67108864, event_scheduler = ON'; mariadb",
+        stdin=b"CREATE DATABASE lis; USE lis; CREATE TABLE scan (a longblob, b text CHARSET ascii);"
+        b"INSERT INTO scan VALUES (repeat('x', 17 * 1024 * 1024), _binary x'b567');"
+        b"CREATE TABLE old (a int); CREATE VIEW stale AS SELECT * FROM old; DROP TABLE old",
+    )
+    move.old.sh(
+        "useradd -u 4321 app; cd /srv/simrs; mkdir lost+found; echo x > lost+found/bag;"
+        " truncate -s 64M holes; chown app: scan"
+    )
+    move.new.sh("useradd -u 4321 other")
+    request = replace(REQUEST, spare_address="")
+
+    with pytest.raises(CopyError, match=r"lis\.stale"):
+        move.check(request)
+    move.old.sh("mariadb -e 'DROP VIEW lis.stale'")
+    with pytest.raises(CopyError, match=r"user app, .* would belong to other") as caught:
+        move.check(request)
+    for text in str(caught.value).splitlines():
+        move.new.sh(text.partition("Run in the guest: ")[2])
+    move.check(request)
+    assert [text.partition(" of mariadb")[0] for text in move.said[:-1]] == [
+        "Setting event_scheduler",
+        "Setting max_allowed_packet",
+    ]
+    assert "invalid in their character set: lis.scan.b." in move.said[-1]
+
+    move.run(forward)
+    seen = "mariadb -Ne 'SELECT length(a), @@max_allowed_packet FROM lis.scan'"
+    assert move.new.sh(seen).split() == [str(17 * 2**20), str(16 * 2**20)]
+    files = "cd /srv/simrs; stat -c %U:%G scan; stat -c '%s %b' holes; cat lost+found/bag"
+    assert move.new.sh(files) == f"app:app\n{64 * 2**20} 0\nx\n"
+
+
 def test_data_of_a_guest_in_service_is_never_given_up_without_a_person(move: Move) -> None:
     move.check(replace(REQUEST, spare_address=""))
     checked, move.record = move.record, replace(move.record, mounts=("/srv/pacs",))

@@ -16,7 +16,7 @@ from qlop.model import local_time
 from qlop.model.ids import VmId
 from qlop.model.plan.load_tests import Measurement
 from qlop.model.privileges import LEASE_HELD
-from qlop.moving_in import databases, machine, rsync
+from qlop.moving_in import databases, machine, rsync, server_checks
 from qlop.moving_in.failure import CopyError
 from qlop.ports import CommandResult, PortError
 from qlop.pve.parsers import parse_template_boot
@@ -136,6 +136,7 @@ PROGRAMS: Mapping[str, Parser] = {
     ),
     "row counts": _of_machine(databases.parse_row_counts, "12 public.a\n0 public.b c"),
     "losses of a dump": _of_machine(databases.parse_losses, "float.a.b.c\nhistory.a.b"),
+    "missing owners": _of_machine(server_checks.parse_missing_owners, "passwd:7:a:b\ngroup:7::"),
     "statistics of rsync": Parser(
         rsync.parse_statistics,
         "files transferred: 1,000\na\nTotal transferred file size: 2 bytes\nLiteral data: 3 bytes",
