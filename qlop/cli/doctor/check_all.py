@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 
 from qlop.cli.doctor import (
+    backup_keys,
     cluster,
     connection,
     dumps,
@@ -106,6 +107,7 @@ async def _cluster_areas(
     with contextlib.closing(ProxmoxerApi(api_settings)) as api:
         privileges = await _privilege_results(api, settings, connected, manifests)
         rules = await firewall.check(api, settings, manifests.desired)
+        keys = await backup_keys.check(api)
         agents: list[CheckResult] = []
         servers: list[CheckResult] = []
         if manifests.desired is not None:
@@ -119,6 +121,7 @@ async def _cluster_areas(
             results=(
                 *cluster.check_cluster(observed),
                 *_endpoint_results(connected, observed),
+                *keys,
             ),
         ),
         CheckedArea(name="the API token", results=tuple(privileges)),
