@@ -1,6 +1,7 @@
 """Show the plan for the restore of a site, and its result."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -8,7 +9,7 @@ from qlop.model.desired.state import Desired
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.plan.site_restore import Comeback, Way
-from qlop.model.plan.verdict import Hold
+from qlop.model.plan.verdict import TEMPORARY_HOLDS, Hold
 from qlop.model.units import rounded_size
 from qlop.render.order_progress import Stage
 from qlop.render.site_progress import GuestProgress, SiteProgress
@@ -83,6 +84,21 @@ def _minutes(span: timedelta) -> timedelta:
     return span - span % timedelta(minutes=1)
 
 
+def with_shown_holds(guests: Sequence[Comeback], found: SiteProgress) -> SiteProgress:
+    """Return the progress in which nobody waits for a guest that the plan showed as held."""
+    ends = dict(found.guests)
+    held = {row.name: row for row in guests if row.hold and row.hold not in TEMPORARY_HOLDS}
+    for name, row in held.items():
+        if name in ends and ends[name].stage is Stage.UNSURE and not ends[name].exists:
+            ends[name] = GuestProgress(Stage.HELD, row.note)
+    awaited = (row.name for row in guests if row.way not in {Way.LOST, Way.LEFT})
+    may_move = any(
+        name not in ends or ends[name].stage is not (Stage.HELD if name in held else Stage.DONE)
+        for name in awaited
+    )
+    return replace(found, guests=ends, is_busy=found.is_busy and may_move)
+
+
 def results(guests: Sequence[Comeback], found: SiteProgress) -> dict[GuestName, GuestProgress]:
     """Return how each guest has ended: done, held or failed."""
     ends = {}
@@ -112,3 +128,15 @@ def result_lines(ends: Mapping[GuestName, GuestProgress], desired: Desired) -> l
         *table(rows),
         line(f"{len(services - bad)} of {len(services)} services are back.{rest}"),
     ]
+
+
+def unprotected_lines(found: Iterable[tuple[str, str, str]]) -> list[Line]:
+    """Return the subjects that are not protected, with reason and remedy. Equal ones share a line."""
+    shared: dict[tuple[str, str], list[str]] = {}
+    for subject, message, remedy in found:
+        shared.setdefault((message, remedy), []).append(subject)
+    lines = [line(), line(Span("Not protected yet:", Tone.WARN))] if shared else []
+    for (message, remedy), subjects in shared.items():
+        lines.append(line("  ", Span(", ".join(subjects), Tone.STRONG), f": {message}"))
+        lines += [line(f"    {text}") for text in remedy.splitlines()]
+    return lines

@@ -21,6 +21,7 @@ from qlop.guests.existence import (
 )
 from qlop.guests.ownership import ownership
 from qlop.guests.placement import choose_node
+from qlop.guests.preconditions import suspend
 from qlop.guests.rollback import bad_revision
 from qlop.model.desired.state import BackupSource, CloneSource, DesiredGuest, FileSource
 from qlop.model.guest.line import Line, extended
@@ -61,7 +62,8 @@ def creation(
         is_short = held.reason is Hold.CONFIG_UNREAD  # Each clone of a build causes this briefly.
         return Proposal(held=(_template_hold(builder, want) if is_short else None) or held)
     builder.ask(Questions(configurations=frozenset(builder.lookalikes.maybe_edited(want))))
-    held = _backup_hold(builder, want) or _template_hold(builder, want)
+    held = suspend.left_missing(builder.orders, want)  # No file is fetched for it.
+    held = held or _backup_hold(builder, want) or _template_hold(builder, want)
     if held is not None:
         return Proposal(held=held)
     vmid = choose_vmid.choose(builder, want)

@@ -61,6 +61,12 @@ def hold_of_guest(orders: Orders, want: DesiredGuest, nodes: tuple[str, ...]) ->
     return _held(order) if order is not None else None
 
 
+def left_missing(orders: Orders, want: DesiredGuest) -> Held | None:
+    """Return the hold of a guest that the restore of a site leaves missing, else None."""
+    found = (one for one in orders.suspensions if one.is_for_restore)
+    return next((_held(one) for one in found if one.scope.name == want.name), None)
+
+
 def _suspension_of(orders: Orders, chain: Iterable[PlannedAction]) -> Suspend | None:
     """Return the order that forbids these actions on a guest, None if there is none."""
     for planned in chain:

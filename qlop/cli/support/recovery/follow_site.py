@@ -15,11 +15,14 @@ from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.site_restore import duration, site_orders
+from qlop.controller.site_restore.shown_work import ShownWork
 from qlop.controller.site_restore.site_plan import SitePlan
+from qlop.controller.site_restore.unprotected import Unprotected, unprotected
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName
 from qlop.model.order_head import Head
-from qlop.model.plan.plan import Plan, PlannedAction
+from qlop.model.orders import NO_END
+from qlop.model.plan.plan import Plan
 from qlop.model.plan.site_restore import Way
 from qlop.render import site_progress, site_restore
 from qlop.render.order_progress import Stage
@@ -27,6 +30,7 @@ from qlop.render.site_progress import EndWatch, GuestProgress, SiteProgress
 from qlop.wiring import for_commands
 
 POLL_S: Final = 1.0
+SILENT_MAX: Final = timedelta(seconds=20)
 ORDERED_FOR: Final = timedelta(days=3)
 """A large site needs more than a day. A later run gives the orders that have ended again."""
 
@@ -53,6 +57,7 @@ class _Follower:
         coming = [row.name for row in plan.guests if row.way not in {Way.LOST, Way.LEFT}]
         self._end, self._meter = EndWatch(coming), duration.RateMeter(plan.guests)
         self._shown: dict[GuestName, str] = {}
+        self._unsure_since: dict[GuestName, datetime] = {}
 
     def give(self, history: History) -> None:
         """Give the orders, if the journal knows the missing guests.
@@ -72,6 +77,7 @@ class _Follower:
 
     def is_over(self, found: SiteProgress) -> bool:
         """Show what is new, and return whether the waiting is over."""
+        found = site_restore.with_shown_holds(self._plan.guests, found)
         rate, self.last = self._meter.rate, found
         self._meter.note(found)
         for name in self._end.names:
@@ -82,11 +88,20 @@ class _Follower:
             if guest is not None and is_news and self._shown.get(name) != guest.message:
                 self._shown[name] = guest.message
                 terminal.show_note(f"{name}: {guest.message}")
+            self._tell_waiting(name, guest, found.at)
         if self._meter.rate is not None and self._meter.rate != rate:
             total = duration.predicted(self._plan.guests, self._meter.rate)
             line = site_restore.time_line(total, self._meter.rate, is_measured=True)
             terminal.show_on_stderr([line])
         return self._end.is_over(found)
+
+    def _tell_waiting(self, name: GuestName, guest: GuestProgress | None, now: datetime) -> None:
+        """Say once why a guest makes no progress, so that the command never waits silently."""
+        if guest is None or guest.stage is not Stage.UNSURE:
+            self._unsure_since.pop(name, None)
+        elif now - self._unsure_since.setdefault(name, now) > SILENT_MAX:
+            terminal.show_note(f"{name} is waiting. {guest.message}")
+            self._unsure_since[name] = NO_END
 
 
 def follow(plan: SitePlan, given: OrderOptions, *, wait: bool) -> SiteProgress:
@@ -112,6 +127,13 @@ def follow(plan: SitePlan, given: OrderOptions, *, wait: bool) -> SiteProgress:
     return follower.last
 
 
+def not_protected(given: OrderOptions) -> list[Unprotected]:
+    """Read the cluster again, and return the protections that are not in place."""
+    settings = options.settings_of(given.config, given.overrides)
+    has_daemon = daemon_client.ask(settings.socket_file, "time-zone") is not None
+    return list(unprotected(read_cluster.read(settings)[0], has_daemon=has_daemon))
+
+
 def _history(given: OrderOptions) -> History:
     """Return the journal after a pause, in which the daemon may have written to it."""
     time.sleep(POLL_S)
@@ -122,18 +144,14 @@ def _history(given: OrderOptions) -> History:
 async def _carry_out(
     follower: _Follower, plan: SitePlan, given: OrderOptions, *, wait: bool
 ) -> None:
-    """Run cycles. They change nothing before the orders, and later only the guests of the plan."""
+    """Run cycles. They change nothing before the orders, and later only what the plan showed."""
     settings, errors = options.settings_of(given.config, given.overrides), list[Exception]()
-    others = plan.source.desired.guests.keys() - {row.name for row in plan.guests}
+    shown = ShownWork(plan)
     async with for_commands.read_write(settings, lambda _: None) as parts:
 
         def allow(found: Plan) -> Plan:
-            actions = (
-                one
-                for one in (found.actions if follower.is_given and wait else ())
-                if not isinstance(one, PlannedAction) or one.action.subject not in others
-            )
-            return replace(found, actions=tuple(actions))
+            is_allowed = follower.is_given and wait
+            return shown.part_of(found) if is_allowed else replace(found, actions=())
 
         def on_cycle(result: CycleResult, _: float) -> None:
             if not follower.is_given:
@@ -141,9 +159,10 @@ async def _carry_out(
                 parts.triggers.request_cycle()
             elif not wait:
                 parts.stop()
-            elif result.source is not None:
+            elif result.source is not None and result.plan is not None:
                 dumps = parts.dumps.statuses() if parts.dumps is not None else ()
-                if follower.is_over(site_progress.progress(result.source, result.status, dumps)):
+                status = shown.without_rest(result.status, result.plan)
+                if follower.is_over(site_progress.progress(result.source, status, dumps)):
                     parts.stop()
 
         def on_error(error: Exception) -> None:

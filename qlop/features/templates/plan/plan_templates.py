@@ -17,6 +17,7 @@ from qlop.features.templates.plan import (
 from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
+from qlop.guests.existence import missing_guest
 from qlop.guests.gates import address_conflicts
 from qlop.guests.ownership import built_templates
 from qlop.guests.ownership.built_templates import TemplateVm
@@ -163,7 +164,27 @@ class TemplatePlan:
             return False
         build = Build(version=self._next_version(), digest=template.digest, stage=Stage.INSTALL)
         want = new_vms.named(builder, template, network.on_network(builder, template), build)
+        if held := self._unneeded_hold():
+            return self._add(want, Proposal(held=held))
         return self._add(want, new_vms.for_build(builder, template, want, build, reason))
+
+    def _unneeded_hold(self) -> Held | None:
+        """Return the hold of the first build while all guests of the template stay missing."""
+        builder, first = self.builder, None
+        for want in () if self._current else builder.source.desired.guests.values():
+            source = want.source
+            if not (isinstance(source, CloneSource) and source.is_built):
+                continue
+            if str(source.template) != self.name:
+                continue
+            if want.replica in builder.ownership.owned:
+                return None
+            held = missing_guest.hold(builder, want) or suspend.left_missing(builder.orders, want)
+            if held is None:
+                return None
+            message = f"It is not built while its guests stay missing. {want.name}: {held.message}"
+            first = first or replace(held, message=message)
+        return first
 
     def _next_version(self) -> int:
         """Return a number that no VM has had. So each attempt has its own actions and approvals."""
