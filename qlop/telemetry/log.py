@@ -80,6 +80,15 @@ def set_up(
     logging.captureWarnings(True)
 
 
+def set_up_for_command() -> None:
+    """Log only errors, as text. A command tells by itself how its actions have ended."""
+    set_up(form=LogFormat.CONSOLE, level=LogLevel.ERROR)
+    for handler in logging.getLogger().handlers:
+        handler.addFilter(
+            lambda record: not (isinstance(record.msg, dict) and "ending" in record.msg)
+        )
+
+
 def _renderer(form: LogFormat, stream: TextIO) -> structlog.typing.Processor:
     on_terminal = stream.isatty()
     if form is LogFormat.CONSOLE or (form is LogFormat.AUTO and on_terminal):

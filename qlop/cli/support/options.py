@@ -99,13 +99,12 @@ def settings_of(config: Path | None, overrides: list[str] | None) -> "Settings":
     """
     from qlop.cli.settings import settings_file
     from qlop.render.finding import finding_lines
-    from qlop.settings.reporting import LogLevel
     from qlop.telemetry import log
 
     loaded = settings_file.load(file=config, environ=os.environ, overrides=overrides_of(overrides))
     terminal.show_on_stderr(line for finding in loaded.warnings for line in finding_lines(finding))
     # A command prints its errors itself. The daemon sets up its own log.
-    log.set_up(level=LogLevel.ERROR)
+    log.set_up_for_command()
     return loaded.settings
 
 
