@@ -63,6 +63,8 @@ class SubjectStatus:
     """The guest has run, and somebody has deleted it."""
     is_interrupted: bool = False
     """A backup or a change by qlop is under way, so the guest may be stopped for a short time."""
+    is_kept: bool = field(default=False, repr=False)
+    """Another guest has taken its place. It is stopped, and kept only for a return to it."""
 
     @property
     def is_ready(self) -> bool:
@@ -193,8 +195,8 @@ class Status:
 
     @property
     def wanted(self) -> int:
-        """Return the number of guests, without the VMs in which templates are built."""
-        return sum(not template_in_name(subject.name) for subject in self.subjects)
+        """Return the number of guests, without kept ones and the VMs in which templates are built."""
+        return sum(not (one.is_kept or template_in_name(one.name)) for one in self.subjects)
 
     @property
     def ready(self) -> int:

@@ -143,7 +143,8 @@ def _summary(situation: Situation, count: int) -> Line:
     unsure = (Condition.UNKNOWN, Condition.UNHEALTHY)  # An unhealthy one is being changed.
     if unknown := sum(len(problems.with_health(situation, one)) for one in unsure):
         return line(Span(f"Health unknown: {counted(unknown, 'guest')}. ", Tone.WARN), matching)
-    if status.drains or not all(one.is_ready for one in status.everything):
+    kept = {one.name for one in status.subjects if one.is_kept}
+    if status.drains or not all(one.is_ready or one.name in kept for one in status.everything):
         return line(Span("Changes are under way or waiting. ", Tone.CHANGE), matching)
     return line(Span("All is well. ", Tone.GOOD), matching)
 

@@ -163,6 +163,8 @@ def verdict_spans(subject: SubjectStatus | ObjectStatus) -> tuple[Span, Span]:
             rest = f"; other changes are held: {_hold_text(subject, held)}" if held else ""
             planned = f"{counted(len(actions), 'action')} planned"
             return Span("changing", Tone.CHANGE), Span(f"{running or planned}{rest}")
+        case Held() as held if isinstance(subject, SubjectStatus) and subject.is_kept:
+            return Span("kept", Tone.DIM), Span(f"{held.message} {held.remedy}", Tone.DIM)
         case Held() as held:
             word = Span("changing", Tone.CHANGE) if running else Span("held", Tone.WARN)
             return word, Span(running or _hold_text(subject, held))

@@ -29,19 +29,34 @@ from qlop.model.observed.usage import Usage
 from qlop.model.orders import Order, Restore, UndoRestore
 from qlop.model.plan.drain import DrainState, NodeDrain
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.verdict import Act, SubjectVerdict
+from qlop.model.plan.verdict import Act, Held, Hold, SubjectVerdict
 from qlop.model.renames import former_names
 from qlop.model.status import BEFORE_FIRST_CYCLE, NodeStatus, ObjectStatus, Status, SubjectStatus
+
+_KEEPING = frozenset({Hold.ORPHANED, Hold.PROTECTED, Hold.REPLACEMENT, Hold.TOMBSTONED})
 
 
 def subjects(
     desired: Desired, observed: Observed, history: History, plan: Plan
 ) -> tuple[SubjectStatus, ...]:
     """Return the status of every guest in the plan, sorted by name."""
-    return tuple(
+    found = tuple(
         _subject(name, verdict, desired.guests.get(name), observed, history)
         for name, verdict in sorted(plan.verdicts.items())
     )
+    if not any(one.orphan for one in found):
+        return found
+    wanted = {want.replica for want in desired.guests.values()}
+    return tuple(
+        replace(one, is_kept=True) if (one.service, one.index) in wanted and _rests(one) else one
+        for one in found
+    )
+
+
+def _rests(guest: SubjectStatus) -> bool:
+    """Return whether a guest without a manifest is stopped, and only waits."""
+    is_held = isinstance(guest.verdict, Held) and guest.verdict.reason in _KEEPING
+    return guest.orphan and guest.power is Power.STOPPED and is_held
 
 
 def reported_unhealthy(
@@ -141,7 +156,7 @@ def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901, PLR0912 - 
                 home.node == node and home.at <= at for home in history.drains.homes.values()
             )
         case kind.Adopt() | kind.Claim() | kind.Release():
-            return _has_ordered_owner(order, source)
+            return _is_gone(order, source.observed) or _has_ordered_owner(order, source)
         case kind.Restart() | kind.BackUp():
             return order.id in history.restarted
         case kind.ConfirmMissing():
@@ -154,6 +169,19 @@ def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901, PLR0912 - 
             return False
         case _ as never:
             assert_never(never)
+
+
+def _is_gone(order: kind.Adopt | kind.Claim | kind.Release, observed: Observed) -> bool:
+    """Return whether the guest of an order is known to exist no more."""
+    guest = observed.guests.get(order.vmid)
+    if guest is None:
+        return observed.complete
+    have = guest.config.value if isinstance(guest.config, Known) else None
+    return (
+        isinstance(order, kind.Claim)
+        and have is not None
+        and have.hardware_id != order.hardware_id
+    )
 
 
 def _has_ordered_owner(order: kind.Adopt | kind.Claim | kind.Release, source: PlanInput) -> bool:

@@ -74,7 +74,7 @@ class Situation:
             return GuestState.ATTENTION
         if guest.warnings or (backup is not None and backup.state not in HARMLESS):
             return GuestState.ATTENTION
-        if not isinstance(guest.verdict, Converged):
+        if not isinstance(guest.verdict, Converged) and not guest.is_kept:
             return GuestState.CHANGING
         if guest.power is not Power.RUNNING:
             return GuestState.STOPPED
@@ -107,6 +107,8 @@ def lasting_hold(subject: SubjectStatus | ObjectStatus) -> Held | None:
     """Return the hold of a subject, unless it is part of a normal change or of a backup."""
     held = held_in(subject.verdict)
     if held is None or held.reason in _PASSING_HOLDS:
+        return None
+    if isinstance(subject, SubjectStatus) and subject.is_kept:
         return None
     is_in_backup = isinstance(subject, SubjectStatus) and subject.has_backup_task
     return None if is_in_backup and held.reason is Hold.LOCKED else held

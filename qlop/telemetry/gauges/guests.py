@@ -107,7 +107,11 @@ GAUGES = (
         _down,
     ),
     of_guests("running", "1 while the guest runs; only for guests that should run.", _running),
-    of_guests("ready", "1 while the guest matches its manifest.", lambda guest: guest.is_ready),
+    of_guests(
+        "ready",
+        "1 while the guest matches its manifest; no series for a guest that was replaced and is kept.",
+        lambda guest: None if guest.is_kept else guest.is_ready,
+    ),
     StatusGauge(
         "guest_held",
         "1 for each guest with held changes.",
