@@ -4,10 +4,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
+from qlop.controller import guest_in_use
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.existence import own_backups
+from qlop.guests.creation import create_guest
+from qlop.guests.existence import last_seen, own_backups
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import previous
 from qlop.model.backup_status import OfferedRestore
@@ -20,11 +22,11 @@ from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.reading import Known, Unknown
-from qlop.model.observed.state import ObservedBackup, ObservedGuest
+from qlop.model.observed.state import ObservedBackup
 from qlop.model.order_head import Head
 from qlop.model.orders import MakeCopy, Restore, UndoRestore
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Hold, held_in
+from qlop.model.plan.verdict import Hold
 
 LISTED_MAX = 10
 """How many backups a message lists, the newest first."""
@@ -41,20 +43,22 @@ class Chosen:
 
 
 def is_missing(seen: CycleResult, name: GuestName) -> bool:
-    """Return whether a guest has run and no longer exists. An ordered restore may be held too."""
-    found = next((one for one in seen.status.subjects if one.name == name), None)
-    held = held_in(found.verdict) if found is not None else None
-    if held is None or seen.source is None:
+    """Return whether a guest has existed, and is certainly gone. The journal may not know it yet.
+
+    This does not depend on its hold: a suspension or a lack of room does not bring it back.
+    """
+    want = seen.source.desired.guests.get(name) if seen.source is not None else None
+    if seen.source is None or seen.plan is None or want is None:
         return False
-    want = seen.source.desired.guests.get(name)
-    replica = want.replica if want is not None else None
     builder = PlanBuilder(seen.source)
-    return held.reason in {Hold.MISSING, Hold.HALF_MADE} or (
-        held.reason is not Hold.IN_FLIGHT
-        and replica in builder.orders.restores
-        and replica in seen.source.history.vanished
-        and replica not in builder.ownership.owned
-    )
+    noticed = seen.plan.seen.vanished if seen.plan.seen is not None else ()
+    gone = {*last_seen.vanished(builder), *(guest.replica for guest in noticed)}
+    if want.replica not in gone or want.replica in builder.in_flight:
+        return False
+    if want.replica in builder.orders.restores:  # A person may choose another backup.
+        return True
+    doubt = create_guest.existence_hold(builder, want, 0)
+    return doubt is None or doubt.reason in {Hold.MISSING, Hold.HALF_MADE}
 
 
 def wanted_guest(seen: CycleResult, name: GuestName) -> DesiredGuest:
@@ -67,7 +71,10 @@ def wanted_guest(seen: CycleResult, name: GuestName) -> DesiredGuest:
     want = seen.source.desired.guests.get(name)
     if want is None:
         known = ", ".join(sorted(seen.source.desired.guests)) or "none"
-        raise CommandError(f"No manifest has a guest {name}.", f"guests in the manifests: {known}")
+        raise CommandError(
+            f"No manifest has a guest {name}.",
+            f"guests in the manifests: {known}. If its manifest was removed, add it again first",
+        )
     return want
 
 
@@ -82,7 +89,7 @@ def vanished_guest(seen: CycleResult, want: DesiredGuest) -> VanishedGuest:
     if gone is None:
         raise CommandError(
             f"The journal has not recorded yet that {want.name} is missing.",
-            "try again in a moment; without a daemon, run `qlop apply` first",
+            "see whether the daemon works: `qlop status`. Restart it, and try again",
         )
     return gone
 
@@ -91,7 +98,10 @@ def backup_question(seen: CycleResult, name: GuestName, at: datetime | None = No
     """Return what has to be read to choose a backup of a guest, which may be missing."""
     assert seen.source is not None, "the cluster was read"
     builder = PlanBuilder(seen.source)
-    own_backups.OwnBackups(builder, wanted_guest(seen, name)).restorable(at)
+    own = own_backups.OwnBackups(builder, wanted_guest(seen, name))
+    own.restorable(at)
+    if not own.line:  # A new journal learns of the guest from its backups.
+        builder.ask(Questions(vmid_uses=True, archived=True))
     return builder.questions
 
 
@@ -105,14 +115,17 @@ def choose(seen: CycleResult, want: DesiredGuest, at: datetime | None = None) ->
     if is_missing(seen, want.name):
         vanished_guest(seen, want)
     else:
-        existing_guest(seen, want)
+        guest_in_use.existing(seen, want)
     own = own_backups.OwnBackups(PlanBuilder(seen.source), want)
     who, listed = f"{want.name} ({own.line[-1].vmid})", own.restorable(at)
     if isinstance(listed, Unknown):
-        raise CommandError(f"The backups of {who} could not be listed: {listed.reason}.")
+        raise CommandError(
+            f"The backups of {who} could not be listed: {listed.reason}.",
+            f"bring the storage back, until `qlop backups {want.name}` lists them. Then try again",
+        )
     found = own_backups.best(listed)
     if found is None:
-        raise _no_backup(own, who, listed, at)
+        raise _no_backup(own, want.name, who, listed, at)
     if found.doubt:
         raise CommandError(
             f"The backup from {utc_text(found.backup.taken_at)} may be of another guest,"
@@ -123,7 +136,11 @@ def choose(seen: CycleResult, want: DesiredGuest, at: datetime | None = None) ->
 
 
 def _no_backup(
-    own: own_backups.OwnBackups, who: str, listed: Sequence[Candidate], at: datetime | None
+    own: own_backups.OwnBackups,
+    name: GuestName,
+    who: str,
+    listed: Sequence[Candidate],
+    at: datetime | None,
 ) -> CommandError:
     everything = own.restorable()
     others = () if isinstance(everything, Unknown) else everything
@@ -134,7 +151,8 @@ def _no_backup(
     refused = "".join(f" {_refused_text(one)}" for one in listed[:1])
     return CommandError(
         f"No storage has a usable backup of {who}.{refused}",
-        "if you have a backup elsewhere, copy it to a storage of the cluster first",
+        "if you have a backup elsewhere, copy it to a storage of the cluster first. To list the"
+        f" backups: `qlop backups {name}`",
     )
 
 
@@ -169,26 +187,11 @@ def _warnings(
         )
 
 
-def existing_guest(seen: CycleResult, want: DesiredGuest) -> ObservedGuest:
-    """Return the managed guest of a manifest.
-
-    Raises:
-        CommandError: if it does not exist, or qlop does not manage it.
-    """
-    assert seen.source is not None, "the cluster was read"
-    guest = PlanBuilder(seen.source).ownership.owned.get(want.replica)
-    if guest is None:
-        raise CommandError(
-            f"qlop does not manage a guest for {want.name} now.", f"see: qlop explain {want.name}"
-        )
-    return guest
-
-
 def replace_by_backup(
     head: Head, seen: CycleResult, want: DesiredGuest, volume: str, storage: str
 ) -> Restore:
     """Return the order that replaces an existing guest by the backup ``volume``."""
-    guest = existing_guest(seen, want)
+    guest = guest_in_use.existing(seen, want)
     return Restore(
         **head,
         service=want.service,
@@ -246,7 +249,7 @@ def undo_restore(head: Head, seen: CycleResult, want: DesiredGuest) -> UndoResto
     """
     assert seen.source is not None, "the cluster was read"
     owners = PlanBuilder(seen.source).ownership
-    guest = existing_guest(seen, want)
+    guest = guest_in_use.existing(seen, want)
     older = previous(owners, want.replica)
     if older is None or not may_return_to(mark_of(older)):
         raise CommandError(

@@ -13,20 +13,27 @@ _UTC_TIME = re.compile(r"(?:(\d{4}-\d\d-\d\d) |(?<![\d:…])(?<!\d ))(\d\d:\d\d)
 """A time, with or without its date. The rest of a time in a shortened message does not match."""
 _TYPED = re.compile(r"(?P<time>.*?\d)(?: (?P<zone>[A-Za-z]{2,5}))?")
 _TIME_OF_DAY = re.compile(r"\d\d?:\d\d")
+_DAY = re.compile(r"(today|yesterday)(?: +(\d\d?:\d\d))?", re.IGNORECASE)
 
 
 def parse_typed(
-    text: str, site_zone: Callable[[], ZoneInfo | None], *, next_after: datetime | None = None
+    text: str,
+    site_zone: Callable[[], ZoneInfo | None],
+    *,
+    next_after: datetime | None = None,
+    today: datetime | None = None,
 ) -> datetime:
     """Return the instant that a person has typed. Times that qlop has shown are valid too.
 
     A time without an offset is in ``site_zone``. None is the zone of this machine. With
-    ``next_after``, a time of day means the next one.
+    ``next_after``, a time of day means the next one. With ``today``, the words today and yesterday
+    are valid. Without a time of day, they mean the last second of that day.
 
     Raises:
         ValueError: if the time is invalid, or a change of the clocks skips or repeats it.
     """
     usage = f"write {'17:00 or' if next_after else 'it'} 2026-11-25T08:00"
+    usage += ", yesterday, or 'yesterday 14:00'" if today else ""
     found = _TYPED.fullmatch(text.strip())
     written, name = (found["time"], (found["zone"] or "").upper()) if found else (text, "")
     try:
@@ -34,6 +41,10 @@ def parse_typed(
             zone = UTC if name == "UTC" else site_zone()
             now, clock = next_after.astimezone(zone), time.fromisoformat(written.zfill(5))
             typed = datetime.combine(now.date() + timedelta(days=clock <= now.time()), clock)
+        elif today is not None and (day := _DAY.fullmatch(written.strip())):
+            zone = UTC if name == "UTC" else site_zone()
+            date = today.astimezone(zone).date() - timedelta(days=day[1].lower() == "yesterday")
+            typed = datetime.combine(date, time.fromisoformat((day[2] or "23:59:59").zfill(5)))
         else:
             typed = datetime.fromisoformat(written)
             if typed.tzinfo is not None and not name:

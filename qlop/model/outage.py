@@ -112,6 +112,11 @@ def _no_answers() -> Outage:
     )
 
 
+def offline_remedy(node: NodeName) -> str:
+    """Return what a person can do for the guests of an offline node."""
+    return f"Bring node {node} back. If it is dead, `qlop restore --node {node}` shows the steps."
+
+
 def _of_node(name: NodeName) -> Outage:
     return Outage(
         subject=str(Subject(SubjectKind.NODE, name)),

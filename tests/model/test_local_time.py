@@ -34,6 +34,29 @@ def test_typed_time_is_in_the_zone_of_the_site_unless_it_has_its_own(
     assert typed(text, zone) == datetime.fromisoformat(expected)
 
 
+@pytest.mark.parametrize(
+    ("text", "zone", "expected"),
+    [
+        ("today", JAKARTA, "2026-10-26T16:59:59Z"),
+        ("Yesterday", JAKARTA, "2026-10-25T16:59:59Z"),
+        ("yesterday", BERLIN, "2026-10-24T21:59:59Z"),
+        ("today", BERLIN, "2026-10-25T22:59:59Z"),
+        ("yesterday 14:00", JAKARTA, "2026-10-25T07:00Z"),
+        ("today 2:00 WIB", JAKARTA, "2026-10-25T19:00Z"),
+    ],
+)
+def test_day_is_that_of_the_site_and_means_its_end(text: str, zone: str, expected: str) -> None:
+    now = datetime(2026, 10, 25, 20, tzinfo=UTC)
+
+    assert parse_typed(text, lambda: ZoneInfo(zone), today=now) == datetime.fromisoformat(expected)
+
+
+@pytest.mark.parametrize("text", ["tomorrow", "yesterday 25:00", "yesterday noon"])
+def test_other_words_for_a_day_get_the_valid_ones(text: str) -> None:
+    with pytest.raises(ValueError, match="yesterday 14:00"):
+        parse_typed(text, lambda: ZoneInfo(JAKARTA), today=datetime(2026, 10, 25, tzinfo=UTC))
+
+
 @pytest.mark.parametrize("zone", [JAKARTA, BERLIN, "UTC", "Asia/Kathmandu", "America/Sao_Paulo"])
 @pytest.mark.parametrize("hour", [0, 1])
 def test_shown_time_can_be_typed_also_while_the_clocks_go_back(zone: str, hour: int) -> None:

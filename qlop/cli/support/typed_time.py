@@ -16,13 +16,15 @@ HELP: Final = "2026-11-25T08:00, in the time zone of the site, or with an offset
 def parse(option: str, text: str, *, next_after: datetime | None = None) -> datetime:
     """Return the time that a person gave with ``option``.
 
-    With ``next_after``, a time of day is valid too. It means the next one.
+    With ``next_after``, a time of day is valid too. It means the next one. Otherwise today and
+    yesterday are, which end at midnight.
 
     Raises:
         typer.BadParameter: if the time is invalid, or ambiguous.
     """
+    today = datetime.now(UTC) if next_after is None else None
     try:
-        return local_time.parse_typed(text, _zone, next_after=next_after)
+        return local_time.parse_typed(text, _zone, next_after=next_after, today=today)
     except ValueError as error:
         raise typer.BadParameter(f"{option} {text}: {error}") from None
 

@@ -13,6 +13,7 @@ from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
+from qlop.model.outage import offline_remedy
 from qlop.model.plan.verdict import Held, Hold
 
 
@@ -75,7 +76,7 @@ def _held(builder: PlanBuilder, guest: ObservedGuest, what: str) -> Held:
         remedy = "Check that the node answers, and that the API token has VM.Audit on this guest."
     else:
         reason, why = Hold.NODE_OFFLINE, f"node {guest.node} is offline"
-        remedy = power.ha_recovery(guest) or f"Bring node {guest.node} back."
+        remedy = power.ha_recovery(guest) or offline_remedy(guest.node)
     return Held(
         reason=reason,
         message=f"The configuration of guest {guest.vmid} could not be read ({why}). {what}",

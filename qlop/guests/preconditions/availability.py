@@ -5,6 +5,7 @@ from qlop.guests.changes import power
 from qlop.guests.preconditions import ha_state, locked, node_tasks
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.outage import offline_remedy
 from qlop.model.plan.verdict import Held, Hold
 
 
@@ -21,6 +22,5 @@ def hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | 
         reason=Hold.NODE_OFFLINE,
         message=f"Node {node} is offline. The guest may still be running there, so qlop"
         " does not change it or start it on another node.",
-        remedy=power.ha_recovery(guest)
-        or f"Bring {node} back. Or fence it, and recover the guest by hand.",
+        remedy=power.ha_recovery(guest) or offline_remedy(node),
     )

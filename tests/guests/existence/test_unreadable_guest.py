@@ -57,7 +57,7 @@ def test_removed_guest_on_an_offline_node_is_identified_by_the_journal(
     assert planning.verdict(plan) == Held(
         reason=Hold.NODE_OFFLINE,
         message="The configuration of guest 10000 could not be read (node pve2 is offline). According to the journal it belongs to a service that was removed from the manifests.",
-        remedy="Bring node pve2 back.",
+        remedy="Bring node pve2 back. If it is dead, `qlop restore --node pve2` shows the steps.",
     )
     assert plan.unknown == plan.unmanaged == ()
 

@@ -9,7 +9,7 @@ from qlop.cli.support import options, order_options, read_cluster, terminal
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.recovery import chosen_backup, follow_order
 from qlop.cli.support.terminal import CommandError
-from qlop.controller import restore_orders
+from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.model.desired.features.backups import BackupMode
@@ -58,7 +58,7 @@ def backup(
             index=want.index,
             name=want.name,
             storage=_storage(seen, want, StorageId(storage)),
-            vmid=restore_orders.existing_guest(seen, want).vmid,
+            vmid=guest_in_use.existing(seen, want).vmid,
         )
         for want in chosen_backup.guests_in(seen, name)
     ]
@@ -82,7 +82,7 @@ def _storage(seen: CycleResult, want: DesiredGuest, chosen: StorageId) -> Storag
             f"{want.name} is missing.", f"to list its backups: qlop backups {want.name}"
         )
     observed, policy = seen.source.observed, seen.source.desired.services[want.service].backup
-    node = restore_orders.existing_guest(seen, want).node
+    node = guest_in_use.existing(seen, want).node
     usable = sorted(
         one.storage
         for one in observed.storages.values()

@@ -11,13 +11,17 @@ from qlop.cli.support import options, order_options, read_cluster, terminal
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.recovery import chosen_backup, follow_order
 from qlop.cli.support.terminal import CommandError
-from qlop.controller import restore_orders
+from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.preconditions import suspend
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.restore_test_copy import Purpose
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
+from qlop.model.order_head import Head
+from qlop.model.orders import MakeCopy
 from qlop.render.order_progress import Followed
 from qlop.text.duration import age_text
 from qlop.text.line import Span, Tone, line
@@ -103,19 +107,47 @@ def restore(
         return follow_order.give([replace(order, name=guest)], given, wait=wait, as_json=as_json)
     seen, backup = chosen_backup.read(settings, guest, at)
     want = restore_orders.wanted_guest(seen, guest)
+    assert seen.source is not None, "the cluster was read"
     if restore_orders.is_missing(seen, guest):
         order = restore_orders.restore_missing(head, seen, want, backup.volume, storage)
     elif swap:
         _confirm(name, _loss_text(name, backup), confirmed=confirmed)
         order = restore_orders.replace_by_backup(head, seen, want, backup.volume, storage)
     else:
-        order = restore_orders.make_copy(head, seen, want, backup, Purpose.TEST_COPY)
-        terminal.show_note(
-            f"{name} exists and stays unchanged. Its backup is restored as a copy on the test"
-            f" network. To see the result of the checks: `qlop status`. To replace {name} by its"
-            f" backup: `qlop restore {name} --swap`."
-        )
+        to_swap = _swap_text(name, backup if at is not None else None, storage)
+        order = _copy(head, seen, want, backup, to_swap)
+    if held := suspend.hold_of_guest(PlanBuilder(seen.source).orders, want, ()):
+        terminal.show_note(f"The restore has to wait. {held.message} {held.remedy}")
     return follow_order.give([replace(order, name=guest)], given, wait=wait, as_json=as_json)
+
+
+def _copy(
+    head: Head, seen: CycleResult, want: DesiredGuest, backup: ObservedBackup, to_swap: str
+) -> MakeCopy:
+    """Return the order for a copy of an existing guest, and say how to replace the guest instead.
+
+    Raises:
+        CommandError: if no copy can be made.
+    """
+    try:
+        order = restore_orders.make_copy(head, seen, want, backup, Purpose.TEST_COPY)
+    except CommandError as error:
+        raise CommandError(
+            f"{want.name} exists and stays unchanged. {error}",
+            f"{to_swap}\nFor a copy, {error.remedy}",
+        ) from None
+    terminal.show_note(
+        f"{want.name} exists and stays unchanged. Its backup is restored as a copy on the test"
+        f" network. To see the result of the checks: `qlop status`. {to_swap}"
+    )
+    return order
+
+
+def _swap_text(name: str, chosen: ObservedBackup | None, storage: str) -> str:
+    """Return the command for a swap. It has the exact time, because "yesterday" changes."""
+    at = f" --at {chosen.taken_at.isoformat()}" if chosen is not None else ""
+    to = f" --storage {storage}" if storage else ""
+    return f"To replace {name} by this backup: `qlop restore {name}{at}{to} --swap`."
 
 
 def _loss_text(name: str, backup: ObservedBackup) -> str:
@@ -128,7 +160,7 @@ def _loss_text(name: str, backup: ObservedBackup) -> str:
 
 
 def _undo_text(seen: CycleResult, want: DesiredGuest) -> str:
-    guest = restore_orders.existing_guest(seen, want)
+    guest = guest_in_use.existing(seen, want)
     return (
         f"{want.name} will lose all data that was written since guest {guest.vmid} is in use."
         f" Guest {guest.vmid} is stopped and kept for 7 days at least."

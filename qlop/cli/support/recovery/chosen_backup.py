@@ -6,10 +6,9 @@ from typing import Annotated
 import typer
 
 from qlop.cli.support import read_cluster, terminal, typed_name, typed_time
-from qlop.cli.support.terminal import CommandError
-from qlop.controller import restore_orders
+from qlop.cli.support.recovery import record_missing
+from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
-from qlop.controller.prediction.preview import problem_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
@@ -25,7 +24,8 @@ At = Annotated[
         "--at",
         metavar="TIME",
         help=f"Use the newest backup from this time or before: {typed_time.HELP}"
-        " By default the newest backup.",
+        " Or yesterday, today (until the end of that day), 'yesterday 14:00'. By default the newest"
+        " backup.",
     ),
 ]
 
@@ -40,11 +40,21 @@ def read(
         typer.BadParameter: if ``at`` is not a time.
     """
     until = None if at is None else typed_time.parse("--at", at)
-    seen = read_cluster.read_more(
-        settings,
-        lambda seen: check(seen, guest),
-        lambda seen: restore_orders.backup_question(seen, guest, until),
-    )
+
+    def read_backups() -> CycleResult:
+        return read_cluster.read_more(
+            settings,
+            lambda seen: check(seen, guest),
+            lambda seen: restore_orders.backup_question(seen, guest, until),
+        )
+
+    seen = read_backups()
+    assert seen.source is not None, "the cluster was read"
+    replica = restore_orders.wanted_guest(seen, guest).replica
+    if replica not in seen.source.history.vanished and restore_orders.is_missing(seen, guest):
+        terminal.show_note(f"{guest} is missing. qlop first records that in its journal.")
+        record_missing.record(settings, replica)
+        seen = read_backups()
     chosen = restore_orders.choose(seen, restore_orders.wanted_guest(seen, guest), until)
     _show(seen, chosen.backup)
     terminal.show_on_stderr([line(Span(text, Tone.WARN)) for text in chosen.warnings])
@@ -58,8 +68,7 @@ def guests_called(settings: Settings, name: str) -> tuple[CycleResult, list[Desi
         CommandError: if no manifest has this name, or the cluster could not be read.
     """
     seen, _ = read_cluster.read(settings)
-    if problem := problem_of(seen):
-        raise CommandError(f"{name} can't be restored now: {problem}")
+    guest_in_use.check_cluster(seen, name)
     return seen, guests_in(seen, name)
 
 
@@ -83,8 +92,7 @@ def check(seen: CycleResult, guest: GuestName) -> None:
     Raises:
         CommandError: if not.
     """
-    if problem := problem_of(seen):
-        raise CommandError(f"{guest} can't be restored now: {problem}")
+    guest_in_use.check_cluster(seen, guest)
     restore_orders.wanted_guest(seen, guest)
 
 
