@@ -62,7 +62,12 @@ def progress(source: PlanInput, status: Status, dumps: Sequence[DumpStatus]) -> 
             exists=guest.power is not None,
             restoring_since=running.at if running and running.verb is Verb.RESTORE else None,
         )
-    others = [one for one in status.everything if one.name not in guests]
+    # `survive` waits for its guest, also for one that stays missing. No guest waits for it.
+    others = [
+        one
+        for one in status.everything
+        if one.name not in guests and not one.name.startswith("survive/")
+    ]
     return SiteProgress(at=status.at, guests=guests, is_busy=any(map(_work, others)))
 
 

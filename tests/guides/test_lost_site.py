@@ -40,6 +40,8 @@ def test_site_is_restored_on_a_new_cluster(guide, tmp_path):
         output = shell.run(restore, typed="off\n")
 
         assert "2 of 2 services are back" in output
+        assert "qlop also applies the pools" in plan
+        assert "No daemon runs" in output.partition("Not protected yet:")[2]
         assert site.cluster.files()[10000][2]
         again = site.qlop("restore", "--all", "--json")
         assert again.returncode == 0, again.stderr

@@ -9,14 +9,15 @@ from qlop.controller.cycle import CycleResult
 from qlop.features.dumps.plan import newer_dumps
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.config import node_check
 from qlop.guests.creation import creation_actions, restored_disks
 from qlop.guests.existence import last_seen, missing_guest, own_backups
 from qlop.guests.gates.restore_order import by_priority
-from qlop.guests.placement import choose_node
+from qlop.guests.placement import choose_node, find_template
 from qlop.guests.restore import missing
 from qlop.model.action.action import RestoreGuest
 from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.state import DesiredGuest, ExistingSource
+from qlop.model.desired.state import CloneSource, DesiredGuest, ExistingSource
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import GuestName, NodeName, OrderId, ReplicaId, StorageId
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
@@ -25,7 +26,7 @@ from qlop.model.observed.state import BackupContent
 from qlop.model.orders import NO_END, Restore, Suspend
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Comeback, Way
-from qlop.model.plan.verdict import Held, held_in
+from qlop.model.plan.verdict import Held, Hold, held_in
 
 OWN_NAME: Final = "qlop"
 """A service or a network with this name is that of qlop's own machine."""
@@ -238,7 +239,7 @@ class SitePlan:
             self.source.desired.cluster,
             self.source.observed,
             capacity,
-            refuses=lambda _: None,
+            refuses=lambda node: self._lacks_source(want, node),
             memory_bytes=memory,
         )
         if isinstance(node, Held):
@@ -246,6 +247,15 @@ class SitePlan:
         capacity.add_guest(node, want.service, memory)
         named = (getattr(want.source, "storage", None), *(disk.storage for disk in want.disks))
         return replace(row, node=node, storages=_sorted(named))
+
+    def _lacks_source(self, want: DesiredGuest, node: NodeName) -> choose_node.Refusal:
+        """Return the template or file that a node lacks, unless qlop makes it."""
+        source, builder = want.source, self.builder
+        if isinstance(source, CloneSource) and not source.is_built:
+            found = find_template.find(want, source, node, self.source.observed, builder.templates)
+            if isinstance(found, str):
+                return Hold.NO_TEMPLATE, found
+        return node_check.file_refusal(want, node, builder.capacity)
 
 
 def _sorted(storages: Iterable[StorageId | None]) -> tuple[StorageId, ...]:

@@ -8,6 +8,7 @@ import pytest
 from qlop.controller.site_restore.shown_work import ShownWork
 from qlop.controller.site_restore.site_plan import Wishes
 from qlop.controller.site_restore.unprotected import unprotected
+from qlop.model.guest.guest import GuestKind
 from qlop.model.plan.site_restore import Comeback, Way
 from qlop.model.plan.verdict import Hold
 from qlop.render import site_progress, site_restore
@@ -111,6 +112,7 @@ def test_command_fetches_only_the_files_of_guests_that_its_plan_builds(empty, fi
         if not empty:
             status = shown.without_rest(seen.status, seen.plan)
             assert [one.name for one in status.objects] == ["survive/db"]
+            assert not site_progress.progress(seen.source, status, ()).is_busy
 
     on_new_site(look, web_has_backup=True)
 
@@ -160,3 +162,21 @@ def test_nobody_waits_for_a_guest_that_the_plan_showed_as_held(hold):
     assert not after(0, Stage.UNSURE)
     assert not after(10, Stage.WORKING)
     assert after(20, Stage.UNSURE)
+
+
+@pytest.mark.parametrize(
+    ("kind", "source"),
+    [
+        (GuestKind.VM, "{clone: {template: lost}}"),
+        (GuestKind.CONTAINER, "{archive: 'local:vztmpl/lost.tar.zst'}"),
+    ],
+)
+def test_plan_holds_a_guest_whose_template_is_missing(kind, source):
+    async def look(site):
+        rows = {row.name: row for row in (await site.plan(Wishes())).guests}
+
+        assert (rows["cache"].way, rows["cache"].hold) == (Way.BUILD, Hold.NO_TEMPLATE)
+        assert "lost" in rows["cache"].note
+
+    cache = service("cache", kind, source=source, disks="", whenMissing="recreate")
+    on_new_site(look, text=TEXT + cache)

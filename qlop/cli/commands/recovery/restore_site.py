@@ -15,6 +15,7 @@ from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.controller.site_restore import duration, refusals, site_orders
+from qlop.controller.site_restore.shown_work import ShownWork
 from qlop.controller.site_restore.site_plan import SitePlan, Wishes
 from qlop.model.ids import GuestName, NodeName
 from qlop.model.plan.site_restore import Way
@@ -102,6 +103,7 @@ def restore_site(
     lines += (
         [site_restore.time_line(total, duration.ASSUMED_RATE, is_measured=False)] if total else []
     )
+    lines += map(line, ShownWork(plan).notes())
     (terminal.show if site.dry_run and not as_json else terminal.show_on_stderr)(lines)
     has_orders = bool(site_orders.orders(plan, follow_site.signer(given)))
     if has_orders:
@@ -120,7 +122,9 @@ def restore_site(
         terminal.show_note("Stopped waiting. To continue, run the same command again.")
         return INTERRUPTED
     ends = site_restore.results(plan.guests, found) if wait else {}
+    unprotected = follow_site.not_protected(given) if wait else []
     if as_json:
+        document["unprotected"] = [dict(one._asdict()) for one in unprotected]
         document["results"] = [
             {"name": name, "result": end.stage.value, "message": end.message}
             for name, end in ends.items()
@@ -130,6 +134,7 @@ def restore_site(
         terminal.show(site_restore.result_lines(ends, plan.source.desired))
     else:
         terminal.say("The orders are given. To wait for the result, run this without --no-wait.")
+    terminal.show([] if as_json else site_restore.unprotected_lines(unprotected))
     stages = {end.stage for end in ends.values()}
     if Stage.FAILED in stages:
         return options.ERROR
