@@ -12,7 +12,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.line import TURNS_MAX, extended, in_use_at, line_text, parse_line
 from qlop.model.ids import VmId
 from qlop.model.observed.migration import HaRule, NodeLimits
-from qlop.model.observed.reading import Known
+from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.orders import Claim
@@ -42,6 +42,15 @@ def test_replaced_guest_is_not_changed_with_a_new_journal(line: str, reason: Hol
     plan = planning.plan_of(WEB, b.observed(old(line)))
 
     assert (plan.actions, planning.held(plan).reason) == ((), reason)
+
+
+def test_swap_is_not_called_cancelled_while_the_old_guest_is_read_again() -> None:
+    unread = replace(old("0:10000"), config=Unknown("it is being read again"))
+
+    plan = planning.plan_of(WEB, b.observed(unread, new("0:10000", Power.STOPPED)))
+
+    [held] = [one.verdict for one in plan.verdicts.values() if one.vmid == NEW_VMID]
+    assert "created to replace guest 10000. " in str(held)
 
 
 def test_claim_puts_a_replaced_guest_back_into_use_once() -> None:
