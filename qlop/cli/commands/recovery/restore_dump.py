@@ -115,7 +115,7 @@ def restore_dump(
 
 def _time(text: str, zone: ZoneInfo) -> datetime:
     try:
-        return parse_typed(text, lambda: zone)
+        return parse_typed(text, lambda: zone, today=datetime.now(zone))
     except ValueError as error:
         raise typer.BadParameter(f"--at {text}: {error}") from None
 
