@@ -33,6 +33,7 @@ async def wait_for_effect(api: PveApi, clock: Clock, action: EditObject) -> None
     Raises:
         PortError: if it does not show it in time.
     """
+    found = None
     for _ in range(TIMEOUT // POLL):
         found = await api_reads.ask(api, migration.ha_manager(), migration.parse_maintenance)
         is_enabled = action.options[HA_MODE] == ENABLE
