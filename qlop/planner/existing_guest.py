@@ -17,6 +17,7 @@ from qlop.guests.config import (
     root_only,
 )
 from qlop.guests.creation import first_boot, vmid_owner
+from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import interrupted_creation
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import generations
@@ -156,6 +157,7 @@ def _changes(
     )
     if start_hold is None and (is_new or has_taken_over):
         start_hold = existing_volumes.start_hold(want, have, parts.steps)
+    start_hold = start_hold or _lost_disk_hold(builder, want, guest, parts)
     parts.add(Proposal(held=start_hold) if start_hold else _power(builder, want, guest, have))
     parts.add(reboot.plan_reboot(builder, want, guest, have, parts))
     steps, held = trial.as_trial(builder, want, guest, have, parts.steps)
@@ -176,6 +178,27 @@ def _changes(
         held=_merged(holds),
         note=_note(builder, want, guest, have) if not steps else "",
         warnings=tuple(parts.warnings),
+    )
+
+
+def _lost_disk_hold(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    parts: allowed_changes.AllowedWrites,
+) -> Held | None:
+    """Return the hold of a guest without a disk that had data, unless its policy ignores it."""
+    data, written = (
+        DiskData(builder, want),
+        {one.field for step in parts.steps for one in step.changes},
+    )
+    lost = [slot for slot in data.lost(guest) if slot not in written]
+    if not lost or want.power is not Power.RUNNING or not parts.holds:
+        return None
+    return Held(
+        reason=Hold.DATA_LOSS,
+        message=f"qlop does not start the guest without {', '.join(lost)}.",
+        remedy=" ".join(data.way_back(guest, slot) for slot in lost),
     )
 
 

@@ -31,6 +31,7 @@ from qlop.safety.backup_retention import check_retentions
 from qlop.safety.balancer import check_balancers
 from qlop.safety.budgets import check_budgets, check_rollbacks
 from qlop.safety.creations import check_creations
+from qlop.safety.disk_data import check_disk_data, is_approved_loss
 from qlop.safety.drain import check_drains, moves_included_guest
 from qlop.safety.finding import broken, refused
 from qlop.safety.firewall import check_first_starts
@@ -99,6 +100,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_own_guest(source, plan),
         *check_node_limits(source, plan),
         *check_creations(source, plan),
+        *check_disk_data(source, plan),
         *check_copies(source, plan),
         *check_templates(source, plan),
         *check_user_data(source, plan),
@@ -290,7 +292,8 @@ def _check_destruction(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     wanted = {(guest.service, guest.index) for guest in source.desired.guests.values()}
     for planned in plan.on_guests:
         action = planned.action
-        if planned.impact is Impact.DATA_LOSS and not traits_of(action).may_lose_data:
+        may_lose = traits_of(action).may_lose_data or is_approved_loss(source, planned)
+        if planned.impact is Impact.DATA_LOSS and not may_lose:
             yield refused(planned, "data-loss", "would lose data")
         if planned.impact is Impact.DATA_LOSS and source.cluster_ahead:
             yield refused(planned, "clock", "would lose data while the clocks disagree")

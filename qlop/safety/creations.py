@@ -4,12 +4,11 @@ from collections.abc import Iterator
 
 from qlop.model.action.action import Creation
 from qlop.model.active_orders import in_force
-from qlop.model.desired.state import WhenMissing
 from qlop.model.finding import Finding
 from qlop.model.ids import ReplicaId
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import broken, refused
-from qlop.safety.managed_guests import known_config
+from qlop.safety.managed_guests import is_data, known_config
 from qlop.safety.restores import is_ordered
 from qlop.safety.templates import is_on_template
 
@@ -40,7 +39,7 @@ def check_creations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         want = source.desired.guests.get(planned.action.subject)
         if replica not in has_run or replica in existing:
             continue
-        if want is not None and want.when_missing is WhenMissing.RECREATE:
+        if want is not None and not is_data(want):
             continue
         vanished, order = source.history.vanished.get(replica), orders.recreations.get(replica)
         if vanished is None or order is None or order.missing_since != vanished.since:

@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from qlop.model.desired.state import DesiredGuest, WhenMissing
 from qlop.model.guest.owner_mark import OwnerMark, is_ours
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Known
@@ -31,3 +32,10 @@ def managed_guests(source: PlanInput) -> dict[VmId, ManagedGuest]:
 def known_config(guest: ObservedGuest | None) -> GuestConfig | None:
     """Return the configuration of a guest, None if it is missing or could not be read."""
     return guest.config.value if guest is not None and isinstance(guest.config, Known) else None
+
+
+def is_data(want: DesiredGuest, slot: str = "") -> bool:
+    """Return whether a disk of a guest that has run holds data. Without ``slot``: any disk."""
+    if want.when_missing is WhenMissing.RECREATE:
+        return any(disk.persistent for disk in want.disks if slot in {"", disk.slot})
+    return slot != "efidisk0"

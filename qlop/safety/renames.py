@@ -7,7 +7,6 @@ from qlop.model.action.action import Creation, WriteFile
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.features.balancer import CONFIG_FILE
 from qlop.model.desired.features.firewall import AccessMode
-from qlop.model.desired.state import WhenMissing
 from qlop.model.finding import Finding
 from qlop.model.guest.guest_file import FileLocation
 from qlop.model.ids import ServiceName
@@ -18,6 +17,7 @@ from qlop.model.orders import Rename
 from qlop.model.plan.firewall import AccessChange, group_rule, includes
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.safety.finding import refused
+from qlop.safety.managed_guests import is_data
 
 
 def service_now(source: PlanInput, name: ServiceName) -> ServiceName:
@@ -172,7 +172,7 @@ def check_creations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         if want is None or not isinstance(planned.action, Creation):
             continue
         is_known = (want.service, want.index) in source.history.replicas
-        if is_known or want.when_missing is WhenMissing.RECREATE:
+        if is_known or not is_data(want):
             continue
         places = {
             (static_address(want), nic.properties.get("bridge"), nic.properties.get("tag", ""))

@@ -12,6 +12,7 @@ from qlop.cli.commands.recovery.confirm_missing import unconfirmed
 from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.data.disk_data import DiskData
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.restore_test_copy import Purpose
 from qlop.model.ids import ClusterName, GuestName, NodeName, OrderId, ServiceName, VmId
@@ -104,9 +105,17 @@ def _release(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
 
 def _recreate(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     assert seen.source is not None
+    builder = PlanBuilder(seen.source)
     return [
-        Recreate(**sign(), service=replica[0], index=replica[1], missing_since=one.since)
+        Recreate(
+            **sign(),
+            service=replica[0],
+            index=replica[1],
+            missing_since=one.since,
+            empty=want and DiskData(builder, want).emptied(one.guest),
+        )
         for replica, one in seen.source.history.vanished.items()
+        for want in [builder.wanted.get(replica)]
         if what in {one.guest.name, replica[0]}
     ]
 

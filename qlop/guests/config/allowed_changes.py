@@ -1,6 +1,6 @@
 """Decide by the manifest which changes are made now, and which wait for a window or an approval."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 
 from qlop.guests.builder import approvals
@@ -20,11 +20,12 @@ from qlop.guests.config import (
     select_fields,
     vm_hotplug,
 )
+from qlop.guests.data.disk_data import DiskData
 from qlop.guests.ownership import first_boot_mark
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.model.action.action import Verb, nodes_of, verb_of
 from qlop.model.action.action_id import approval_key
-from qlop.model.desired.change_policy import ChangeMode
+from qlop.model.desired.change_policy import ChangeMode, strictest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.impact import Impact
@@ -71,6 +72,7 @@ def plan_writes(
     writes = AllowedWrites(holds=holds)
     if diff.changes or diff.grow or diff.holds:
         _add_modes_by_impact(modes, want, guest, have, diff)
+        _ask_before_losses(modes, diff.set.keys() & DiskData(builder, want).endangered(guest))
     delayed = set(modes.values()) - {ChangeMode.DO, ChangeMode.IGNORE}
     if delayed:
         immediate = select_fields.only_fields(
@@ -201,6 +203,24 @@ def _add_modes_by_impact(
             modes[change.field] = policy.of_write(change.field, change.impact)
 
 
+def _ask_before_losses(modes: dict[str, ChangeMode], slots: Collection[str]) -> None:
+    """Require an approval for these disks. No policy allows the loss of their data."""
+    for name in (*slots, *modes):
+        if name.partition(".")[0] in slots:
+            modes[name] = strictest(modes.get(name, ChangeMode.DO), ChangeMode.ASK)
+
+
+def _with_losses(step: ProposedAction, stakes: Mapping[str, str]) -> ProposedAction:
+    """Return a write with the impact data loss and its reason, if it has endangered disks."""
+    losses = [stakes[one.field] for one in step.changes if one.field in stakes]
+    if not losses:
+        return step
+    loss = Impact.DATA_LOSS
+    changes = (replace(one, impact=loss) if one.field in stakes else one for one in step.changes)
+    reason = "; ".join((step.reason, *losses))
+    return replace(step, impact=loss, changes=tuple(changes), reason=reason)
+
+
 def _plan_delayed(
     builder: PlanBuilder,
     writes: AllowedWrites,
@@ -227,7 +247,8 @@ def _plan_delayed(
     steps = config_actions.steps_for(
         part, guest, have, diff, builder.source.history, digest=digest
     )
-    proposals = [apply_policy(builder, want, step, mode) for step in steps]
+    stakes = DiskData(builder, want).endangered(guest)
+    proposals = [apply_policy(builder, want, _with_losses(step, stakes), mode) for step in steps]
     for proposal in proposals:
         writes.add(proposal)
     if any(proposal.steps for proposal in proposals):

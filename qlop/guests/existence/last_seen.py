@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import removed_guest_name
+from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import last_duties
 from qlop.guests.ownership import ha, ownership
 from qlop.guests.ownership.line import Generations
@@ -19,7 +20,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import ReplicaId, VmId
-from qlop.model.observed.last_known import Deletion, KnownGuest, VanishedGuest
+from qlop.model.observed.last_known import Deletion, KnownDisks, KnownGuest, VanishedGuest
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.observed.survive import resource_of
@@ -170,6 +171,10 @@ def _known(
     else:
         is_same = before.hardware_id in {hardware_id, OPEN_HARDWARE_ID}
         never_ran = is_same and not before.has_run
+    has_run, disks = guest.power is not Power.STOPPED or not never_ran, KnownDisks()
+    if replica is not None:
+        want, disks = builder.wanted.get(replica), before.disks if before else disks
+        disks = DiskData(builder, want).known(guest) if want and has_run else disks
     root = guest.config.value.disks.get("rootfs")
     return KnownGuest(
         vmid=guest.vmid,
@@ -179,7 +184,7 @@ def _known(
         replica=replica,
         hardware_id=hardware_id,
         claims=tuple(sorted(set(guest_addresses.observed_addresses(guest)))),
-        has_run=guest.power is not Power.STOPPED or not never_ran,
+        has_run=has_run,
         storage=(root.storage if root is not None else None) or "",
         fingerprint=_fingerprint(builder, replica, before) if replica is not None else "",
         is_removed=replica is not None and _is_removed(builder, replica, before),
@@ -188,6 +193,7 @@ def _known(
         is_in_ha=replica is not None and _is_in_other_ha(builder, guest, replica),
         ha_rules=last_duties.ha_rules(builder, guest, replica) if replica else (),
         replications=last_duties.replications(builder, guest, replica) if replica else (),
+        disks=disks,
     )
 
 

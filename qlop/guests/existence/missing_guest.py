@@ -5,6 +5,7 @@ use the VMID that a restore needs, and let the retention delete the good backups
 """
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import last_seen, own_backups
 from qlop.guests.ownership import ownership
 from qlop.model.desired.state import DesiredGuest, ExistingSource
@@ -12,7 +13,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
-from qlop.model.observed.reading import Unknown
+from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedBackup
 from qlop.model.orders import Recreate
 from qlop.model.plan.questions import Questions
@@ -27,32 +28,44 @@ def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     """Return the hold of a missing guest that has run, None if the guest may be created."""
     line = builder.ownership.generations.get(want.replica)
     if line is not None and line.is_in_doubt:
-        return _doubt_hold(want, line.line[-1].vmid)
+        return _doubt_hold(builder, want, line.line[-1].vmid)
     gone = last_seen.vanished(builder).get(want.replica)
     if gone is None or not want.has_data:
         return None
     if not gone.guest.has_run and not gone.guest.generation:
         return None  # A successor stands for a guest that has run, also before its first start.
-    can_continue = ownership.previous(builder.ownership, want.replica) is not None
+    can_continue = DiskData(builder, want).fallback() is not None
     if recreation(builder, want) and (can_continue or not isinstance(want.source, ExistingSource)):
         return None
     return _held(builder, want, gone)
 
 
 def recreation(builder: PlanBuilder, want: DesiredGuest) -> Recreate | None:
-    """Return the order to give up the guest that is missing now, None if there is none."""
+    """Return the order to give up the guest that is missing now, None if there is none.
+
+    It must name each disk that comes back empty. Orders of older versions name none. They meant
+    an empty guest, or the return to a predecessor with its data.
+    """
     gone = last_seen.vanished(builder).get(want.replica)
     order = builder.orders.recreations.get(want.replica)
-    return order if order and gone and order.missing_since == gone.since else None
+    if order is None or gone is None or order.missing_since != gone.since:
+        return None
+    if order.empty is None and ownership.previous(builder.ownership, want.replica) is None:
+        return order
+    return (
+        order if {*DiskData(builder, want).emptied(gone.guest)} <= {*(order.empty or ())} else None
+    )
 
 
-def _doubt_hold(want: DesiredGuest, vmid: VmId) -> Held:
+def _doubt_hold(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> Held:
+    lost = ", ".join(DiskData(builder, want).lost(builder.source.observed.guests[vmid]))
+    without = f", without {lost}, which has moved to the successor" if lost else ""
     return Held(
         reason=Hold.REPLACEMENT,
         message=f"Guest {vmid} was being replaced, and its successor was not found. The successor"
         f" may have newer data, so qlop does not start or change guest {vmid}.",
         remedy=f"If the successor exists, or you have restored it: `qlop claim {want.name} VMID`."
-        f" To continue with guest {vmid}: `qlop claim {want.name} {vmid}`.",
+        f" To continue with guest {vmid}{without}: `qlop claim {want.name} {vmid}`.",
     )
 
 
@@ -73,14 +86,23 @@ def _held(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held
     consequence, recreate = _NOT_RECREATED, ""
     if not isinstance(want.source, ExistingSource):
         recreate = f"To build an empty guest instead: `qlop recreate {want.name}`."
-    predecessor = ownership.previous(builder.ownership, want.replica)
-    if predecessor is not None:
+    data, predecessor = (
+        DiskData(builder, want),
+        ownership.previous(builder.ownership, want.replica),
+    )
+    if predecessor is not None and (lost := ", ".join(data.lost(predecessor))):
+        consequence += (
+            f" Its predecessor {predecessor.vmid} still exists, but no longer has {lost}."
+        )
+    elif predecessor is not None:
+        empty = ", ".join(data.emptied(guest))
         consequence = (
             f"This guest had replaced guest {predecessor.vmid} on {predecessor.node}, which still exists"
             " with the data from before the replacement. qlop does not change that guest."
         )
         recreate = (
-            f"To continue with guest {predecessor.vmid} instead: `qlop recreate {want.name}`."
+            f"To continue with guest {predecessor.vmid}{f' and an empty {empty}' if empty else ''}"
+            f" instead: `qlop recreate {want.name}`."
         )
     template = observed.guests.get(guest.vmid)
     if template is not None and template.template:
@@ -91,12 +113,20 @@ def _held(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held
             remedy=recreate,
         )
     found = None if isinstance(listed, Unknown) else own_backups.best(listed)
+    message = f"{who} no longer exists. {_deletion_text(builder, gone)} {consequence}"
+    doubt = found.doubt if found is not None else ""
+    if isinstance(listed, Unknown) or doubt not in {"", own_backups.NOT_READ}:
+        return Held(
+            reason=Hold.MISSING,
+            message=f"{message} {_doubt_text(listed, found)}",
+            remedy="Check the storage of the backups. qlop reads it again. To see all backups:"
+            f" `qlop backups {want.name}`.",
+        )
     newest = found.backup if found is not None else None
     return Held(
         reason=Hold.MISSING,
-        message=f"{who} no longer exists. {_deletion_text(builder, gone)} {consequence}"
-        f" {_backup_text(listed, newest)}",
-        remedy=f"{_restore_text(observed, want, guest, newest)} {recreate}".rstrip(),
+        message=f"{message} {_backup_text(builder, data, newest)}",
+        remedy=f"{_restore_text(observed, want, guest, newest)} {'' if doubt else recreate}".rstrip(),
     )
 
 
@@ -108,12 +138,20 @@ def _deletion_text(builder: PlanBuilder, gone: VanishedGuest) -> str:
     return f"{deletion.by} deleted it at {utc_text(deletion.at)}."
 
 
-def _backup_text(listed: object, newest: ObservedBackup | None) -> str:
-    if newest is not None:
-        return f"Newest backup: {utc_text(newest.taken_at)} on storage {newest.storage}."
-    if isinstance(listed, Unknown):
-        return f"Its backups could not be listed: {listed.reason}."
-    return "No storage has a backup of it."
+def _doubt_text(listed: object, found: own_backups.Judged[ObservedBackup] | None) -> str:
+    if found is not None:
+        return f"{found.backup.volume} may be its newest backup, but {found.doubt}."
+    assert isinstance(listed, Unknown), "only a backup or a list can be in doubt"
+    return f"Its backups could not be listed: {listed.reason}."
+
+
+def _backup_text(builder: PlanBuilder, data: DiskData, newest: ObservedBackup | None) -> str:
+    if newest is None:
+        return "No storage has a backup of it."
+    content = builder.source.observed.backup_contents.get(newest.volume)
+    lacking = ", ".join(data.missing_in(content.value)) if isinstance(content, Known) else ""
+    rest = f" It lacks {lacking}, which a restore leaves empty." if lacking else ""
+    return f"Newest backup: {utc_text(newest.taken_at)} on storage {newest.storage}.{rest}"
 
 
 def _restore_text(

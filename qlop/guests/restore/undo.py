@@ -11,8 +11,8 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, unchanged_guest
 from qlop.guests.changes import power
 from qlop.guests.creation import create_guest
+from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import missing_guest
-from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.preconditions import availability
 from qlop.guests.replacement import blockers, cancellation, handover
@@ -30,7 +30,7 @@ def plan_returns(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[
     """Plan the ordered returns from missing guests to their predecessors; return the others."""
     others = []
     for want in missing:
-        previous = ownership.previous(builder.ownership, want.replica)
+        previous = DiskData(builder, want).fallback()
         order = missing_guest.recreation(builder, want) if previous is not None else None
         if previous is None or order is None:
             others.append(want)

@@ -15,6 +15,21 @@ from qlop.model.ids import NodeName, ReplicaId, VmId
 AddressClaim = tuple[str, str, str]
 """An address or MAC, with the bridge and the VLAN in which it must be unique."""
 
+ALL_DISKS = ""
+"""The slot in a cut that is about all disks: an empty guest got the VMID of one with data."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KnownDisks:
+    """The disks with data of a managed guest, by slot (``guests.data.disk_data``)."""
+
+    used: tuple[str, ...] = ()
+    """Those that it has, and those of the manifest that it has lost."""
+    saved: tuple[str, ...] | None = None
+    """Those that new backups contain. None if qlop has not seen the guest yet."""
+    cuts: tuple[tuple[str, datetime], ...] = ()
+    """Since when new backups lack the data of a disk, until its last backup is protected."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KnownGuest:
@@ -52,6 +67,7 @@ class KnownGuest:
     """The names of its rules in PVE HA, for the same time."""
     replications: tuple[tuple[NodeName, str], ...] = ()
     """The target and the schedule of each of its replication jobs, for the same time."""
+    disks: KnownDisks = field(default=KnownDisks(), repr=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -178,7 +178,7 @@ def test_properties_of_one_option_can_have_different_policies() -> None:
     nic = DesiredNic(
         slot="net0", mac=None, properties={"model": "virtio", "bridge": "vmbr1", "rate": "10"}
     )
-    disk = DesiredDisk(slot="scsi0", size_bytes=8 * GIB, properties={"backup": "0"})
+    disk = DesiredDisk(slot="scsi0", size_bytes=8 * GIB, properties={"replicate": "0"})
     wanted = b.desired_guest(
         nics=(nic,),
         disks=(disk,),
@@ -192,13 +192,27 @@ def test_properties_of_one_option_can_have_different_policies() -> None:
     assert isinstance(configure, ConfigureGuest)
     assert configure.set == {
         "net0": "virtio=BC:24:11:00:00:01,bridge=vmbr0,rate=10",
-        "scsi0": "nas:vm-10000-disk-0,backup=0,size=3G",
+        "scsi0": "nas:vm-10000-disk-0,replicate=0,size=3G",
     }
     assert configure.delete == ("net1",)
     assert [planned.id.split("/")[1] for planned in plan.awaiting_approval] == [
         "configure",
         "resize",
     ]
+
+
+def test_disk_leaves_the_backups_only_after_an_approval_whatever_the_policy() -> None:
+    disk = DesiredDisk(slot="scsi0", size_bytes=None, properties={"backup": "0"})
+    wanted = b.desired_guest(disks=(disk,), change_policy=saying({"scsi0.backup": DO}))
+
+    plan = plan_for(wanted, b.guest(config=b.config(b.mark(), disks=[b.disk()])))
+
+    (asked,) = plan.awaiting_approval
+    assert not plan.actions
+    assert isinstance(asked.action, ConfigureGuest)
+    assert asked.action.set == {"scsi0": "nas:vm-10000-disk-0,backup=0,size=3G"}
+    assert asked.impact.name == "DATA_LOSS"
+    assert "new backups will not have the data of scsi0" in asked.reason
 
 
 def test_container_gets_its_new_owner_mark_together_with_the_delayed_nic() -> None:

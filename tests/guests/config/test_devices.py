@@ -109,12 +109,12 @@ def test_disk_that_matches_its_manifest_is_not_changed(
         ),
         pytest.param(
             VM,
-            want_disk(backup="0"),
+            want_disk(replicate="0"),
             b.disk(),
             Power.RUNNING,
-            "nas:vm-10000-disk-0,backup=0,size=3G",
+            "nas:vm-10000-disk-0,replicate=0,size=3G",
             Impact.NONE,
-            id="excluded-from-backups",
+            id="excluded-from-replication",
         ),
         pytest.param(
             VM,

@@ -12,8 +12,8 @@ from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import missing_under_old_name
-from qlop.guests.ownership import ownership
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.observed.last_known import VanishedGuest
@@ -66,12 +66,16 @@ def recreate(
             f"the journal has not recorded the disappearance of {name} yet",
             "start the daemon, or run `qlop apply`, then try again",
         )
+    data = DiskData(PlanBuilder(result.source), want)
+    empty = data.emptied(vanished.guest)
     warning, question = f"The new {name} will have none of the old data.", "create it empty"
-    if older := ownership.previous(PlanBuilder(result.source).ownership, want.replica):
+    if older := data.fallback():
         warning = (
             f"Guest {older.vmid} will be {name} again, with the data from before its replacement."
         )
         question = f"continue with guest {older.vmid}"
+    if empty:
+        warning += f" These disks will be empty: {', '.join(empty)}."
     terminal.show_on_stderr(
         [line(held.message), line(held.remedy), line(Span(warning, Tone.WARN))]
     )
@@ -84,6 +88,7 @@ def recreate(
         service=want.service,
         index=want.index,
         missing_since=vanished.since,
+        empty=empty,
     )
     return follow_order.give([order], given, wait=wait, as_json=as_json)
 

@@ -13,6 +13,7 @@ from qlop.features.backups.plan import job_guests, job_retention
 from qlop.features.backups.plan.retention.consent import Affected
 from qlop.guests.builder import backup_prune_right
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.data.disk_data import DiskData
 from qlop.model.desired.backup_job import declared_job
 from qlop.model.desired.backup_retention import Retention, RetentionPolicy
 from qlop.model.desired.features.backups import BackupPolicy
@@ -173,6 +174,8 @@ def next_step(
         return NextStep(options=rest) if rest else refusal
     if have is None and vmids.isdisjoint(builder.jobs_by_guest):
         return NextStep(options=_with_policy(options, keep_all))  # A new job deletes nothing.
+    if not wanted.keep.keeps_everything and _has_backups_at_risk(builder, service):
+        return NextStep(options=_differing(_with_policy(options, keep_all), old))
     differing, affected = _differing(options, old), job_retention.affected(builder, vmids, wanted)
     if affected == []:
         if not differing.keys() & _RETENTION_OPTIONS:
@@ -184,6 +187,17 @@ def next_step(
     if isinstance(affected, Held):
         return affected
     return NextStep(options=differing, affected=affected, until_then=approved.effect("backup"))
+
+
+def _has_backups_at_risk(builder: PlanBuilder, service: DesiredService) -> bool:
+    """Return whether the job could delete the last backup of a disk. PVE prunes by time alone."""
+    for name in service.guests:
+        want = builder.source.desired.guests[name]
+        if guest := builder.ownership.owned.get(want.replica):
+            found = DiskData(builder, want).last_backups(guest)
+            if found.unprotected or found.unreadable:
+                return True
+    return False
 
 
 def _differing(options: Mapping[str, str], old: Mapping[str, str]) -> Mapping[str, str]:

@@ -12,6 +12,7 @@ from qlop.features.backups.plan import backup_jobs, job_retention
 from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.guests.data.disk_data import DiskData
 from qlop.guests.lost_answers import SKEW
 from qlop.model.action.action import BackUpGuest, DeleteBackup, OlderBackups
 from qlop.model.action.action_id import action_id
@@ -146,8 +147,11 @@ def _deletions(  # noqa: PLR0917 - the parameters of every rule, and two more
 ) -> tuple[ProposedAction, ...]:
     """Return the deletion of the backups that neither the manifest nor ``approved`` keeps.
 
-    The backup of an ordered swap stays.
+    The backup of an ordered swap stays. Nothing goes while the last backup of a disk is at risk.
     """
+    known = builder.source.history.last_known.get(guest.vmid)
+    if (known and known.disks.cuts) or DiskData(builder, want).last_backups(guest).until:
+        return ()
     own, zone = deletable(builder, guest, policy.storage) or {}, policy.schedule.zone
     keep = kept(own, policy.keep, zone) | kept(own, approved, zone) | {max(own, default=None)}
     order = builder.orders.restores.get(want.replica)

@@ -6,6 +6,7 @@ All backups of a stopped old guest are equal, and PVE would delete its good ones
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.desired.state import DesiredService
 from qlop.model.guest.guest import Power
+from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.ids import VmId
 from qlop.model.observed import backup_job
 from qlop.model.observed.cluster_object import ObservedObject
@@ -49,12 +50,20 @@ def in_use(
     if missing:
         gone = [builder.source.history.vanished.get(replica) for replica in missing]
         known = {one.guest.vmid: one.guest.hardware_id for one in gone if one is not None}
-        guests = builder.source.observed.guests
+        guests, is_unknown = builder.source.observed.guests, None in gone
+        wanted = (builder.wanted[replica] for replica in missing)
+        similar = {one.guest.vmid for want in wanted for one in builder.lookalikes.of(want)}
         found |= {
             vmid
             for vmid in backup_job.vmids_in(job)
             if vmid not in guests
-            or _may_be_of(builder, guests[vmid], service, known.get(vmid), is_unknown=None in gone)
+            or _may_be_of(
+                builder,
+                guests[vmid],
+                service,
+                known.get(vmid),
+                is_unknown=is_unknown or vmid in similar or bool(builder.source.history.gap),
+            )
         }
     return frozenset(vmid for vmid in found if not is_out_of_use(builder, vmid, job))
 
@@ -69,8 +78,8 @@ def _may_be_of(
 ) -> bool:
     """Return whether a guest may be the missing one.
 
-    ``hardware_id`` is that of the missing guest with this VMID. ``is_unknown``: the journal does not
-    know one of the missing guests.
+    ``hardware_id`` is that of the missing guest with this VMID. ``is_unknown``: the guest looks like
+    a missing one, or the journal does not know them all.
     """
     if not isinstance(guest.config, Known):
         return True
@@ -79,4 +88,6 @@ def _may_be_of(
         return builder.renames.current(config.mark).service == service.name
     if guest.vmid in builder.orders.not_ours or guest.vmid in builder.orders.releases:
         return False
-    return is_unknown if hardware_id is None else hardware_id == config.hardware_id
+    if hardware_id is None:
+        return is_unknown
+    return hardware_id in {"", OPEN_HARDWARE_ID, config.hardware_id}

@@ -1,14 +1,19 @@
-"""Protect the newest backup that a restore test has proven, until the next one is proven.
+"""Protect the newest backup that a restore test has proven, and the last one with a disk.
 
-Newer backups may be damaged without anybody knowing it. PVE never deletes a protected backup.
+Newer backups may be damaged without anybody knowing it, or lack the data of a disk. PVE never
+deletes a protected backup.
 """
 
+from dataclasses import replace
+
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import on_guest, precondition_of
+from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.guests.data.disk_data import DiskData
 from qlop.model.action.action import ProtectBackup
+from qlop.model.action.action_id import action_id
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import History
+from qlop.model.history.records import EXPECTS_PROTECTED, History
 from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import ReplicaId, StorageId
 from qlop.model.observed.backups import Archive
@@ -26,6 +31,30 @@ def proven_archive(history: History, replica: ReplicaId) -> str:
     return max(passed, key=lambda test: test.taken_at).backup if passed else ""
 
 
+def plan_last_backups(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> Proposal:
+    """Return the protection of backups with data that newer ones lack. Only a person ends it."""
+    found = DiskData(builder, want).last_backups(guest)
+    steps, doubts = [], [f"{one.volume} can't be read: {why}" for one, why in found.unreadable]
+    for backup, slot in found.unprotected:
+        step = replace(
+            _step(want, guest, have, backup, protected=True),
+            reason=f"newer backups lack the data of {slot or 'the guest that was given up'}",
+            expects={EXPECTS_PROTECTED: "lasting"},
+        )
+        if held := builder.backoff_hold(action_id(step.action)):
+            doubts.append(f"{backup.volume} could not be protected. {held.message.rstrip('.')}")
+        else:
+            steps.append(step)
+    warnings = (
+        f"No old backup is deleted, because {doubt}. It may be the last one with a disk. Protect"
+        " or delete it in PVE."
+        for doubt in doubts[:1]
+    )
+    return Proposal(steps=tuple(steps), warnings=tuple(warnings))
+
+
 def plan_protection(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> tuple[ProposedAction, ...]:
@@ -40,12 +69,12 @@ def plan_protection(
     proven = _find(builder, guest, volume)
     if proven is None:
         return ()
-    steps = []
+    steps, is_at_risk = [], DiskData(builder, want).last_backups(guest).until is not None
     if not proven.is_protected:
         steps.append(_step(want, guest, have, proven, protected=True))
     for other in sorted(history.protected_backups.get(replica, frozenset()) - {proven.volume}):
         earlier = _find(builder, guest, other)
-        if earlier is not None and earlier.is_protected:
+        if earlier is not None and earlier.is_protected and not is_at_risk:
             steps.append(_step(want, guest, have, earlier, protected=False))
     return tuple(steps)
 

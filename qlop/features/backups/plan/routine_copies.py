@@ -24,11 +24,13 @@ def with_copies(
         return proposal
     taken = scheduled_snapshots.plan_scheduled(builder, want, guest, have)
     saved = backups.plan_backups(builder, want, guest, have)
+    last = proven_backup.plan_last_backups(builder, want, guest, have)
     return replace(
         proposal,
-        steps=taken.steps
+        steps=last.steps
+        or taken.steps
         or proven_backup.plan_protection(builder, want, guest, have)
         or saved.steps,
         held=proposal.held or saved.held,
-        warnings=(*proposal.warnings, *taken.warnings, *saved.warnings),
+        warnings=(*proposal.warnings, *taken.warnings, *saved.warnings, *last.warnings),
     )

@@ -55,7 +55,7 @@ from qlop.model.history.restore_tests import CopyChecked, RestoreTested
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat, Run, with_beat
 from qlop.model.ids import ActionId, GuestName, ReplicaId, Upid, VmId
-from qlop.model.observed.last_known import KnownGuest, VanishedGuest
+from qlop.model.observed.last_known import ALL_DISKS, KnownDisks, KnownGuest, VanishedGuest
 
 _ENDS_INTERRUPTION = frozenset({Verb.CREATE, Verb.CLONE, Verb.RESTORE, Verb.DELETE_COPY})
 """After these actions, nothing is left of an interrupted creation."""
@@ -426,6 +426,7 @@ class HistoryFold:
             is_in_ha=before.is_in_ha,
             ha_rules=before.ha_rules,
             replications=before.replications,
+            disks=_disks_after(gone.guest if gone else known, intended),
         )
         reserved = self._reservations.get(intended.replica)
         if reserved is None:
@@ -442,6 +443,16 @@ class HistoryFold:
 
     def _in_flight(self, record: Dispatched | Finished) -> Inflight | None:
         return next((found for found in self._inflight.values() if found.is_of(record)), None)
+
+
+def _disks_after(gone: KnownGuest, creation: Intended) -> KnownDisks:
+    """Return the disks of a new guest. With the VMID of a missing one, it inherits the backups."""
+    if gone.vmid != creation.vmid:
+        return KnownDisks()
+    if creation.verb is Verb.RESTORE:
+        return replace(gone.disks, used=())
+    cut = ((ALL_DISKS, creation.at),) if gone.has_run else ()
+    return KnownDisks(cuts=(*gone.disks.cuts, *cut))
 
 
 def _known(intended: Intended, *, has_run: bool) -> KnownGuest:

@@ -1,0 +1,104 @@
+"""Check that no disk with data becomes an empty one, or leaves the backups, without an order."""
+
+import re
+from collections.abc import Iterator
+
+from qlop.model.action.action import ConfigureGuest, Creation, DeleteBackup
+from qlop.model.active_orders import in_force
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.finding import Finding
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.owner_mark import parse_mark
+from qlop.model.observed.reading import Known
+from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
+from qlop.safety.finding import refused
+from qlop.safety.managed_guests import is_data, known_config
+from qlop.safety.orders import is_approved
+from qlop.safety.restores import is_ordered
+
+_NEW_VOLUME = re.compile(r"[^:,]+:[\d.]+(,|$)")
+
+
+def check_disk_data(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield the actions that lose the data of a disk, or its last backup, unasked."""
+    for planned in plan.on_guests:
+        want, action, why = source.desired.guests.get(planned.action.subject), planned.action, ""
+        if want is None:
+            continue
+        if isinstance(action, ConfigureGuest):
+            why = _write(source, want, planned, action)
+        elif isinstance(action, Creation) and not is_ordered(source, planned):
+            why = _creation(source, want)
+        elif isinstance(action, DeleteBackup):
+            why = _deletion(source, action)
+        if why:
+            yield refused(planned, "disk-data", why)
+
+
+def is_approved_loss(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether a person has approved a write whose losses are all about declared disks."""
+    want = source.desired.guests.get(planned.action.subject)
+    if planned.impact is not Impact.DATA_LOSS or not isinstance(planned.action, ConfigureGuest):
+        return False
+    lost = {change.field for change in planned.changes if change.impact is Impact.DATA_LOSS}
+    is_declared = bool(want and lost and lost <= {disk.slot for disk in want.disks})
+    return is_declared and is_approved(source, in_force(source.orders, source.now), planned)
+
+
+def _write(
+    source: PlanInput, want: DesiredGuest, planned: PlannedAction, action: ConfigureGuest
+) -> str:
+    config = known_config(source.observed.guests.get(action.vmid))
+    known, orders = source.history.last_known.get(action.vmid), in_force(source.orders, source.now)
+    if config is None or config.mark is None or planned.undoes:
+        return ""
+    had = {*config.mark.moved_disks, *(known.disks.used if known else ())}
+    gone = {slot for slot in had - config.disks.keys() if is_data(want, slot)}
+    gone &= {disk.slot for disk in want.disks if disk.volume is None}
+    mark = parse_mark(action.set.get("description", ""))
+    turns = [[one.vmid for one in found.line[-1:]] for found in (config.mark, mark) if found]
+    was_replaced = turns[0] not in ([], [action.vmid]) and turns[-1] == [action.vmid]
+    if gone and was_replaced and want.replica in source.history.vanished:
+        is_claimed = action.vmid in orders.claims
+        return "" if is_claimed else f"returns to a guest that no longer has {min(gone)}"
+    for slot, value in sorted(action.set.items()):
+        parts, why = value.split(","), ""
+        if slot in gone and _NEW_VOLUME.match(value):
+            why = f"creates an empty {slot} in place of one that had data"
+        elif known and slot in (known.disks.saved or ()) and slot in config.disks:
+            old = config.disks[slot].properties.get("backup")
+            is_vm = action.kind is GuestKind.VM
+            leaves = old != "0" and "backup=0" in parts if is_vm else old == "1"
+            is_in_use = turns[0] in ([], [action.vmid])
+            if leaves and "backup=1" not in parts and is_in_use and is_data(want, slot):
+                why = f"takes {slot} out of the backups"
+        if why and not is_approved(source, orders, planned):
+            return why
+    return ""
+
+
+def _creation(source: PlanInput, want: DesiredGuest) -> str:
+    """Return why an order does not cover a new guest. ``creations`` checks that there is one."""
+    gone = source.history.vanished.get(want.replica)
+    order = in_force(source.orders, source.now).recreations.get(want.replica)
+    if gone is None or order is None or order.empty is None or order.missing_since != gone.since:
+        return ""
+    unnamed = [
+        one for one in gone.guest.disks.used if is_data(want, one) and one not in order.empty
+    ]
+    return f"creates an empty {unnamed[0]}, which the order does not name" if unnamed else ""
+
+
+def _deletion(source: PlanInput, action: DeleteBackup) -> str:
+    known, archives = source.history.last_known.get(action.vmid), source.observed.archives
+    if known is None or archives is None:
+        return ""
+    is_at_risk = any(
+        backup.volume == action.volume and backup.taken_at <= at
+        for _, at in known.disks.cuts
+        for listed in archives.on_storage.values()
+        if isinstance(listed, Known)
+        for backup in listed.value.get(action.vmid, ())
+    )
+    return f"deletes {action.volume}, which may be the last one with a disk" if is_at_risk else ""

@@ -1,0 +1,121 @@
+"""The audit refuses to lose the data of a disk, or its last backup, without an order."""
+
+from dataclasses import replace
+
+from qlop.model.action.action import ConfigureGuest, CreateGuest, DeleteBackup
+from qlop.model.desired.state import DesiredDisk, WhenMissing
+from qlop.model.guest.impact import Impact
+from qlop.model.observed.backups import Archive, Archives
+from qlop.model.observed.last_known import KnownDisks
+from qlop.model.observed.reading import Known
+from qlop.model.orders import Approve, Claim, Recreate
+from qlop.model.plan.plan import Change
+from qlop.safety.disk_data import check_disk_data
+from tests import builders as b
+from tests.safety.cases import (
+    EARLIER,
+    OFF,
+    SECOND,
+    VOLUME,
+    A,
+    B,
+    Case,
+    assert_refusals,
+    known,
+    marked,
+    order,
+    step,
+    vanished,
+    vm,
+    want,
+)
+
+DATA = DesiredDisk(slot="scsi1", size_bytes=1, storage=b.NAS, persistent=True)
+WANT = want(disks=(DATA,))
+STATELESS = want(disks=(replace(DATA, persistent=False),), when_missing=WhenMissing.RECREATE)
+HAD = KnownDisks(used=("scsi1",), saved=("scsi1",))
+APPROVAL = order(Approve, action=f"ConfigureGuest-{A}")
+LOSS = {
+    "impact": Impact.DATA_LOSS,
+    "changes": (Change(field="scsi1", old="", new="", impact=Impact.DATA_LOSS),),
+}
+ADD = Case(steps=[step(ConfigureGuest, set={"scsi1": "nas:1"})], wants=[WANT])
+REFILL = ADD.but("disk-data", history={"last_known": {A: known(disks=HAD)}})
+
+
+def test_empty_disk_takes_the_place_of_data_only_after_an_approval():
+    assert_refusals(
+        new_disk=ADD,
+        journal_knows_the_disk=REFILL,
+        mark_knows_the_disk=ADD.but("disk-data", guests=[vm(moved_disks=("scsi1",))]),
+        disk_has_no_data=REFILL.but(wants=[STATELESS]),
+        old_volume_is_attached=REFILL.but(last={"set": {"scsi1": "nas:vm-10000-disk-1"}}),
+        approved=REFILL.but(orders=[APPROVAL], last=LOSS),
+        not_approved=REFILL.but("data-loss disk-data", last=LOSS),
+        approved_loss_of_no_disk=ADD.but(
+            "data-loss", orders=[APPROVAL], last={"impact": Impact.DATA_LOSS}
+        ),
+    )
+
+
+def test_disk_leaves_the_backups_only_after_an_approval():
+    leave = REFILL.but(
+        "disk-data", guests=[vm(disks=["scsi1"])], last={"set": {"scsi1": "nas:old,backup=0"}}
+    )
+    assert_refusals(
+        unasked=leave,
+        approved=leave.but(orders=[APPROVAL], last=LOSS),
+        guest_has_never_run=leave.but(history={}),
+        disk_has_no_data=leave.but(wants=[STATELESS]),
+        other_property=leave.but(last={"set": {"scsi1": "nas:old,ssd=1"}}),
+    )
+
+
+def test_recreation_names_each_disk_that_comes_back_empty():
+    create = Case(
+        steps=[step(CreateGuest, B)], guests=[], wants=[WANT], history=vanished(disks=HAD)
+    )
+    assert_refusals(
+        named=create.but(orders=[order(Recreate, missing_since=EARLIER, empty=("scsi1",))]),
+        not_named=create.but(
+            "disk-data", orders=[order(Recreate, missing_since=EARLIER, empty=())]
+        ),
+        order_of_an_older_version=create.but(orders=[order(Recreate, missing_since=EARLIER)]),
+        manifest_recreates_a_guest_with_a_persistent_disk=create.but(
+            "recreated", wants=[replace(WANT, when_missing=WhenMissing.RECREATE)]
+        ),
+    )
+
+
+def test_guest_that_gave_a_disk_away_does_not_return():
+    line = f"0:{A},1:{B}"
+    back = Case(
+        steps=[step(ConfigureGuest, set=marked(generation=2, line=f"{line},2:{A}"))],
+        guests=[vm(A, OFF, next_build="empty", line=line)],
+        wants=[WANT],
+        history=vanished(B),
+        orders=[order(Recreate, missing_since=EARLIER)],
+    )
+    gave = [vm(A, OFF, next_build="empty", moved_disks=("scsi1",), line=line)]
+    assert_refusals(
+        has_its_disks=back,
+        disk_has_moved=back.but("disk-data", guests=gave),
+        claimed=back.but(guests=gave, orders=[order(Claim, vmid=A, hardware_id=f"uuid:{A}")]),
+    )
+
+
+def test_backup_stays_while_it_may_be_the_last_one_with_a_disk():
+    backup = Archive(
+        vmid=A, kind=WANT.kind, volume=VOLUME, storage=b.NAS, node=b.PVE1, taken_at=EARLIER,
+        size_bytes=1,
+    )  # fmt: skip
+    archives = Archives(on_storage={b.NAS: Known({A: (backup,)})}, encrypting=Known(frozenset()))
+
+    def codes(*cuts):
+        history = {"last_known": {A: known(disks=KnownDisks(cuts=cuts))}}
+        steps = [step(DeleteBackup, holder=b.PVE1)]
+        case = Case(steps=steps, history=history, observed={"archives": archives})
+        return [one.code for one in check_disk_data(*case.built())]
+
+    assert codes(("scsi1", EARLIER)) == ["audit-disk-data"]
+    assert codes(("scsi1", EARLIER - SECOND)) == codes() == []
