@@ -11,7 +11,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.creation import create_guest
 from qlop.guests.existence import last_seen, own_backups
 from qlop.guests.ownership.marks import config_of, mark_of
-from qlop.guests.ownership.ownership import previous
+from qlop.guests.ownership.ownership import previous, unread_hold
 from qlop.model.backup_status import OfferedRestore
 from qlop.model.command_error import CommandError
 from qlop.model.desired.source_name import may_return_to
@@ -251,6 +251,8 @@ def undo_restore(head: Head, seen: CycleResult, want: DesiredGuest) -> UndoResto
     owners = PlanBuilder(seen.source).ownership
     guest = guest_in_use.existing(seen, want)
     older = previous(owners, want.replica)
+    if older is None and (held := unread_hold(owners, f"It may be the earlier {want.name}.")):
+        raise CommandError(held.message, held.remedy)
     if older is None or not may_return_to(mark_of(older)):
         raise CommandError(
             f"{want.name} has no earlier guest that a restore has replaced, or a new version of its template."
