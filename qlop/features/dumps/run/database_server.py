@@ -13,6 +13,8 @@ from qlop.features.dumps.run.dumped import DumpedDatabase, Survey
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError, failed_command
 from qlop.features.dumps.run.sql_session import Contents
+from qlop.features.dumps.run.swap import Gate
+from qlop.model.stored_dump import StoredDatabase
 from qlop.ports import CommandResult, GuestProcess, GuestShell
 
 First = TypeVar("First")
@@ -57,6 +59,36 @@ class Load:
     name: str
     feed: Feed
     purpose: Purpose
+    is_beside: bool = False
+    """Whether a ``Swap`` gives the database its real name afterwards."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Swap:
+    """The database of ``load`` gets ``name``. An existing one is kept under the name ``kept``."""
+
+    load: Load
+    name: str
+    kept: str
+    stored: StoredDatabase
+
+    @property
+    def is_copy(self) -> bool:
+        """Return whether the database had another name in the dump."""
+        return self.name != self.load.original
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Replacement:
+    """A restore in progress. Until its end, only ``server`` may be used."""
+
+    server: "DatabaseServer"
+    gate: Gate
+    commit: Callable[[Callable[[], None]], Awaitable[str]]
+    """Swaps all databases, and returns what is missing in them. Its argument is called just before.
+
+    After a ``DumpError`` nothing was swapped. After a ``PortError`` this is unknown.
+    """
 
 
 class DatabaseServer(Protocol):
@@ -95,8 +127,14 @@ class DatabaseServer(Protocol):
         A test changes no existing account, and nobody can log in with the accounts that it creates.
         """
 
-    async def grant(self, script: str, purpose: Purpose) -> None:
-        """Give these accounts the privileges that need the loaded databases."""
+    async def missing_accounts(self, script: str) -> str:
+        """Return the part of a script of ``dump_accounts`` that changes no existing login."""
+
+    async def create_needed_accounts(self, script: str, load: Load) -> Sequence[str]:
+        """Create the accounts without which ``load`` fails, with no login, and return their names."""
+
+    async def grant_for_test(self, script: str) -> None:
+        """Give the accounts of a test the privileges that need the loaded databases."""
 
     async def drop_test_accounts(self) -> None:
         """Delete the accounts that a test has created."""
@@ -115,6 +153,11 @@ class DatabaseServer(Protocol):
 
     async def finish(self, load: Load) -> None:
         """Restore the rest of a database, after all databases are loaded."""
+
+    def replacing(
+        self, swaps: Sequence[Swap], accounts: str
+    ) -> contextlib.AbstractAsyncContextManager[Replacement]:
+        """Keep clients out of the databases to replace. ``accounts`` get their privileges."""
 
     async def contents(self, database: str, *, like: Mapping[str, str]) -> Contents:
         """Return the content of each table, with checksums of the same kind as ``like``."""

@@ -5,12 +5,18 @@ import re
 import secrets
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Final
 
 from typing_extensions import override
 
-from qlop.features.dumps.run import mariadb_dump, mariadb_scripts, mariadb_tables, sql_session
+from qlop.features.dumps.run import (
+    mariadb_dump,
+    mariadb_scripts,
+    mariadb_swap,
+    mariadb_tables,
+    sql_session,
+)
 from qlop.features.dumps.run.database_server import (
     EXPAND,
     IDLE_TIMEOUT_S,
@@ -19,7 +25,9 @@ from qlop.features.dumps.run.database_server import (
     DatabaseServer,
     Load,
     Purpose,
+    Replacement,
     Store,
+    Swap,
     checked,
     exchange,
     feed_of,
@@ -28,9 +36,9 @@ from qlop.features.dumps.run.database_server import (
 )
 from qlop.features.dumps.run.dumped import DumpedDatabase, Survey
 from qlop.features.dumps.run.encrypted_stream import Write
-from qlop.features.dumps.run.failure import DumpError, failed_command
-from qlop.features.dumps.run.mariadb_dump import PACKET
-from qlop.features.dumps.run.mariadb_tables import literal, quoted
+from qlop.features.dumps.run.failure import DumpError
+from qlop.features.dumps.run.mariadb_scripts import CLIENT, MISSING_OBJECT, check_output
+from qlop.features.dumps.run.mariadb_tables import quoted
 from qlop.features.dumps.run.sql_session import Contents, SqlSession, unhex
 from qlop.ports import CommandResult, GuestShell, PortError
 
@@ -67,9 +75,6 @@ SELECT hex(User), hex(Host) FROM mysql.user WHERE Select_priv = 'Y' AND Execute_
 _FUNCTIONS: Final = """
 SELECT hex(name), hex(definer) FROM mysql.proc WHERE db = database() AND type = 'FUNCTION'
 """
-_CLIENT: Final = ("--batch", "--comments", "--default-character-set=utf8mb4", PACKET)
-_MISSING_OBJECT: Final = ("ERROR 1054 ", "ERROR 1146 ", "ERROR 1305 ")
-"""A privilege names a column, table or routine that is not restored, or was dropped long ago."""
 _LARGEST_PACKET: Final = 1024**3
 
 
@@ -134,13 +139,19 @@ class Mariadb(DatabaseServer):
             await self._run(await self._missing(script))
 
     @override
-    async def grant(self, script: str, purpose: Purpose) -> None:
-        if purpose is Purpose.TEST:
-            async with self._connected() as session:
-                accounts = await _test_accounts(session)
-            await self._run(mariadb_scripts.privileges_of(script, accounts))
-        else:
-            await self._run(mariadb_scripts.privileges(await self._missing(script)))
+    async def missing_accounts(self, script: str) -> str:
+        return mariadb_scripts.missing_accounts(script, await self._present())
+
+    @override
+    async def create_needed_accounts(self, script: str, load: Load) -> Sequence[str]:
+        """Create none: MariaDB accepts a definer that does not exist."""
+        return ()
+
+    @override
+    async def grant_for_test(self, script: str) -> None:
+        async with self._connected() as session:
+            accounts = await _test_accounts(session)
+        await self._run(mariadb_scripts.privileges_of(script, accounts))
 
     @override
     async def drop_test_accounts(self) -> None:
@@ -167,8 +178,8 @@ class Mariadb(DatabaseServer):
         if not lines:
             return
         feed = feed_of("\n".join(lines))
-        result = await exchange(self.shell, 'mariadb --force "$@" 2>&1', *_CLIENT, feed=feed)
-        _check_output(result, ignored=_MISSING_OBJECT)
+        result = await exchange(self.shell, 'mariadb --force "$@" 2>&1', *CLIENT, feed=feed)
+        check_output(result, ignored=MISSING_OBJECT)
 
     @override
     async def comments(self) -> Mapping[str, str]:
@@ -180,12 +191,9 @@ class Mariadb(DatabaseServer):
 
     @override
     async def create(self, database: str, *, properties: str, comment: str) -> None:
-        charset, collation = properties.split(" ")
+        options = mariadb_scripts.database_options(properties, comment)
         async with self._connected() as session:
-            await session.rows(
-                f"CREATE DATABASE {quoted(database)} CHARACTER SET {charset} COLLATE {collation}"
-                f" COMMENT {literal(comment)}"
-            )
+            await session.rows(f"CREATE DATABASE {quoted(database)} {options}")
 
     @override
     async def drop(self, database: str) -> None:
@@ -212,17 +220,30 @@ class Mariadb(DatabaseServer):
 
     @override
     async def finish(self, load: Load) -> None:
+        if load.is_beside:
+            return  # Views can't be moved, so the swap creates them.
         part = mariadb_scripts.VIEWS
         async with self._connected(load.name) as session:
             if not await session.rows("SHOW FULL TABLES WHERE Table_type = 'VIEW'"):
                 return
             if load.name != load.original:
                 part += await _without_definers(session)
-        _check_output(await self._load(load, part, '"$@" --force 2>&1'))
+        check_output(await self._load(load, part, '"$@" --force 2>&1'))
+
+    @override
+    @asynccontextmanager
+    async def replacing(self, swaps: Sequence[Swap], accounts: str) -> AsyncIterator[Replacement]:
+        grants = mariadb_scripts.privileges(await self._missing(accounts)) if accounts else []
+        async with (
+            self._connected() as holder,
+            self._connected() as keeper,
+            mariadb_swap.replacing(self, holder, keeper, swaps, grants) as replacement,
+        ):
+            yield replacement
 
     async def _load(self, load: Load, part: str, client: str) -> CommandResult:
         """Send the ``part`` of a dump to ``client``, which is the end of a pipe of bash."""
-        options = (*_CLIENT, f"--database={load.name}")
+        options = (*CLIENT, f"--database={load.name}")
         script = f'{EXPAND} | LC_ALL=C sed -E "$1" | {{ shift; {client}; }}'
         if load.name == load.original:
             return await exchange(self.shell, script, part, "mariadb", *options, feed=load.feed)
@@ -314,13 +335,3 @@ async def _without_definers(session: SqlSession) -> str:
         if unhex(definer) not in map("@".join, admins):
             await session.rows(f"ALTER FUNCTION {quoted(unhex(name))} SQL SECURITY INVOKER")
     return mariadb_scripts.as_invoker([mariadb_scripts.account(*one) for one in admins])
-
-
-def _check_output(result: CommandResult, ignored: tuple[str, ...] = ()) -> None:
-    """Raise the errors in the output of ``mariadb --force``, which has exit status 0 after them."""
-    lines = result.output.encode(errors="replace").decode().splitlines()
-    errors = [one for one in lines if one.startswith("ERROR") and not one.startswith(ignored)]
-    if errors or result.status != 0:
-        raise failed_command(
-            "mariadb", replace(result, errors="\n".join([*errors, result.errors]))
-        )

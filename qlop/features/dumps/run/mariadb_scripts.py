@@ -6,16 +6,32 @@ and has one statement in each line.
 
 import re
 from collections.abc import Collection
+from dataclasses import replace
 from typing import Final
 
 from qlop.features.dumps.run.database_server import TEST_ROLE
-from qlop.features.dumps.run.mariadb_tables import quoted
+from qlop.features.dumps.run.failure import failed_command
+from qlop.features.dumps.run.mariadb_dump import PACKET
+from qlop.features.dumps.run.mariadb_tables import literal, quoted
+from qlop.ports import CommandResult
 
-_VIEWS: Final = "/^-- Final view structure for view /,$"
+CLIENT: Final = ("--batch", "--comments", "--default-character-set=utf8mb4", PACKET)
+MISSING_OBJECT: Final = ("ERROR 1054 ", "ERROR 1146 ", "ERROR 1305 ")
+"""A privilege names a column, table or routine that is not restored, or was dropped long ago."""
+
+_FIRST_VIEW: Final = "-- Final view structure for view "
+_VIEWS: Final = f"/^{_FIRST_VIEW}/,$"
 TABLES: Final = f"{_VIEWS}d\n/^LOCK TABLES `.*` WRITE;$/d"
 """A program for sed: everything but the views. With locks, a table could not use a sequence."""
 VIEWS: Final = rf"{_VIEWS}!{{/^\/\*M?![0-9]+ SET (@OLD_|NAMES )/!d}}"
 """A program for sed: the views, and the settings of the session."""
+_HEADER: Final = re.compile(r"^/\*M?!\d+(?:\\-| SET @OLD_| SET NAMES ).*\n", re.MULTILINE)
+_AFTER_TABLES: Final = (
+    r"/^(ALTER DATABASE |\/\*!50003 SET @saved_"
+    "|-- (Temporary table structure|Final view structure|Dumping events|Dumping routines) )/"
+)
+_OUTER_KEY: Final = r"  CONSTRAINT [^\n]* REFERENCES `([^`]|``)+`\.`"
+"""The start of a foreign key to another database."""
 
 _NAME: Final = r"`(?:[^`]|``)*+`"
 _ACCOUNT: Final = rf"{_NAME}(?:@{_NAME})?"
@@ -29,14 +45,21 @@ writes single quotes."""
 def renaming(original: str, name: str) -> str:
     """Return a program for sed that makes a dump of ``original`` a harmless copy called ``name``.
 
-    Events are disabled. The bodies of triggers and routines stay as they are.
+    Events are disabled, and foreign keys to other databases are left out.
+    The bodies of triggers and routines stay as they are.
     """
     old, new = _pattern(quoted(original)), re.sub(r"[\\/&]", r"\\\g<0>", quoted(name))
     typed = rf'({old}|"?{_pattern(original)}"?)\s*\.\s*'
     return rf"""
 /^(INSERT INTO `|\()/b
 s/^ALTER DATABASE {old} /ALTER DATABASE {new} /
-/^  `/s/((next|last|set)val\(){old}\./\1{new}./g
+/^CREATE TABLE `/{{
+    :table
+    /;$/!{{N; b table
+    }}
+    s/((next|last|set)val\(){old}\./\1{new}./g
+    s/,\n{_OUTER_KEY}[^\n]*[^,\n]//g
+}}
 /^\/\*!50106 CREATE\*\//s/ PRESERVE ENABLE / PRESERVE DISABLE /
 /^\/\*!50001 VIEW /{{
     s/{old}(\.`[^`]+`[.(])/{new}\1/g
@@ -49,6 +72,31 @@ s/^ALTER DATABASE {old} /ALTER DATABASE {new} /
     s/(50003 TRIGGER\s+(IF\s+NOT\s+EXISTS\s+)?){typed}/\1/I
     s/((INSERT|UPDATE|DELETE)\s+ON\s+){typed}/\1/I
 }}"""
+
+
+def without_tables(*, with_keys: bool) -> str:
+    """Return a program for sed that leaves out the tables, but can add their keys to other databases."""
+    keys = rf"""
+        /^CREATE TABLE `/{{s/^CREATE (.*) \($/ALTER \1 ADD/; h}}
+        /^{_OUTER_KEY}/{{s/,?$/;/; G; s/(.*)\n(.*)/\2\1/; p}}"""
+    return rf"""
+/^DELIMITER ;;$/,/^DELIMITER ;$/!{{
+    /^-- (Table|Sequence) structure for /,{_AFTER_TABLES}{{{keys if with_keys else ""}
+        {_AFTER_TABLES}!d
+    }}
+}}"""
+
+
+def code_and_views(script: str) -> tuple[str, str]:
+    """Return the two parts of a dump, as ``TABLES`` and ``VIEWS`` do it."""
+    code, first, rest = script.partition(f"\n{_FIRST_VIEW}")
+    return code, "".join(_HEADER.findall(code.partition("\nDELIMITER")[0])) + first + rest
+
+
+def database_options(properties: str, comment: str) -> str:
+    """Return the options of a database with these ``properties``."""
+    charset, collation = properties.split(" ")
+    return f"CHARACTER SET {charset} COLLATE {collation} COMMENT {literal(comment)}"
 
 
 def as_invoker(but: Collection[str]) -> str:
@@ -71,6 +119,22 @@ def accounts(script: str, present: str, own: str) -> list[str]:
         and _grantee(line) != own
         and not (line in done and (_grantee(line) or "SET DEFAULT ROLE" in line))
     ]
+
+
+def missing_accounts(script: str, present: str) -> str:
+    """Return ``script`` without the passwords, roles and global privileges of existing accounts."""
+    existing = set(_accounts_in(present))
+    lines, is_known = [], False
+    for line in script.split("\n"):
+        found = _GRANT.match(line)
+        is_known = found[2] in existing if found else is_known
+        if found and is_known:
+            is_new_role = re.fullmatch(_NAME, found[1]) and found[1] not in existing
+            is_wanted = is_new_role or (privileges([line]) and not found[1].endswith(" *.*"))
+        else:
+            is_wanted = not (is_known and "DEFAULT ROLE" in line)
+        lines += [line] if is_wanted else []
+    return "\n".join(lines)
 
 
 def test_accounts(script: str, present: str) -> list[str]:
@@ -110,6 +174,16 @@ def privileges_of(script: str, wanted: Collection[str]) -> list[str]:
 def account(user: str, host: str) -> str:
     """Return an account as a dump writes it. A role has no host."""
     return f"{quoted(user)}@{quoted(host)}" if host else quoted(user)
+
+
+def check_output(result: CommandResult, ignored: tuple[str, ...] = ()) -> None:
+    """Raise the errors in the output of ``mariadb --force``, which has exit status 0 after them."""
+    lines = result.output.encode(errors="replace").decode().splitlines()
+    errors = [one for one in lines if one.startswith("ERROR") and not one.startswith(ignored)]
+    if errors or result.status != 0:
+        raise failed_command(
+            "mariadb", replace(result, errors="\n".join([*errors, result.errors]))
+        )
 
 
 def _accounts_in(script: str) -> list[str]:

@@ -3,7 +3,7 @@
 import json
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from typing_extensions import override
@@ -11,6 +11,7 @@ from typing_extensions import override
 from qlop.features.dumps.run import (
     postgresql_dump,
     postgresql_scripts,
+    postgresql_swap,
     postgresql_tables,
     sql_session,
 )
@@ -22,7 +23,9 @@ from qlop.features.dumps.run.database_server import (
     DatabaseServer,
     Load,
     Purpose,
+    Replacement,
     Store,
+    Swap,
     checked,
     exchange,
     feed_of,
@@ -31,11 +34,11 @@ from qlop.features.dumps.run.database_server import (
 from qlop.features.dumps.run.dumped import DumpedDatabase, Survey
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.postgresql_dump import connection
+from qlop.features.dumps.run.postgresql_scripts import literal, quoted
 from qlop.features.dumps.run.sql_session import Contents, SqlSession, unhex
 from qlop.ports import GuestShell
 
 OLDEST: Final = 13
-_MAINTENANCE: Final = postgresql_dump.MAINTENANCE
 _SETTINGS: Final = (
     "SET client_encoding = 'UTF8'",
     "SET standard_conforming_strings = on",
@@ -53,6 +56,16 @@ WHERE mark.rolname = '{TEST_ROLE}' AND NOT r.rolcanlogin
 """
 _DEFINITIONS: Final = f'{{ {EXPAND} || true; }} | pg_restore --schema-only --file=- "$@"'
 """pg_restore reads only the beginning of the dump for this."""
+_ROLE_NAMES: Final = (
+    "/^(ALTER|GRANT|REVOKE|CREATE POLICY|CREATE USER MAPPING|SET SESSION) /"
+    "s/ (TO|FROM|FOR|ROLE|AUTHORIZATION) /\\n/; s/.*\\n//p"
+)
+"""A program for sed: the ends of the statements that can name roles."""
+_SUPERUSER: Final = """
+SELECT encode(convert_to(rolname, 'UTF8'), 'hex') FROM pg_roles
+WHERE oid = 10 AND rolsuper AND current_setting('is_superuser') = 'on'
+"""
+"""The first role of the server, usually postgres. A dump does not say who owns an extension."""
 _PROVIDERS: Final = {"i": "icu", "b": "builtin"}
 
 
@@ -62,16 +75,18 @@ class Postgresql(DatabaseServer):
 
     shell: GuestShell
     idle_timeout_s: float = IDLE_TIMEOUT_S
+    maintenance: str = postgresql_dump.MAINTENANCE
+    """The database for statements about the whole server."""
 
     @override
     async def version(self) -> str:
-        async with self._connected(_MAINTENANCE) as session:
+        async with self._connected(self.maintenance) as session:
             return await _version(session)
 
     @override
     async def survey(self) -> Survey:
         version = await self.version()
-        async with self._connected(_MAINTENANCE) as session:
+        async with self._connected(self.maintenance) as session:
             return await postgresql_dump.survey(session, version)
 
     @override
@@ -103,29 +118,47 @@ class Postgresql(DatabaseServer):
 
     @override
     async def create_accounts(self, script: str, purpose: Purpose) -> None:
-        async with self._connected(_MAINTENANCE) as session:
+        async with self._connected(self.maintenance) as session:
             server = postgresql_scripts.Server(
                 roles=await _names(session, "rolname", "pg_roles"),
                 tablespaces=await _names(session, "spcname", "pg_tablespace"),
                 own_role=await session.value("SELECT quote_ident(current_user)"),
                 version=int(await session.value("SHOW server_version_num")) // 10_000,
             )
-        await self._run(_MAINTENANCE, postgresql_scripts.accounts(script, server, purpose))
+        await self._run(self.maintenance, postgresql_scripts.accounts(script, server, purpose))
 
     @override
-    async def grant(self, script: str, purpose: Purpose) -> None:
+    async def missing_accounts(self, script: str) -> str:
+        async with self._connected(self.maintenance) as session:
+            roles = await _names(session, "rolname", "pg_roles")
+        return postgresql_scripts.missing_accounts(script, roles)
+
+    @override
+    async def create_needed_accounts(self, script: str, load: Load) -> Sequence[str]:
+        command = f"{_DEFINITIONS} | sed -nE '{_ROLE_NAMES}'"
+        named = checked(
+            "pg_restore", await exchange(self.shell, command, "--create", feed=load.feed)
+        )
+        async with self._connected(self.maintenance) as session:
+            existing = await _names(session, "rolname", "pg_roles")
+            roles = postgresql_scripts.needed_roles(script, named, existing)
+            await session.rows(*(f"CREATE ROLE {one}" for one in roles))
+        return roles
+
+    @override
+    async def grant_for_test(self, script: str) -> None:
         """Do nothing: the dump of a database has its privileges."""
 
     @override
     async def drop_test_accounts(self) -> None:
-        async with self._connected(_MAINTENANCE) as session:
+        async with self._connected(self.maintenance) as session:
             if TEST_ROLE in await _names(session, "rolname", "pg_roles"):
                 roles = {unhex(row[0]) for row in await session.rows(_TEST_ACCOUNTS)}
                 await session.rows(f"DROP ROLE {', '.join([*roles, TEST_ROLE])}")
 
     @override
     async def comments(self) -> Mapping[str, str]:
-        async with self._connected(_MAINTENANCE) as session:
+        async with self._connected(self.maintenance) as session:
             found = await session.rows(
                 "SELECT encode(convert_to(datname, 'UTF8'), 'hex'), encode(convert_to(coalesce("
                 "shobj_description(oid, 'pg_database'), ''), 'UTF8'), 'hex') FROM pg_database"
@@ -135,19 +168,24 @@ class Postgresql(DatabaseServer):
     @override
     async def create(self, database: str, *, properties: str, comment: str) -> None:
         options = " ".join(database_options(properties))
-        async with self._connected(_MAINTENANCE) as session:
-            await session.rows(f"CREATE DATABASE {_name(database)} TEMPLATE template0 {options}")
-            await session.rows(f"COMMENT ON DATABASE {_name(database)} IS {_text(comment)}")
+        async with self._connected(self.maintenance) as session:
+            await session.rows(f"CREATE DATABASE {quoted(database)} TEMPLATE template0 {options}")
+            await session.rows(f"COMMENT ON DATABASE {quoted(database)} IS {literal(comment)}")
 
     @override
     async def drop(self, database: str) -> None:
-        async with self._connected(_MAINTENANCE) as session:
-            await session.rows(f"DROP DATABASE {_name(database)} WITH (FORCE)")
+        async with self._connected(self.maintenance) as session:
+            await session.rows(f"DROP DATABASE {quoted(database)} WITH (FORCE)")
 
     @override
     async def load(self, load: Load) -> None:
+        # A materialized view may read a setting of its database.
+        await self._run(load.name, postgresql_scripts.settings(await self._about(load)))
+        async with self._connected(self.maintenance) as session:
+            owner = [f"--role={unhex(name)}" for (name,) in await session.rows(_SUPERUSER)]
         command = [
             "pg_restore", "--no-password", "--exit-on-error", f"--dbname={connection(load.name)}",
+            *owner,
             *(["--no-subscriptions"] if load.purpose is Purpose.TEST else []),
             *([] if await self._uses_tablespaces(load) else ["--no-tablespaces"]),
         ]  # fmt: skip
@@ -160,17 +198,32 @@ class Postgresql(DatabaseServer):
             return False
         script = f"{_DEFINITIONS} | sed -n 's/^SET default_tablespace = \\(.*\\);$/\\1/p'"
         wanted = checked("pg_restore", await exchange(self.shell, script, feed=load.feed))
-        async with self._connected(_MAINTENANCE) as session:
+        async with self._connected(self.maintenance) as session:
             existing = await _names(session, "spcname", "pg_tablespace")
         return {*wanted.splitlines()} <= {"''", *existing}
 
     @override
     async def finish(self, load: Load) -> None:
-        # No schema can have this name, so only the statements about the database are printed.
-        only_database = ("--create", "--schema=pg_none")
-        result = await exchange(self.shell, _DEFINITIONS, *only_database, feed=load.feed)
-        script = checked("pg_restore", result)
+        script = await self._about(load)
         await self._run(load.name, postgresql_scripts.database(script, load.purpose))
+
+    async def _about(self, load: Load) -> str:
+        """Return the statements of a dump about the database itself."""
+        only_database = ("--create", "--schema=pg_none")  # No schema can have this name.
+        result = await exchange(self.shell, _DEFINITIONS, *only_database, feed=load.feed)
+        return checked("pg_restore", result)
+
+    @override
+    @asynccontextmanager
+    async def replacing(self, swaps: Sequence[Swap], accounts: str) -> AsyncIterator[Replacement]:
+        is_replaced = any(one.name == self.maintenance for one in swaps)
+        server = replace(self, maintenance="template1") if is_replaced else self
+        async with (
+            self._connected(server.maintenance) as holder,
+            self._connected(server.maintenance) as keeper,
+            postgresql_swap.replacing(server, holder, keeper, swaps) as replacement,
+        ):
+            yield replacement
 
     @override
     async def contents(self, database: str, *, like: Mapping[str, str]) -> Contents:
@@ -229,19 +282,13 @@ def database_options(properties: str) -> list[str]:
     try:
         row = json.loads(properties)
         options = [f"ENCODING {row['encoding']}"]
-        options += [f"LC_COLLATE {_text(row['datcollate'])} LC_CTYPE {_text(row['datctype'])}"]
+        options += [f"LC_COLLATE {literal(row['datcollate'])} LC_CTYPE {literal(row['datctype'])}"]
         provider = _PROVIDERS.get(row.get("datlocprovider", "c"))
         if provider is not None:
             locale = row.get("datlocale") or row.get("daticulocale")
-            options.append(f"LOCALE_PROVIDER {provider} {provider}_LOCALE {_text(locale)}")
+            options.append(f"LOCALE_PROVIDER {provider} {provider}_LOCALE {literal(locale)}")
+        if rules := row.get("daticurules"):
+            options.append(f"ICU_RULES {literal(rules)}")
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         raise DumpError("The properties of the database in dump.json are invalid.") from None
     return options
-
-
-def _name(name: str) -> str:
-    return '"' + name.replace('"', '""') + '"'
-
-
-def _text(text: str) -> str:
-    return "'" + text.replace("'", "''") + "'"

@@ -12,12 +12,18 @@ _PART: Final = re.compile(r"""\s+|(?:--|\\).*|((?:'[^']*'|"[^"]*"|[^;'"])*+;)|(?
 _ROLE: Final = re.compile(
     rf"(?:CREATE ROLE|ALTER ROLE|COMMENT ON ROLE|GRANT {_NAME} TO) ({_NAME})"
 )
+_MEMBER: Final = re.compile(rf"GRANT ({_NAME}) TO ")
 _TABLESPACE: Final = re.compile(rf"CREATE TABLESPACE ({_NAME})")
 _GRANTOR: Final = re.compile(rf" GRANTED BY {_NAME};$")
 _FIRST_WITH_STRICT_GRANTORS: Final = 16
 _DATABASE: Final = re.compile(
     rf"((?:ALTER|ALTER ROLE {_NAME} IN|COMMENT ON|(?:GRANT|REVOKE) [A-Z, ]+ ON) DATABASE ){_NAME}"
 )
+_SETTING: Final = re.compile(
+    r'ALTER DATABASE :"DBNAME" SET (?!"?(role|session_authorization|default_tablespace'
+    r'|default_transaction_\w+|\w+_timeout|\w+_preload_libraries)"? )'
+)
+"""A setting of a database that the load may need. The others would hinder it."""
 _SESSION: Final = (
     "SET client_encoding",
     "SET standard_conforming",
@@ -58,6 +64,30 @@ def accounts(script: str, server: Server, purpose: Purpose) -> list[str]:
     return ["BEGIN;", f"CREATE ROLE {TEST_ROLE};", *chosen, *marks, "COMMIT;"]
 
 
+def missing_accounts(script: str, roles: frozenset[str]) -> str:
+    """Return the statements of ``script`` about roles that are not among ``roles``."""
+    return "\n".join(
+        statement
+        for statement in _statements(script)
+        if statement.startswith(_SESSION)
+        or ((found := _ROLE.match(statement)) and found[1] not in roles)
+        or ((found := _MEMBER.match(statement)) and found[1] not in roles)
+    )
+
+
+def needed_roles(script: str, definitions: str, roles: frozenset[str]) -> list[str]:
+    """Return the roles of ``script`` that ``definitions`` name, and that are not among ``roles``."""
+    named = set(re.findall(r'"(?:[^"\n]|"")*"|\w+', definitions)) - roles
+    found = (_ROLE.match(one) for one in _statements(script) if one.startswith("CREATE ROLE"))
+    return [one[1] for one in found if one and one[1] in named]
+
+
+def settings(script: str) -> list[str]:
+    """Return the statements of ``database`` that come before the load."""
+    statements = database(script, Purpose.TEST)
+    return [one for one in statements if one.startswith(_SESSION[:2]) or _SETTING.match(one)]
+
+
 def database(script: str, purpose: Purpose) -> list[str]:
     """Return the statements that give the connected database its owner, settings and privileges.
 
@@ -71,6 +101,16 @@ def database(script: str, purpose: Purpose) -> list[str]:
         elif found and (purpose is Purpose.USE or not statement.startswith("COMMENT")):
             chosen.append(f'{found[1]}:"DBNAME"{statement[found.end() :]}')
     return chosen
+
+
+def quoted(name: str) -> str:
+    """Return a name for SQL."""
+    return '"' + name.replace('"', '""') + '"'
+
+
+def literal(text: str) -> str:
+    """Return a text for SQL."""
+    return "'" + text.replace("'", "''") + "'"
 
 
 def _for_version(statement: str, version: int) -> str:

@@ -1,24 +1,25 @@
 """Restore databases from a dump: into a test guest to verify it, or for use.
 
-Both take the same steps: the accounts, the tables of all databases, and then what needs other
-databases or accounts.
+For use, each database is loaded under a name that no client knows, and compared. Only then all of
+them get their real names. A database that had such a name is kept, and qlop never deletes it.
 """
 
 import asyncio
 import contextlib
 import itertools
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from qlop.features.dumps.run import comparison
+from qlop.features.dumps.run import comparison, swap
 from qlop.features.dumps.run.archive import DumpFolder
 from qlop.features.dumps.run.database_server import (
     EXPAND,
     DatabaseServer,
     Load,
     Purpose,
+    Swap,
     checked,
     exchange,
     version_numbers,
@@ -27,6 +28,7 @@ from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.job import Report
 from qlop.model.desired.features.dumps import DatabaseEngine
+from qlop.model.dump_status import DumpTask
 from qlop.model.stored_dump import RestoreTest, StoredDatabase, StoredDump, StoredFile
 from qlop.ports import PortError
 
@@ -41,7 +43,11 @@ Wanted = Sequence[tuple[StoredDatabase, str]]
 """Databases of a dump, each with the name that it gets."""
 
 
-def _ignore(_: str) -> None:
+Record = Callable[[DumpTask | None], None]
+"""Stores durably that the databases were swapped, or may be. None means that they were not."""
+
+
+def _ignore(_: object) -> None:
     """Report nothing."""
 
 
@@ -59,7 +65,7 @@ class Restorer:
         """Restore all accounts and databases, compare their contents, and delete them again."""
         try:
             await self.check_same_version()
-            await self._try(self.dump.databases)
+            await self._try()
         except (DumpError, PortError) as error:
             return RestoreTest(at=self.folder.now(), guest=self.guest, problem=str(error))
         flaws = self.dump.flaws
@@ -87,38 +93,115 @@ class Restorer:
         *,
         replace: bool = False,
         accounts: bool = False,
+        missing_accounts: bool = False,
         report: Report = _ignore,
-    ) -> None:
-        """Restore databases, and compare their contents.
+        record: Record = _ignore,
+    ) -> str:
+        """Restore databases, and return what the user has to know besides the success.
 
-        With ``replace`` existing databases of these names are deleted. This needs a dump that was
-        restored in a test, and is still readable. With ``accounts`` the accounts of the dump are
-        created, and existing ones get its passwords.
+        With ``replace`` they replace existing databases. This needs a dump that was restored in a
+        test. With ``accounts`` the accounts of the dump are created, and existing ones get its
+        passwords. With ``missing_accounts`` existing ones keep theirs.
 
         Raises:
-            DumpError: if it failed. A database whose tables could not be loaded is deleted.
-            PortError: if the guest or the storage does not respond.
+            DumpError: if it failed. The message says which databases are in use now.
+            PortError: if the guest or the storage does not respond, before anything was changed.
         """
         version = await self.server.version()
         if self._major(version) < self._major(self.dump.server_version):
             raise DumpError(f"{self._versions(version)} Use this version or a newer one.")
-        existing = await self._remove_test(accounts=accounts)
-        replaced = [(database, name) for database, name in wanted if name in existing]
-        for database, name in replaced:
-            await self._check_replacement(database, name, replace=replace)
+        existing = await self._remove_test(accounts=accounts or missing_accounts)
+        swaps = await self._swaps(wanted, existing, replace=replace)
+        script, notes = await self._accounts(), []
+        if accounts or missing_accounts:
+            report(f"restoring the accounts in {self.guest}")
+            script = script if accounts else await self.server.missing_accounts(script)
+            await self.server.create_accounts(script, Purpose.USE)
+        else:
+            needed = [await self.server.create_needed_accounts(script, one.load) for one in swaps]
+            if roles := ", ".join(itertools.chain(*needed)):
+                notes.append(f"These roles were missing, and were created without login: {roles}.")
+            script = ""
         is_newer = self._major(version) != self._major(self.dump.server_version)
-        if replaced and is_newer:
-            report(f"testing the dump with version {version}, before anything is deleted")
-            await self._try([database for database, _ in wanted], is_newer=True)
-        names = {name for _, name in replaced}
-        await self._restore(
-            wanted,
-            Purpose.USE,
-            accounts=accounts,
-            is_newer=is_newer,
-            replaced=names,
-            report=report,
+        end = await self._swap(swaps, script, report, record, checksums=not is_newer)
+        note = " ".join(filter(None, [end.note, *notes]))
+        record(DumpTask(doing="", has_ended=True, problem=end.problem, note=note))
+        await self._remove_loaded()
+        if end.problem:
+            raise DumpError(f"{end.problem} {note}".strip())
+        return note
+
+    async def _swaps(
+        self, wanted: Wanted, existing: Collection[str], *, replace: bool
+    ) -> list[Swap]:
+        swaps, taken = [], {*existing}
+        for database, name in wanted:
+            if name in existing:
+                await self._check_replacement(database, name, replace=replace)
+            loaded, kept = swap.side_names(name, self.folder.now(), taken)
+            taken.add(loaded)
+            feed = partial(self._read, database.file)
+            load = Load(
+                original=database.name, name=loaded, feed=feed, purpose=Purpose.USE, is_beside=True
+            )
+            kept = kept if name in existing else ""
+            swaps.append(Swap(load=load, name=name, kept=kept, stored=database))
+        return swaps
+
+    async def _swap(
+        self,
+        swaps: Sequence[Swap],
+        accounts: str,
+        report: Report,
+        record: Record,
+        *,
+        checksums: bool,
+    ) -> DumpTask:
+        """Load and swap the databases. It is an error only if nothing was swapped."""
+        kept = [f"The old database {one.name} is kept as {one.kept}." for one in swaps if one.kept]
+        places = ", ".join(one.kept for one in swaps if one.kept)
+        unknown = (
+            "The restore was interrupted while the loaded databases got their names. Check which"
+            " data they have." + f" If they are new, the old data is in {places}." * bool(kept)
         )
+        begun: list[bool] = []
+
+        def begin() -> None:
+            record(DumpTask(doing="", has_ended=True, problem=unknown))
+            begun.append(True)
+
+        problems: list[str] = []
+        try:
+            for one in swaps:
+                await self.server.create(
+                    one.load.name, properties=one.stored.properties, comment=""
+                )
+            async with self.server.replacing(swaps, accounts) as replacement:
+                for one in swaps:
+                    report(f"restoring {one.stored.name} as {one.name} in {self.guest}")
+                    problems += await _proven(replacement.server, one, checksums=checksums)
+                report(f"putting the databases in their places in {self.guest}")
+                if missing := await replacement.commit(begin):
+                    problems.append(
+                        f"The tables were restored, but the rest is incomplete: {missing}"
+                    )
+        except (DumpError, PortError) as error:
+            if begun and isinstance(error, PortError):
+                raise DumpError(f"{unknown} The cause: {error}") from None
+            record(None)
+            await self._remove_loaded()
+            raise DumpError(f"The restore failed, and no database was changed: {error}") from None
+        if kept:
+            kept.append(
+                "Delete old databases with DROP DATABASE when you no longer need their rows."
+            )
+        if clients := ", ".join(sorted(replacement.gate.clients)):
+            kept.append(f"These clients were disconnected: {clients}.")
+        return DumpTask(doing="", problem=" ".join(problems[:3]), note=" ".join(kept))
+
+    async def _remove_loaded(self) -> None:
+        with contextlib.suppress(DumpError, PortError):  # The next restore or test removes them.
+            await self._remove_test(accounts=False)
 
     async def _check_replacement(
         self, database: StoredDatabase, name: str, *, replace: bool
@@ -132,15 +215,17 @@ class Restorer:
             )
         await self._read(database.file, _discard)  # It may be damaged since its test.
 
-    async def _try(self, databases: Sequence[StoredDatabase], *, is_newer: bool = False) -> None:
-        """Restore ``databases`` and delete them again. Each has its own name, if that is free."""
+    async def _try(self) -> None:
+        """Restore the databases and delete them again. Each has its own name, if that is free."""
         existing = await self._remove_test()  # An earlier test may have been interrupted.
-        taken = {*existing, *(one.name for one in databases)}
+        taken = {*existing, *(one.name for one in self.dump.databases)}
         numbered = (f"{TEST_DATABASE}_{number}" for number in itertools.count(1))
         free = (name for name in numbered if name not in taken)
-        wanted = [(one, next(free) if one.name in existing else one.name) for one in databases]
+        wanted = [
+            (one, next(free) if one.name in existing else one.name) for one in self.dump.databases
+        ]
         try:
-            await self._restore(wanted, Purpose.TEST, accounts=True, is_newer=is_newer)
+            await self._load_for_test(wanted)
         except (DumpError, PortError):
             with contextlib.suppress(DumpError, PortError):  # The first error is the cause.
                 await self._remove_test()
@@ -148,77 +233,42 @@ class Restorer:
         await self._remove_test()
 
     async def _remove_test(self, *, accounts: bool = True) -> Collection[str]:
-        """Delete the databases of a test, and its accounts. Return the other databases."""
+        """Delete what a test or an unfinished load has left. Return the other databases."""
         comments = await self.server.comments()
-        left = [name for name, comment in comments.items() if comment == TEST_COMMENT]
+        tested = [name for name, comment in comments.items() if comment == TEST_COMMENT]
+        left = {*tested, *filter(swap.LOADED.fullmatch, comments)}
         for name in left:
             await self.server.drop(name)
-        if left or accounts:
+        if tested or accounts:
             await self.server.drop_test_accounts()
         return comments.keys() - left
 
-    async def _restore(
-        self,
-        wanted: Wanted,
-        purpose: Purpose,
-        *,
-        accounts: bool,
-        is_newer: bool,
-        replaced: Collection[str] = (),
-        report: Report = _ignore,
-    ) -> None:
-        """Take all steps. Loaded databases are finished and kept, also after an error."""
-        script = ""
-        if accounts:
-            report(f"restoring the accounts in {self.guest}")
-            feed = partial(self._read, self.dump.accounts)
-            script = checked("zstd", await exchange(self.server.shell, EXPAND, feed=feed))
-            await self.server.create_accounts(script, purpose)
+    async def _load_for_test(self, wanted: Wanted) -> None:
+        """Restore the accounts, all tables, and then what needs other databases or accounts."""
+        server, script = self.server, await self._accounts()
+        await server.create_accounts(script, Purpose.TEST)
         loaded: list[tuple[StoredDatabase, Load]] = []
         problems: list[str] = []
         for database, name in wanted:
-            report(f"restoring {database.name} as {name} in {self.guest}")
             feed = partial(self._read, database.file)
-            load = Load(original=database.name, name=name, feed=feed, purpose=purpose)
-            try:
-                await self._load(database, load, replaces=name in replaced)
-            except (DumpError, PortError) as error:
-                problems.insert(0, str(error))
-                break
+            load = Load(original=database.name, name=name, feed=feed, purpose=Purpose.TEST)
+            await server.create(name, properties=database.properties, comment=TEST_COMMENT)
+            await server.load(load)
             loaded.append((database, load))
             with _noting(problems, f"Database {name} was restored, but differs from the dump:"):
-                await comparison.compare_rows(self.server, database, name, checksums=not is_newer)
-        if accounts:
-            with _noting(problems, "The tables were restored, but privileges are missing:"):
-                await self.server.grant(script, purpose)
+                await comparison.compare_rows(server, database, name, checksums=True)
+        with _noting(problems, "The tables were restored, but privileges are missing:"):
+            await server.grant_for_test(script)
         for database, load in loaded:
             with _noting(problems, f"Database {load.name} has its tables, but is incomplete:"):
-                await self.server.finish(load)
-                await comparison.compare_objects(self.server, database, load.name)
+                await server.finish(load)
+                await comparison.compare_objects(server, database, load.name)
         if problems:
             raise DumpError(" ".join(problems[:3]))
 
-    async def _load(self, database: StoredDatabase, load: Load, *, replaces: bool) -> None:
-        """Create a database with its tables. If this fails, the new database is deleted."""
-        is_test = load.purpose is Purpose.TEST
-        if replaces:
-            await self.server.drop(load.name)
-        try:
-            comment = TEST_COMMENT if is_test else database.comment
-            await self.server.create(load.name, properties=database.properties, comment=comment)
-            try:
-                await self.server.load(load)
-            except (DumpError, PortError):
-                with contextlib.suppress(DumpError, PortError):  # The first error is the cause.
-                    await self.server.drop(load.name)
-                raise
-        except (DumpError, PortError) as error:
-            if not replaces:
-                raise
-            raise DumpError(
-                f"The old database {load.name} was deleted, but the restore failed. Correct the"
-                f" cause, then restore the dump again. The cause: {error}"
-            ) from None
+    async def _accounts(self) -> str:
+        feed = partial(self._read, self.dump.accounts)
+        return checked("zstd", await exchange(self.server.shell, EXPAND, feed=feed))
 
     async def _read(self, file: StoredFile, write: Write) -> None:
         """Decrypt ``file`` into ``write``, and compare its checksum."""
@@ -237,6 +287,24 @@ class Restorer:
 def major_version(engine: DatabaseEngine, version: str) -> tuple[int, ...]:
     """Return the part of a version that a test guest must share with the dumped server."""
     return version_numbers(version)[: _VERSION_PARTS[engine]]
+
+
+async def _proven(server: DatabaseServer, one: Swap, *, checksums: bool) -> list[str]:
+    """Load a database, and return its faults. A database with a fault replaces no other."""
+    await server.load(one.load)
+    problems: list[str] = []
+    with _noting(problems, f"Database {one.name} was restored, but differs from the dump:"):
+        await comparison.compare_rows(server, one.stored, one.load.name, checksums=checksums)
+    with _noting(problems, f"Database {one.name} has its tables, but is incomplete:"):
+        await server.finish(one.load)
+        await comparison.compare_objects(server, one.stored, one.load.name)
+    if problems and one.kept:
+        fault = problems[0].partition(": ")[2]
+        raise DumpError(
+            f"The loaded database differs from the dump: {fault} To look at it, restore it with"
+            f" `--database {one.stored.name} --as NAME`."
+        )
+    return problems
 
 
 @contextlib.contextmanager

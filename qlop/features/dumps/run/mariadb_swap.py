@@ -1,0 +1,292 @@
+"""Put loaded databases of MariaDB in their places.
+
+MariaDB can't rename a database. One RENAME TABLE moves all old tables away and all new ones in.
+Triggers, routines, events and views can't be moved, so they are created again from the dump.
+The guest gets all these statements first, and runs them to the end, also if qlop is killed.
+"""
+
+import itertools
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field, replace
+from typing import Final
+
+from qlop.features.dumps.run import mariadb_scripts
+from qlop.features.dumps.run.database_server import (
+    EXPAND,
+    DatabaseServer,
+    Replacement,
+    Swap,
+    checked,
+    exchange,
+    feed_of,
+)
+from qlop.features.dumps.run.failure import DumpError, failed_command
+from qlop.features.dumps.run.mariadb_scripts import CLIENT, MISSING_OBJECT, check_output
+from qlop.features.dumps.run.mariadb_tables import literal, quoted
+from qlop.features.dumps.run.sql_session import SqlSession, unhex
+from qlop.features.dumps.run.swap import SILENCE_S, Gate
+from qlop.ports import CommandResult, ErrorKind, PortError
+
+DEFINITIONS: Final = "qlop_definitions"
+"""A table in the kept database, with the script of its former triggers, routines, events and views."""
+_PART: Final = 1024**2
+_NEXT: Final = "\n-- qlop: next part\n"
+_SCRIPT: Final = f"""
+trap '' HUP PIPE; LC_ALL=C
+for part in swap undo code grants views; do IFS= read -rd '' $part || exit; done
+run() {{ printf %s "${{!1}}" | mariadb "${{@:2}}" 2>&1 | grep -a ^ERROR; return ${{PIPESTATUS[1]}}; }}
+if said=$(run swap "$@"); then
+    said=$(for part in code grants views; do printf %s '{_NEXT}'; run $part --force "$@"; done)
+else
+    run undo --force "$@" >/dev/null
+fi
+printf '%s\\n' "$said"
+"""
+_SETTINGS: Final = (
+    "SET sql_mode = '', foreign_key_checks = 0, lock_wait_timeout = 60, max_statement_time = 0,"
+    " system_versioning_alter_history = KEEP"
+)
+_DUMP: Final = "mariadb-dump --no-data --skip-lock-tables --force --comments --triggers"
+_TABLES: Final = (
+    "SELECT hex(TABLE_NAME) FROM information_schema.TABLES WHERE TABLE_SCHEMA = {}"
+    " AND TABLE_TYPE NOT IN ('VIEW', 'TEMPORARY')"
+)
+_TRIGGERS: Final = """
+SELECT hex(TRIGGER_NAME), hex(EVENT_OBJECT_TABLE) FROM information_schema.TRIGGERS
+WHERE EVENT_OBJECT_SCHEMA = {}
+"""
+_CODE: Final = """
+SELECT hex('VIEW'), hex(TABLE_NAME) FROM information_schema.TABLES
+WHERE TABLE_SCHEMA = {0} AND TABLE_TYPE = 'VIEW'
+UNION ALL SELECT hex(concat(type)), hex(name) FROM mysql.proc WHERE db = {0}
+UNION ALL SELECT hex('EVENT'), hex(name) FROM mysql.event WHERE db = {0}
+"""
+_DEFAULTS: Final = """
+SELECT hex(TABLE_NAME), hex(COLUMN_NAME), hex(COLUMN_DEFAULT) FROM information_schema.COLUMNS
+WHERE TABLE_SCHEMA = {0} AND instr(COLUMN_DEFAULT, {0})
+"""
+_KEYS: Final = """
+SELECT hex(k.TABLE_SCHEMA), hex(k.TABLE_NAME), hex(k.CONSTRAINT_NAME), hex(REFERENCED_TABLE_SCHEMA),
+hex(k.REFERENCED_TABLE_NAME), hex(concat('ON DELETE ', DELETE_RULE, ' ON UPDATE ', UPDATE_RULE)),
+hex(COLUMN_NAME), hex(REFERENCED_COLUMN_NAME)
+FROM information_schema.KEY_COLUMN_USAGE k JOIN information_schema.REFERENTIAL_CONSTRAINTS r
+ON BINARY r.CONSTRAINT_SCHEMA = k.TABLE_SCHEMA AND BINARY r.TABLE_NAME = k.TABLE_NAME
+AND r.CONSTRAINT_NAME = k.CONSTRAINT_NAME
+WHERE BINARY REFERENCED_TABLE_SCHEMA <> k.TABLE_SCHEMA ORDER BY 1, 2, 3, ORDINAL_POSITION
+"""
+"""The columns of the foreign keys from one database to another."""
+_REFUSE: Final = (
+    "FOR EACH ROW SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT ="
+    " 'qlop restores this database. If this lasts, run qlop restore-dump --replace again.'"
+)
+
+
+@dataclass(slots=True)
+class _Steps:
+    """The statements of a swap, in the order of their use. ``undo`` follows a failed ``renames``."""
+
+    prepare: list[str] = field(default_factory=list)
+    old_triggers: list[str] = field(default_factory=list)
+    renames: list[str] = field(default_factory=list)
+    undo: list[str] = field(default_factory=list)
+    code: list[str] = field(default_factory=list)
+    views: list[str] = field(default_factory=list)
+
+
+@asynccontextmanager
+async def replacing(
+    server: DatabaseServer,
+    holder: SqlSession,
+    keeper: SqlSession,
+    swaps: Sequence[Swap],
+    grants: Sequence[str],
+) -> AsyncIterator[Replacement]:
+    """Keep clients out of the old databases. ``grants`` are run when the new tables are in place."""
+    old = [one.name for one in swaps if one.kept]
+    definitions = {name: await _definitions(server, name) for name in old}
+    holder_id = await holder.value("SELECT connection_id()")
+    uses = "".join(
+        f" OR BINARY DB = {name} OR STATE LIKE 'Waiting for table%' AND instr(INFO, {name})"
+        for name in map(literal, old)
+    )
+    clients = (
+        f"FROM information_schema.PROCESSLIST WHERE (0{uses}) AND USER <> 'system user'"
+        f" AND ID NOT IN (connection_id(), {holder_id})"
+    )
+    evict = _kill(f"SELECT ID {clients}")
+    who = f"SELECT hex(concat(USER, '@', regexp_replace(HOST, ':[0-9]+$', ''))) {clients}"
+    gate = Gate(holder, keeper, [who, evict])
+
+    async def commit(begin: Callable[[], None]) -> str:
+        code = [await _code(server, one) for one in swaps]
+        await gate.stop()
+        steps = _Steps(code=[f"{one};" for one in await _keys(keeper, swaps)])
+        for swap, script in zip(swaps, code, strict=True):
+            await _add_old(steps, keeper, swap, definitions.get(swap.name))
+            await _add_new(steps, keeper, swap, script)
+        # Otherwise the routines would lose their privileges when they are created again.
+        automatic = "SET GLOBAL automatic_sp_privileges = {};".format
+        before = await keeper.value("SELECT @@automatic_sp_privileges")
+        rename = [f"RENAME TABLE {', '.join(steps.renames)}"] if steps.renames else []
+        unlock = [evict, _kill(f"SELECT {holder_id} ID")]
+        parts = (
+            [f"{one};" for one in (*steps.prepare, *unlock, *steps.old_triggers, *rename)],
+            steps.undo,
+            [automatic(0), *steps.code, automatic(before)],
+            grants,
+            steps.views,
+        )
+        text = "".join("\n".join([f"{_SETTINGS};", *part, "\0"]) for part in parts)
+        begin()
+        result = await exchange(server.shell, _SCRIPT, *CLIENT, feed=feed_of(text))
+        return await _outcome(server, keeper, swaps, result)
+
+    # A damaged table has no engine, and can't be locked.
+    tables = [
+        f"{quoted(name)}.{quoted(table)} READ"
+        for name in old
+        for (table,) in await _texts(keeper, f"{_TABLES} AND ENGINE IS NOT NULL", name)
+    ]
+    locks = [f"LOCK TABLES {', '.join(tables)}"] if tables else []
+    async with gate.closed([_SETTINGS, f"SET wait_timeout = {SILENCE_S}", *locks]):
+        yield Replacement(server=server, gate=gate, commit=commit)
+
+
+async def _add_old(
+    steps: _Steps, session: SqlSession, swap: Swap, definitions: tuple[str, str] | None
+) -> None:
+    """Add what moves the old database away, or creates the database if it is new."""
+    name, kept = quoted(swap.name), swap.kept
+    steps.prepare.append(f"CREATE DATABASE {kept or name}")
+    if definitions is None:
+        return
+    everything, triggers = definitions
+    data, table = everything.encode(errors="surrogateescape"), f"{kept}.{DEFINITIONS}"
+    steps.prepare.append(f"CREATE TABLE {table} (part serial, script longblob)")
+    steps.prepare += [
+        f"INSERT INTO {table} (script) VALUES (x'{data[at : at + _PART].hex()}')"
+        for at in range(0, len(data), _PART)
+    ]
+    for trigger, _ in await _texts(session, _TRIGGERS, swap.name):
+        steps.old_triggers.append(f"DROP TRIGGER {name}.{quoted(trigger)}")
+    steps.undo += [f"USE {name}", triggers]
+    for (one,) in await _texts(session, _TABLES, swap.name):
+        steps.renames.append(f"{name}.{quoted(one)} TO {kept}.{quoted(one)}")
+    steps.code.append("SET sql_mode = ORACLE;")  # Only this mode knows packages.
+    for kind, one in await _texts(session, _CODE, swap.name):
+        steps.code.append(f"DROP {kind} IF EXISTS {name}.{quoted(one)};")
+    steps.code.append("SET sql_mode = '';")
+
+
+async def _add_new(steps: _Steps, session: SqlSession, swap: Swap, script: str) -> None:
+    """Add what moves the loaded tables in, and creates the rest of the database from ``script``."""
+    name, loaded = quoted(swap.name), swap.load.name
+    triggers = await _texts(session, _TRIGGERS, loaded)
+    steps.prepare += [f"DROP TRIGGER {loaded}.{quoted(one)}" for one, _ in triggers]
+    guards = []
+    for number, (table,) in enumerate(await _texts(session, _TABLES, loaded)):
+        place = f"{loaded}.{quoted(table)}"
+        if any(table == one for _, one in triggers):
+            # Until the table has its own triggers again, other triggers refuse each change.
+            beside = f"{name}.{loaded[:24]}_{number}"
+            steps.prepare.append(f"RENAME TABLE {place} TO {beside}")
+            steps.undo.append(f"DROP TABLE IF EXISTS {beside};")
+            place = beside
+            for event in ("INSERT", "UPDATE", "DELETE"):
+                guard = f"{beside}_{event}"
+                steps.prepare.append(f"CREATE TRIGGER {guard} BEFORE {event} ON {place} {_REFUSE}")
+                guards.append(f"DROP TRIGGER {guard};")
+        steps.renames.append(f"{place} TO {name}.{quoted(table)}")
+    defaults = await _texts(session, _DEFAULTS, loaded)  # They name the database of a sequence.
+    for table, columns in itertools.groupby(defaults, key=lambda row: row[0]):
+        changes = ", ".join(
+            f"ALTER {quoted(column)} SET DEFAULT ({value.replace(quoted(loaded), name)})"
+            for _, column, value in columns
+        )
+        steps.code.append(f"ALTER TABLE {name}.{quoted(table)} {changes};")
+    code, views = mariadb_scripts.code_and_views(script)
+    options = mariadb_scripts.database_options(swap.stored.properties, swap.stored.comment)
+    steps.code += [f"ALTER DATABASE {name} {options};", f"USE {name}", code, *guards]
+    steps.views += [] if swap.is_copy else [f"USE {name}", views]
+
+
+async def _keys(session: SqlSession, swaps: Sequence[Swap]) -> list[str]:
+    """Return the statements that free the kept tables of foreign keys to and from other databases.
+
+    A foreign key follows a renamed table, so those of other databases would use the old tables.
+    """
+    kept = {one.name: one.kept for one in swaps if one.kept}
+
+    def statements(key: Sequence[str], rows: Sequence[Sequence[str]]) -> Iterator[str]:
+        schema, table, name, target, parent, rules = key
+        alter = f"ALTER TABLE {quoted(kept.get(schema, schema))}.{quoted(table)}"
+        if schema in kept or target in kept:
+            yield f"{alter} DROP FOREIGN KEY {quoted(name)}"
+        if schema not in kept and target in kept:
+            own, other = (", ".join(quoted(row[at]) for row in rows) for at in (-2, -1))
+            yield (
+                f"{alter} ADD CONSTRAINT {quoted(name)} FOREIGN KEY ({own}) REFERENCES"
+                f" {quoted(target)}.{quoted(parent)} ({other}) {rules}"
+            )
+
+    found = itertools.groupby(await _texts(session, _KEYS) if kept else (), lambda row: row[:6])
+    return [one for key, rows in found for one in statements(key, [*rows])]
+
+
+async def _outcome(
+    server: DatabaseServer, session: SqlSession, swaps: Sequence[Swap], result: CommandResult
+) -> str:
+    """Return what is missing in the new databases. The errors are those of ``Replacement.commit``."""
+    first, *parts = result.output.split(_NEXT.rstrip())
+    try:
+        if parts:
+            for part, ignored in zip(parts, ((), MISSING_OBJECT, ()), strict=True):
+                check_output(replace(result, output=part), ignored)
+            for swap in swaps:
+                if swap.is_copy:
+                    await server.finish(replace(swap.load, name=swap.name, is_beside=False))
+            return ""
+        error = failed_command("mariadb", replace(result, errors=f"{first}\n{result.errors}"))
+        for created in (one.kept or one.name for one in swaps):
+            if {name for (name,) in await _texts(session, _TABLES, created)} - {DEFINITIONS}:
+                raise PortError(ErrorKind.AMBIGUOUS, str(error))
+            await session.rows(f"DROP DATABASE IF EXISTS {quoted(created)}")
+    except DumpError as failure:
+        if parts:
+            return str(failure)
+        raise PortError(ErrorKind.AMBIGUOUS, str(failure)) from None
+    raise error
+
+
+async def _definitions(server: DatabaseServer, name: str) -> tuple[str, str]:
+    """Return the script of a database without its rows, and that of only its triggers."""
+    found = []
+    for options in ("--routines --events", "--no-create-info"):
+        script = f'{_DUMP} {options} --default-character-set=utf8mb4 -- "$1"'
+        result = await exchange(server.shell, script, name, feed=feed_of(""))
+        # A view without its table is an error, but no reason to refuse the restore.
+        is_whole = "\n-- Dump completed" in result.output
+        found.append(result.output if is_whole else checked("mariadb-dump", result))
+    return found[0], found[1]
+
+
+async def _code(server: DatabaseServer, swap: Swap) -> str:
+    """Return the dump of a database without its tables."""
+    program = mariadb_scripts.without_tables(with_keys=not swap.is_copy)
+    program += mariadb_scripts.renaming(swap.load.original, swap.name) if swap.is_copy else ""
+    script = f'{EXPAND} | LC_ALL=C sed -E "$1"'
+    return checked("sed", await exchange(server.shell, script, program, feed=swap.load.feed))
+
+
+async def _texts(session: SqlSession, query: str, database: str = "") -> list[list[str]]:
+    rows = await session.rows(query.format(literal(database)))
+    return [[unhex(one) for one in row] for row in rows]
+
+
+def _kill(query: str) -> str:
+    """Return a statement that ends connections. It is no error if one has just ended by itself."""
+    return "EXECUTE IMMEDIATE " + literal(
+        "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END;"
+        f" FOR one IN ({query}) DO KILL one.ID; END FOR; END"
+    )
