@@ -1,14 +1,14 @@
 """Say for each guest of the manifests whether it works, or why not."""
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.dump_status import DumpStatus
+from qlop.model.dump_status import DumpStatus, DumpTask
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import GuestName
@@ -57,8 +57,14 @@ def progress(source: PlanInput, status: Status, dumps: Sequence[DumpStatus]) -> 
             guests[name] = GuestProgress(Stage.UNSURE, status.stalled)
             continue
         running = guest.inflight.intended if guest.inflight is not None else None
-        guests[name] = GuestProgress(
-            *(_dump(want, guest, status, dumps) or _guest(want, guest, source, status)),
+        loads = {one.name: one.ordered for one in dumps if one.guest == name}
+        found = _dumps(want, guest, status, loads) or GuestProgress(
+            *_guest(want, guest, source, status)
+        )
+        notes = [one.note for one in loads.values() if one and found.stage is Stage.DONE]
+        guests[name] = replace(
+            found,
+            message=" ".join(filter(None, [found.message, *notes])),
             exists=guest.power is not None,
             restoring_since=running.at if running and running.verb is Verb.RESTORE else None,
         )
@@ -83,18 +89,29 @@ def _work(subject: SubjectStatus | ObjectStatus) -> str:
     return held.message if held is not None and held.reason in _RUNNING and not is_backup else ""
 
 
-def _dump(
-    want: DesiredGuest, guest: SubjectStatus, status: Status, dumps: Sequence[DumpStatus]
-) -> tuple[Stage, str] | None:
-    """Return how far the dump of a restored guest is, None if it waits for none."""
+def _dumps(
+    want: DesiredGuest, guest: SubjectStatus, status: Status, loads: Mapping[str, DumpTask | None]
+) -> GuestProgress | None:
+    """Return how far the dumps of a restored guest are, None if it waits for none."""
     for order in status.orders if guest.power is Power.RUNNING else ():
-        if isinstance(order, Restore) and order.dump and order.replica == want.replica:
-            dump = next((one for one in dumps if one.name == order.dump), None)
-            if dump is not None and dump.doing:
-                return Stage.WORKING, dump.doing
-            if dump is not None and dump.problem:
-                return Stage.UNSURE, f"Its dump is not restored yet: {dump.problem}"
-            return Stage.UNSURE, "Its dump is restored when its health checks pass."
+        if isinstance(order, Restore) and order.dumps and order.replica == want.replica:
+            problem = (
+                f"The manifests don't have it. To go on without it: `qlop revoke {order.id}`."
+            )
+            missing = DumpTask(doing="", has_ended=True, problem=problem)
+            tasks = {name: one for name in order.dumps if (one := loads.get(name, missing))}
+            failed = {name: one for name, one in tasks.items() if one.problem}
+            errors = " ".join(
+                f"Its dump {name} failed: {one.problem}" for name, one in failed.items()
+            )
+            if doing := next((one.doing for one in tasks.values() if one.doing), ""):
+                return GuestProgress(Stage.WORKING, errors or doing, is_error=bool(errors))
+            if errors:
+                is_final = all(one.has_ended for one in failed.values())
+                return GuestProgress(
+                    Stage.FAILED if is_final else Stage.UNSURE, errors, is_error=True
+                )
+            return GuestProgress(Stage.UNSURE, "Its dump is restored when its health checks pass.")
     return None
 
 

@@ -48,8 +48,9 @@ Replace = Annotated[
     bool,
     typer.Option(
         "--replace",
-        help="Delete databases that exist under these names, with their data. Needs a dump"
-        " that was restored in a test. With --yes, it also needs --database.",
+        help="Replace databases that exist under these names, and disconnect their clients. The"
+        " old ones are kept under other names. Needs a dump that was restored in a test. With"
+        " --yes, it also needs --database.",
     ),
 ]
 Accounts = Annotated[
@@ -84,7 +85,7 @@ def restore_dump(
     if new_name is not None and database is None:
         raise typer.BadParameter("--as needs --database")
     if yes and replace and database is None:
-        raise typer.BadParameter("--yes --replace needs --database: name what may be deleted")
+        raise typer.BadParameter("--yes --replace needs --database: name what may be replaced")
     socket = options.socket_of(config, overrides)
     dumps, zone = dump_tasks.dumps_of(name, socket)
     into = order_options.state_if_possible(
@@ -106,10 +107,12 @@ def restore_dump(
         _warn(f'A newer dump exists, but it is not verified. To use it: --at "{newest}"')
     if not yes:
         _confirm(request, confirm)
-    dump_tasks.do(request, socket)
+    note = dump_tasks.do(request, socket)
     text = f": {', '.join(new for _, new in request.databases)} in {into}, with all rows"
     text += " of this dump, which has flaws" if chosen.get("flaws") else ""
     terminal.say(Span("restored", Tone.GOOD), text)
+    if note:
+        _warn(note)
     return options.CONVERGED
 
 
@@ -159,7 +162,7 @@ def _warn(text: str) -> None:
 
 
 def _confirm(request: RestoreRequest, given: str | None) -> None:
-    """Ask for the name of the guest, and of each database that may be deleted.
+    """Ask for the name of the guest, and of each database that may be replaced.
 
     Raises:
         CommandError: if the answer is another one.
@@ -168,7 +171,10 @@ def _confirm(request: RestoreRequest, given: str | None) -> None:
     question = "Type the name of the guest to restore into it"
     if request.replace:
         words = " ".join(new for _, new in request.databases)
-        question = f"Existing databases are deleted with their data. To agree, type: {words}"
+        question = (
+            "Existing databases are replaced, and their clients are disconnected meanwhile."
+            f" To agree, type: {words}"
+        )
     flag = "--yes and --database NAME" if request.replace else "--yes"
     if given != words and not terminal.is_confirmed(words, question, flag=flag):
         raise CommandError("Nothing was changed.")

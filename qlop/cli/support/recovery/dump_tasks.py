@@ -18,8 +18,8 @@ NO_DAEMON: Final = "No daemon is running. Dumps need the daemon."
 NO_DAEMON_REMEDY: Final = "Start it with `systemctl start qlop`. docs/emergencies.md#lost-guests-and-data shows how to restore a dump without qlop"
 
 
-def do(request: DumpRequest, socket: Path) -> None:
-    """Send ``request`` to the daemon, show its steps, and return after it has succeeded.
+def do(request: DumpRequest, socket: Path) -> str:
+    """Send ``request`` to the daemon, show its steps, and return its note after it has succeeded.
 
     Raises:
         CommandError: if it failed.
@@ -37,6 +37,7 @@ def do(request: DumpRequest, socket: Path) -> None:
         time.sleep(POLL_S)
     if task.get("problem"):
         raise CommandError(str(task["problem"]))
+    return str(task.get("note") or "")
 
 
 def reply(answer: DaemonReply | Refusal | None) -> Mapping[str, Plain]:

@@ -1,25 +1,29 @@
 """Find the dump that a person has ordered on top of a restored guest."""
 
+from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from typing import Final
 
 from qlop.guests.ownership import ownership
 from qlop.model.active_orders import in_force
 from qlop.model.desired.features.dumps import DesiredDump
+from qlop.model.dump_status import DumpTask, RestoreRequest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
+from qlop.model.local_time import local_text
 from qlop.model.orders import Restore
 from qlop.model.plan.plan import PlanInput
+from qlop.model.stored_dump import StoredDump
 
 TRIED_FOR: Final = timedelta(days=1)
-"""Later, people may have worked with the databases of the backup. The dump would delete that."""
+"""Later, people may have worked with the databases of the backup. The dump would replace that."""
 
 
 def pending(source: PlanInput, dump: DesiredDump) -> Restore | None:
-    """Return the order that waits for a dump of this server. It is revoked after the dump."""
+    """Return the order that waits for a dump of this server. It is revoked after its last dump."""
     want = source.desired.guests.get(dump.guest)
     order = in_force(source.orders, source.now).restores.get(want.replica) if want else None
-    return order if isinstance(order, Restore) and order.dump == dump.name else None
+    return order if isinstance(order, Restore) and dump.name in order.dumps else None
 
 
 def is_ready(source: PlanInput, order: Restore) -> bool:
@@ -30,6 +34,43 @@ def is_ready(source: PlanInput, order: Restore) -> bool:
         return False
     health = source.observed.health.get(guest.vmid)
     return health is None or health.condition is Condition.HEALTHY
+
+
+def request(
+    order: Restore, dump: DesiredDump, stored: Mapping[str, Sequence[StoredDump]]
+) -> RestoreRequest | str:
+    """Return the restore of an ordered dump, or why there is none.
+
+    ``stored`` has the dumps of each DatabaseDump of this server. A database that is in several
+    ordered dumps is restored only from the newest one.
+    """
+    newest: dict[str, str] = {}
+    for name, at in sorted(order.dumps.items(), key=lambda pair: (pair[1], pair[0])):
+        found = [one for one in stored.get(name, ()) if one.began_at == at]
+        if name in stored and not found and at >= order.dumps[dump.name]:
+            return (
+                f"The ordered dump of {name} is missing, or can't be read."
+                f" To go on without it: `qlop revoke {order.id}`."
+            )
+        newest |= {database.name: name for one in found for database in one.databases}
+    return RestoreRequest(
+        dump=dump.name,
+        began_at=order.dumps[dump.name],
+        into=dump.guest,
+        databases=tuple((one, one) for one, name in newest.items() if name == dump.name),
+        replace=True,
+    )
+
+
+def needs_person(order: Restore, dump: DesiredDump, end: DumpTask) -> str:
+    """Return what a person can do after a load that may have replaced databases."""
+    at = local_text(order.dumps[dump.name], dump.schedule.zone)
+    problem = f"{end.problem} {end.note}".strip()
+    return (
+        f"{problem} qlop does not restore this dump again by itself. To do that: `qlop restore-dump"
+        f' {dump.name} --into {dump.guest} --at "{at}" --replace`. When the databases are right,'
+        f" run `qlop revoke {order.id}`."
+    )
 
 
 def too_late(source: PlanInput, order: Restore) -> str:

@@ -2,9 +2,11 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from datetime import datetime
 from pathlib import Path
 
 from qlop.features.dumps.run.archive import Archive
+from qlop.features.dumps.run.load_record import LoadRecord
 from qlop.model.desired.features.dumps import DesiredDump
 from qlop.model.dump_status import RestoreRequest
 from qlop.remote.login import Login
@@ -62,6 +64,10 @@ class Restore:
 
     request: RestoreRequest
     guest: ReachableGuest
+    record: LoadRecord | None = None
+    """The record of an order that waits for this dump."""
+    ordered_at: datetime | None = None
+    """The time of that order, if this restore carries it out."""
 
 
 Step = TakeDump | VerifyDump | RemoveExpired | Restore
@@ -88,3 +94,5 @@ class JobResult:
 
     archive: Archive | None
     problem: str = ""
+    note: str = ""
+    """What a restore did besides loading."""

@@ -140,7 +140,7 @@ async def replacing(
         text = "".join("\n".join([f"{_SETTINGS};", *part, "\0"]) for part in parts)
         begin()
         result = await exchange(server.shell, _SCRIPT, *CLIENT, feed=feed_of(text))
-        return await _outcome(server, keeper, swaps, result)
+        return await _outcome(server, keeper, swaps, result, len(steps.old_triggers))
 
     # A damaged table has no engine, and can't be locked.
     tables = [
@@ -235,7 +235,11 @@ async def _keys(session: SqlSession, swaps: Sequence[Swap]) -> list[str]:
 
 
 async def _outcome(
-    server: DatabaseServer, session: SqlSession, swaps: Sequence[Swap], result: CommandResult
+    server: DatabaseServer,
+    session: SqlSession,
+    swaps: Sequence[Swap],
+    result: CommandResult,
+    triggers: int,
 ) -> str:
     """Return what is missing in the new databases. The errors are those of ``Replacement.commit``."""
     first, *parts = result.output.split(_NEXT.rstrip())
@@ -248,10 +252,12 @@ async def _outcome(
                     await server.finish(replace(swap.load, name=swap.name, is_beside=False))
             return ""
         error = failed_command("mariadb", replace(result, errors=f"{first}\n{result.errors}"))
-        for created in (one.kept or one.name for one in swaps):
-            if {name for (name,) in await _texts(session, _TABLES, created)} - {DEFINITIONS}:
-                raise PortError(ErrorKind.AMBIGUOUS, str(error))
-            await session.rows(f"DROP DATABASE IF EXISTS {quoted(created)}")
+        created = [one.kept or one.name for one in swaps]
+        tables = {row[0] for one in created for row in await _texts(session, _TABLES, one)}
+        left = [row for one in swaps for row in await _texts(session, _TRIGGERS, one.name)]
+        if tables - {DEFINITIONS} or len(left) != triggers:
+            raise PortError(ErrorKind.AMBIGUOUS, str(error))
+        await session.rows(*(f"DROP DATABASE IF EXISTS {quoted(one)}" for one in created))
     except DumpError as failure:
         if parts:
             return str(failure)

@@ -9,6 +9,7 @@ import contextlib
 import itertools
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from functools import partial
 from typing import Final
 
@@ -93,7 +94,7 @@ class Restorer:
         *,
         replace: bool = False,
         accounts: bool = False,
-        missing_accounts: bool = False,
+        ordered_at: datetime | None = None,
         report: Report = _ignore,
         record: Record = _ignore,
     ) -> str:
@@ -101,7 +102,8 @@ class Restorer:
 
         With ``replace`` they replace existing databases. This needs a dump that was restored in a
         test. With ``accounts`` the accounts of the dump are created, and existing ones get its
-        passwords. With ``missing_accounts`` existing ones keep theirs.
+        passwords. An order of the time ``ordered_at`` creates the missing accounts, and replaces
+        a database only once.
 
         Raises:
             DumpError: if it failed. The message says which databases are in use now.
@@ -110,10 +112,15 @@ class Restorer:
         version = await self.server.version()
         if self._major(version) < self._major(self.dump.server_version):
             raise DumpError(f"{self._versions(version)} Use this version or a newer one.")
-        existing = await self._remove_test(accounts=accounts or missing_accounts)
-        swaps = await self._swaps(wanted, existing, replace=replace)
+        existing = await self._remove_test(accounts=accounts or ordered_at is not None)
+        for _, name in wanted:  # A standby that took over does not have the record.
+            if ordered_at and (kept := swap.side_names(name, ordered_at, ())[1]) in existing:
+                problem = f"The dump may be restored already, because database {kept} exists."
+                record(DumpTask(doing="", has_ended=True, problem=problem))
+                raise DumpError(problem)
+        swaps = await self._swaps(wanted, existing, ordered_at, replace=replace)
         script, notes = await self._accounts(), []
-        if accounts or missing_accounts:
+        if accounts or ordered_at:
             report(f"restoring the accounts in {self.guest}")
             script = script if accounts else await self.server.missing_accounts(script)
             await self.server.create_accounts(script, Purpose.USE)
@@ -132,13 +139,13 @@ class Restorer:
         return note
 
     async def _swaps(
-        self, wanted: Wanted, existing: Collection[str], *, replace: bool
+        self, wanted: Wanted, existing: Collection[str], at: datetime | None, *, replace: bool
     ) -> list[Swap]:
         swaps, taken = [], {*existing}
         for database, name in wanted:
             if name in existing:
                 await self._check_replacement(database, name, replace=replace)
-            loaded, kept = swap.side_names(name, self.folder.now(), taken)
+            loaded, kept = swap.side_names(name, at or self.folder.now(), taken)
             taken.add(loaded)
             feed = partial(self._read, database.file)
             load = Load(

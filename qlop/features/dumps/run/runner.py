@@ -32,6 +32,7 @@ from qlop.features.dumps.run.job import (
     TakeDump,
     VerifyDump,
 )
+from qlop.features.dumps.run.load_record import OrderedLoads
 from qlop.features.dumps.run.take import missing_bytes
 from qlop.model.desired.features.dumps import DesiredDump
 from qlop.model.dump_status import (
@@ -61,6 +62,8 @@ READ_EVERY: Final = timedelta(minutes=15)
 """Somebody may delete dumps by hand, or a NAS may fail."""
 SHORT_PAUSE: Final = timedelta(minutes=1)
 """The pause if a guest can't be used now, or a storage can't be read."""
+LOAD_PAUSES: Final = 4
+"""A failed load has kept clients out. The pause after it is this many times as long."""
 PLANNED_AT_MOST: Final = timedelta(minutes=1)
 PLANNED_POLL: Final = timedelta(seconds=0.2)
 TASKS_KEPT: Final = 100
@@ -119,9 +122,12 @@ class DumpRunner:
     _seen: dict[GuestName, ObservedGuest] = field(default_factory=dict)
     """The last known state of guests. Dumps continue while PVE's API does not answer."""
     _tasks: dict[str, DumpTask] = field(default_factory=dict)
-    _restored: set[OrderId] = field(default_factory=set)
-    """Orders whose dumps are restored. The last plan may not know yet that they are revoked."""
+    _loads: OrderedLoads = field(init=False)
     _news: asyncio.Event = field(default_factory=asyncio.Event)
+
+    def __post_init__(self) -> None:
+        """Without the settings, no record is read or written."""
+        self._loads = OrderedLoads(self.access.locks if self.access is not None else Path())
 
     async def run(self) -> NoReturn:
         """Take and test dumps when they are due. This never returns."""
@@ -175,9 +181,15 @@ class DumpRunner:
                 problem=self._missing_settings() or state.current_problem,
                 remarks=state.archive.problems if state.archive is not None else (),
                 missing_bytes=missing_bytes(state.archive) if state.archive is not None else 0,
+                ordered=self._loads.status(self._pending(state), state, self._missing_settings()),
             )
             for state in self._wanted()
         )
+
+    def _pending(self, state: DumpState) -> RestoreOrder | None:
+        source = self.source()
+        order = ordered_dump.pending(source, state.dump) if source is not None else None
+        return None if order is None or order.id in self._loads.revoked else order
 
     def ask(self, request: DumpRequest, by: str) -> str:
         """Start a dump or restore for a person as soon as possible, and return its number.
@@ -229,8 +241,9 @@ class DumpRunner:
         if state.archive is None or state.unread or state.read_at is None:
             is_recent = state.read_at is not None and now - state.read_at < SHORT_PAUSE
             return None if is_recent else partial(self._job, state, ())
-        source = self.source()
-        if source is not None and (order := ordered_dump.pending(source, state.dump)):
+        source, order = self.source(), self._pending(state)
+        done = self._loads.done(order) if order is not None else set()
+        if source and order and (state.dump.name not in done or done == order.dumps.keys()):
             # No dump is taken meanwhile: it would have the older data, and be the newest one.
             state.wanted = Due.NOTHING
             waits = state.failed is Due.NOTHING and now < (state.retry_at or now)
@@ -261,7 +274,7 @@ class DumpRunner:
         def report(text: str) -> None:
             self._tasks[number] = DumpTask(doing=text)
 
-        problem = "The work was interrupted."
+        problem, note = "The work was interrupted.", ""
         try:
             match request:
                 case TakeRequest():
@@ -270,41 +283,54 @@ class DumpRunner:
                 case VerifyRequest():
                     problem = await self._test(state, report)
                 case RestoreRequest():
-                    problem = await self._restore(state, request, report)
+                    problem, note = await self._restore(state, request, report)
                 case _ as never:
                     assert_never(never)
         finally:
-            self._tasks[number] = DumpTask(doing="", has_ended=True, problem=problem)
+            self._tasks[number] = DumpTask(doing="", has_ended=True, problem=problem, note=note)
 
     async def _ordered(self, state: DumpState, order: RestoreOrder, source: PlanInput) -> None:
-        """Restore the dump that a person has ordered with a backup, and revoke that order."""
-        dumps = state.archive.dumps if state.archive is not None else ()
-        dump = next((one for one in dumps if one.began_at == order.dump_at), None)
-        if order.id in self._restored:
-            problem = ""
-        elif dump is None:
-            problem = (
-                f"The ordered dump is missing. To go on without it: `qlop revoke {order.id}`."
+        """Restore a dump that a person has ordered with a backup. The last one revokes the order."""
+        name, began = state.dump.name, self.clock.now()
+        end = self._loads.end(order, name)
+        if end is None:
+            problem, note = await self._load(state, order, source)
+            end = DumpTask(doing="", has_ended=not problem, problem=problem, note=note)
+            end = self._loads.end(order, name) or end
+            self._loads.latest[name] = order.id, end
+        now = self.clock.now()
+        if problem := end.problem:
+            if end.has_ended:
+                problem = ordered_dump.needs_person(order, state.dump, end)
+            self._failed(
+                state, Due.NOTHING, problem, max(SHORT_PAUSE, LOAD_PAUSES * (now - began))
             )
-        elif not (problem := ordered_dump.too_late(source, order)):
-            request = RestoreRequest(
-                dump=order.dump,
-                began_at=dump.began_at,
-                into=state.dump.guest,
-                databases=tuple((one.name, one.name) for one in dump.databases),
-                replace=True,
-            )
-            self.on_request(request, order.by)
-            problem = await self._restore(state, request, _ignore)
-        if problem:
-            self._failed(state, Due.NOTHING, problem, SHORT_PAUSE)
             return
-        self._restored.add(order.id)
-        now, number = self.clock.now(), OrderId(self.ids.cycle_id())
-        reason = "the dump is restored"
-        self.give(Revoke(id=number, at=now, by="qlop", reason=reason, until=now, order=order.id))
+        if self._loads.done(order) == order.dumps.keys() and order.id not in self._loads.revoked:
+            number, reason = OrderId(self.ids.cycle_id()), "the dump is restored"
+            self.give(
+                Revoke(id=number, at=now, by="qlop", reason=reason, until=now, order=order.id)
+            )
+            self._loads.revoked.add(order.id)
         self._succeeded(state)
-        state.failed, state.retry_at = Due.NOTHING, now + SHORT_PAUSE
+
+    async def _load(
+        self, state: DumpState, order: RestoreOrder, source: PlanInput
+    ) -> tuple[str, str]:
+        stored = {
+            name: one.archive.dumps if one.archive is not None else ()
+            for name, one in self._states.items()
+            if one.dump.engine is state.dump.engine
+        }
+        request = ordered_dump.too_late(source, order) or ordered_dump.request(
+            order, state.dump, stored
+        )
+        if isinstance(request, str):
+            return request, ""
+        if not request.databases:
+            return "", ""
+        self.on_request(request, order.by)
+        return await self._restore(state, request, _ignore, order.at)
 
     async def _take(
         self, state: DumpState, report: Report = _ignore, *, is_manual: bool = False
@@ -336,18 +362,33 @@ class DumpRunner:
             self._emit(state, EventKind.DUMP_VERIFIED, text)
         return self._succeeded(state)
 
-    async def _restore(self, state: DumpState, request: RestoreRequest, report: Report) -> str:
-        """Restore databases. Return the reason if this failed, otherwise an empty text."""
+    async def _restore(
+        self,
+        state: DumpState,
+        request: RestoreRequest,
+        report: Report,
+        ordered_at: datetime | None = None,
+    ) -> tuple[str, str]:
+        """Restore databases. Return the reason if this failed, and the note for the user."""
+        order, record = self._pending(state), None
+        is_live = request.into == state.dump.guest and any(a == b for a, b in request.databases)
+        if order is not None and is_live:
+            record = self._loads.record(order, state.dump.name)
         async with self._occupied(request.into) as guest:
             if isinstance(guest, str):
-                return guest
-            result = await self._job(state, (Restore(request=request, guest=guest),), report)
+                return guest, ""
+            if ordered_at is not None and self._pending(state) is None:
+                return "The order was revoked.", ""
+            step = Restore(request=request, guest=guest, record=record, ordered_at=ordered_at)
+            result = await self._job(state, (step,), report)
         if not result.problem:
             names = ", ".join(new for _, new in request.databases)
             at = local_text(request.began_at, state.dump.schedule.zone)
             text = f"{names} in {request.into}, as of {at}"
-            self._emit(state, EventKind.DATABASE_RESTORED, text)
-        return result.problem
+            self._emit(
+                state, EventKind.DATABASE_RESTORED, ". ".join(filter(None, [text, result.note]))
+            )
+        return result.problem, result.note
 
     async def _job(
         self, state: DumpState, steps: Sequence[Step], report: Report = _ignore

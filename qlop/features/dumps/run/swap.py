@@ -10,7 +10,7 @@ import re
 from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Final
 
 from qlop.features.dumps.run.sql_session import SqlSession, unhex
@@ -25,7 +25,7 @@ _WATCH_S: Final = 0.2
 
 def side_names(name: str, now: datetime, taken: Collection[str]) -> tuple[str, str]:
     """Return a free name for the loaded database, and one for the old one. Neither needs quotes."""
-    plain = f"{now:%Y%m%d_%H%M%S}_{re.sub('[^a-z0-9]', '_', name.lower())[:32]}"
+    plain = f"{now.astimezone(UTC):%Y%m%d_%H%M%S}_{re.sub('[^a-z0-9]', '_', name.lower())[:32]}"
     ends = itertools.chain([plain], (f"{plain}_{number}" for number in itertools.count(2)))
     pairs = ((f"qlop_new_{end}", f"qlop_old_{end}") for end in ends)
     return next(pair for pair in pairs if not any(one in taken for one in pair))

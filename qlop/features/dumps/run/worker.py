@@ -17,6 +17,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import assert_never
 
@@ -46,6 +47,7 @@ from qlop.model.desired.features.dumps import (
     LocalFolder,
     RemoteFolder,
 )
+from qlop.model.dump_status import DumpTask
 from qlop.model.local_time import local_text
 from qlop.model.stored_dump import RestoreTest, StoredDump
 from qlop.ports import PortError
@@ -78,16 +80,16 @@ async def _serve(channel: socket.socket) -> None:
 
 async def run(job: Job, report: Report) -> JobResult:
     """Run a job. Errors of guests and dumps are part of the result."""
-    problem = ""
+    problem = note = ""
     try:
         async with _folder(job) as folder:
             try:
                 with _locked(job):
                     for step in job.steps:
-                        await _do(step, job, folder, report)
+                        note += await _do(step, job, folder, report)
             except (DumpError, PortError) as error:
                 problem = str(error)
-            return JobResult(archive=await folder.read(), problem=problem)
+            return JobResult(archive=await folder.read(), problem=problem, note=note)
     except PortError as error:
         return JobResult(archive=None, problem=problem or str(error))
 
@@ -143,7 +145,8 @@ async def _folder(job: Job) -> AsyncIterator[DumpFolder]:
             assert_never(never)
 
 
-async def _do(step: Step, job: Job, folder: DumpFolder, report: Report) -> None:
+async def _do(step: Step, job: Job, folder: DumpFolder, report: Report) -> str:
+    """Take a step, and return its note for the user."""
     dump = job.dump
     match step:
         case TakeDump(source=guest):
@@ -156,9 +159,10 @@ async def _do(step: Step, job: Job, folder: DumpFolder, report: Report) -> None:
         case VerifyDump(guest=guest):
             await _test(job, guest, folder, report)
         case Restore():
-            await _restore(job, step, folder, report)
+            return await _restore(job, step, folder, report)
         case _ as never:
             assert_never(never)
+    return ""
 
 
 async def _test(job: Job, guest: ReachableGuest | str, folder: DumpFolder, report: Report) -> None:
@@ -201,7 +205,7 @@ async def _timed_test(
     )
 
 
-async def _restore(job: Job, step: Restore, folder: DumpFolder, report: Report) -> None:
+async def _restore(job: Job, step: Restore, folder: DumpFolder, report: Report) -> str:
     request = step.request
     found = [one for one in (await folder.read()).dumps if one.began_at == request.began_at]
     if not found:
@@ -213,9 +217,22 @@ async def _restore(job: Job, step: Restore, folder: DumpFolder, report: Report) 
     async with database_server(job.dump, step.guest) as server:
         restorer = _restorer(job, folder, found[0], server, request.into)
         wanted = [(databases[old], new) for old, new in request.databases]
-        await restorer.restore(
-            wanted, replace=request.replace, accounts=request.accounts, report=report
+        return await restorer.restore(
+            wanted,
+            replace=request.replace,
+            accounts=request.accounts,
+            ordered_at=step.ordered_at,
+            report=report,
+            record=partial(_record, step),
         )
+
+
+def _record(step: Restore, end: DumpTask | None) -> None:
+    """Store the end of a swap. An ordered dump must not replace what a person has restored."""
+    if step.record is not None and step.ordered_at is not None:
+        step.record.write(end)
+    elif step.record is not None and end is not None:
+        step.record.write(replace(end, problem="A person has run `qlop restore-dump` meanwhile."))
 
 
 def _restorer(
@@ -226,7 +243,9 @@ def _restorer(
         dump=dump,
         server=server,
         guest=guest,
-        key_file=private_key(job.access.key_file, job.dump.test_recipient),
+        key_file=private_key(
+            job.access.key_file, job.dump.test_recipient, job.dump.offline_recipient
+        ),
     )
 
 
@@ -249,8 +268,8 @@ async def database_server(
         await shell.close()
 
 
-def private_key(file: Path, recipient: str) -> str:
-    """Return the text of the key file, which must have the private key of ``recipient``.
+def private_key(file: Path, *wanted: str) -> str:
+    """Return the text of the key file, which must have the private key of one of the recipients.
 
     Raises:
         DumpError: if the file can't be used.
@@ -264,8 +283,8 @@ def private_key(file: Path, recipient: str) -> str:
         raise DumpError(f"The key file {file} is not valid: {error}.") from None
     if mode & stat.S_IRWXO:
         raise DumpError(f"Every user can read the key file {file}. Run `chmod 600 {file}`.")
-    if recipient not in recipients:
-        raise DumpError(f"The key file {file} has no key of the recipient {recipient}.")
+    if not any(one in recipients for one in wanted):
+        raise DumpError(f"The key file {file} has no key of the recipient {' or '.join(wanted)}.")
     return text
 
 

@@ -1,0 +1,412 @@
+"""A restore keeps the old database until the new one is proven, and loses no committed row."""
+
+import asyncio
+import contextlib
+import itertools
+import os
+import re
+import signal
+import subprocess
+import threading
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import pytest
+
+from qlop.features.dumps.run import by_hand, process, swap
+from qlop.features.dumps.run.failure import DumpError
+from qlop.features.dumps.run.job import Access, Job, JobResult, Restore
+from qlop.features.dumps.run.load_record import LoadRecord
+from qlop.features.dumps.run.postgresql import database_options
+from qlop.model.desired.features.dumps import LocalFolder
+from qlop.model.dump_status import RestoreRequest
+from qlop.model.stored_dump import RestoreTest, StoredDump
+from tests.e2e.served import wait_until
+from tests.features.dumps import servers, site
+from tests.features.dumps.plan.test_due import NIGHTLY
+from tests.features.dumps.servers import USER, Server
+from tests.features.dumps.site import OFFLINE_KEY, RECIPIENTS, Pair, folder_in
+from tests.features.dumps.test_dumps import names
+from tests.features.dumps.test_worker import guest_of, worker
+from tests.features.dumps.zoo import steps
+from tests.guides.guide import Guide
+
+pytestmark = [
+    pytest.mark.real,
+    pytest.mark.slow,  # real database servers
+    pytest.mark.timeout(300),
+]
+
+TABLES = """
+CREATE TABLE reg (no int PRIMARY KEY); CREATE TABLE audit (no int); CREATE TABLE queue (a int);
+CREATE VIEW highest AS SELECT max(no) FROM reg;
+"""
+TRIGGER = {
+    "postgresql": """
+        CREATE FUNCTION noted() RETURNS trigger LANGUAGE plpgsql
+        AS 'BEGIN INSERT INTO audit VALUES (NEW.no); RETURN NEW; END';
+        CREATE TRIGGER noted AFTER INSERT ON reg FOR EACH ROW EXECUTE FUNCTION noted();
+    """,
+    "mariadb": "CREATE TRIGGER noted AFTER INSERT ON reg FOR EACH ROW INSERT audit VALUES (NEW.no);",
+}
+NEWER = {
+    "postgresql": """
+        CREATE ROLE report LOGIN; GRANT SELECT ON reg TO report; CREATE ROLE unrelated LOGIN;
+        ALTER DATABASE ward SET app.site = 'a'; SET app.site = 'a'; CREATE EXTENSION citext;
+        ALTER DATABASE ward SET statement_timeout = '1h';
+        CREATE MATERIALIZED VIEW here AS SELECT current_setting('app.site');
+    """,
+    "mariadb": """
+        CREATE USER report@localhost IDENTIFIED BY 'x'; GRANT SELECT ON reg TO report@localhost;
+        CREATE TABLE scans AS SELECT repeat(x'00', 9 * 1024 * 1024) image;
+    """,
+}
+"""What only the dump has."""
+
+
+def fill(server: Server, number: int) -> None:
+    latin1 = " CHARACTER SET latin1" if server.engine == "mariadb" else ""
+    server.sql(f"CREATE DATABASE ward{latin1}")
+    server.sql(f"{TABLES}{TRIGGER[server.engine]} INSERT INTO reg VALUES ({number})", "ward")
+
+
+def numbers(server: Server, database: str = "ward", table: str = "reg") -> set[int]:
+    return {int(one) for one in server.sql(f"SELECT no FROM {table}", database).split()}
+
+
+def beside(server: Server) -> list[str]:
+    return [one for one in names(server) if swap.is_side_name(one)]
+
+
+@dataclass(frozen=True)
+class Ward:
+    """The dump has row 1. The database in use has row 2."""
+
+    pair: Pair
+    root: Path
+    dump: StoredDump
+
+    @property
+    def live(self) -> Server:
+        return self.pair.test.server
+
+    def restore(self, dump: StoredDump | None = None, name: str = "ward", **options) -> str:
+        dump = dump or self.dump
+        return self.pair.test.using(
+            lambda server: site.restorer(self.root, dump, server).restore(
+                [(dump.databases[0], name)], replace=True, **options
+            )
+        )
+
+    def job(self, folder: Path, record: LoadRecord) -> Job:
+        """Return the job for an ordered dump, with only the offline key."""
+        key = folder / "offline.key"
+        key.write_text(OFFLINE_KEY)
+        key.chmod(0o600)
+        request = RestoreRequest(
+            dump="db",
+            began_at=self.dump.began_at,
+            into="lis-db",
+            databases=(("ward", "ward"),),
+            replace=True,
+        )
+        guest = guest_of(self.pair.test.node)
+        return Job(
+            cluster="hospital",
+            dump=replace(
+                NIGHTLY,
+                name="db",
+                engine=self.dump.engine,
+                to=LocalFolder(path=str(self.root)),
+                test_recipient=RECIPIENTS[0],
+                offline_recipient=RECIPIENTS[1],
+            ),
+            access=Access(
+                key_file=key, sftp_key_file=key, sftp_known_hosts=key, lock_file=folder / "lock"
+            ),
+            steps=(
+                Restore(
+                    request=request, guest=guest, record=record, ordered_at=self.dump.ended_at
+                ),
+            ),
+        )
+
+
+@pytest.fixture(scope="module", params=["postgresql", "mariadb"])
+def dumped(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Ward]:
+    with site.pair(getattr(servers, request.param), tmp_path_factory.mktemp("ward")) as pair:
+        source, root = pair.source.server, tmp_path_factory.mktemp("dumps")
+        fill(source, 1)
+        source.sql(NEWER[source.engine], "ward")
+        if source.engine == "mariadb":
+            source.sql(f"ALTER USER {USER}@localhost IDENTIFIED BY 'secret'")
+            with (source.folder / "my.cnf").open("a") as settings:
+                settings.write("password=secret\n")
+        dump = pair.take(root, "ward")
+        asyncio.run(folder_in(root).note_test(dump, RestoreTest(at=dump.ended_at, guest="test")))
+        yield Ward(pair, root, site.dumps_in(root)[0])
+
+
+@pytest.fixture
+def ward(dumped: Ward) -> Iterator[Ward]:
+    live = dumped.live
+    fill(live, 2)
+    yield dumped
+    for name in {*names(live)} & {"ward", "copy", "bills", *beside(live)}:
+        dumped.pair.test.using(lambda server, name=name: server.drop(name))
+    is_postgresql = live.engine == "postgresql"
+    live.sql(f"DROP USER IF EXISTS report{', unrelated' if is_postgresql else '@localhost'}")
+
+
+@contextlib.contextmanager
+def clients(server: Server) -> Iterator[set[int]]:
+    """Let clients insert, alter and truncate. Yield the rows that the server has confirmed."""
+    ended, confirmed, following = threading.Event(), set[int](), itertools.count(100)
+
+    def work(change: str) -> None:
+        while not ended.wait(0.05):
+            number = next(following)
+            with contextlib.suppress(AssertionError):  # The client was kept out.
+                server.sql(f"{change.format(number)}; INSERT INTO reg VALUES ({number})", "ward")
+                confirmed.add(number)
+
+    changes = ("SELECT 1", "TRUNCATE queue", "ALTER TABLE queue ALTER a SET DEFAULT {}")
+    threads = [threading.Thread(target=work, args=(one,)) for one in changes]
+    for one in threads:
+        one.start()
+    try:
+        wait_until(lambda: len(confirmed) > 3)
+        yield confirmed
+        before = len(confirmed)
+        wait_until(lambda: len(confirmed) > before + 3)
+    finally:
+        ended.set()
+        for one in threads:
+            one.join()
+
+
+def test_confirmed_rows_are_in_the_new_database_or_in_the_named_old_one(ward: Ward) -> None:
+    live, during = ward.live, []
+    with clients(live) as confirmed:
+        note = ward.restore(report=lambda _: during.append(len(confirmed)))
+
+    [kept] = beside(live)
+    assert f"The old database ward is kept as {kept}." in note
+    assert numbers(live) & {1, 2} == {1}
+    assert {2, *confirmed} <= numbers(live) | numbers(live, kept)
+    assert numbers(live, table="audit") == numbers(live)
+    assert during[-1] - during[0] <= 3  # Each client may have had one answer on its way.
+    assert live.sql("SELECT * FROM highest", "ward") == str(max(numbers(live)))
+
+
+def test_connected_client_is_disconnected_and_named(ward: Ward) -> None:
+    live = ward.live
+    command = ["psql", "-XAtU", "admin", "ward"]
+    if live.engine == "mariadb":
+        command = ["mariadb", "-Nnu", "admin", "--skip-reconnect", "ward"]
+    with subprocess.Popen(
+        command, env=os.environ | dict(live.environment), text=True,
+        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
+    ) as client:  # fmt: skip
+        print("BEGIN; INSERT INTO reg VALUES (3); SELECT 'open';", file=client.stdin, flush=True)
+        assert "open\n" in iter(client.stdout.readline, "")
+        note = ward.restore()
+        client.communicate("COMMIT;")
+
+    assert "These clients were disconnected: admin@localhost." in note
+    assert client.returncode != 0
+    assert (numbers(live), numbers(live, *beside(live))) == ({1}, {2})
+
+
+def test_database_that_differs_from_the_dump_replaces_nothing(ward: Ward) -> None:
+    [database] = ward.dump.databases
+    wrong = replace(database, rows=dict.fromkeys(database.rows, (7, 7)))
+    records = []
+
+    with (
+        clients(ward.live) as confirmed,
+        pytest.raises(DumpError, match=r"no database was changed: .* instead of 7"),
+    ):
+        ward.restore(replace(ward.dump, databases=(wrong,)), record=records.append)
+
+    assert {2, *confirmed} <= numbers(ward.live) == numbers(ward.live, table="audit")
+    assert (beside(ward.live), records) == ([], [None])
+
+
+def killed(job: Job, record: LoadRecord, step: str) -> JobResult:
+    """Run a job, and kill it at a step. Without one, when it has recorded the start of its swap."""
+
+    def report(text: str) -> None:
+        if text.startswith(step or "putting"):
+            number = worker()
+            if not step:
+                wait_until(record.path.exists)
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(number, signal.SIGKILL)
+
+    return asyncio.run(process.run(job, report))
+
+
+@pytest.mark.parametrize("step", ["restoring ward", "putting", ""])
+def test_killed_restore_leaves_a_whole_database_and_lets_clients_in(
+    ward: Ward, tmp_path: Path, step: str
+) -> None:
+    live, record = ward.live, LoadRecord(tmp_path / "record")
+
+    with clients(live) as confirmed:
+        killed(ward.job(tmp_path, record), record, step)
+
+    def is_whole() -> bool:
+        with contextlib.suppress(AssertionError):
+            return live.sql("SELECT * FROM highest", "ward").isdigit()
+        return False
+
+    wait_until(is_whole)
+    kept = [one for one in beside(live) if swap.KEPT.fullmatch(one)]
+    assert {2, *confirmed} <= numbers(live).union(*(numbers(live, one) for one in kept))
+    assert numbers(live, table="audit") == numbers(live)
+    assert bool(kept) == (1 in numbers(live))
+    assert record.read() is not None or not kept
+
+
+def test_order_creates_missing_accounts_with_the_offline_key_and_replaces_once(
+    ward: Ward, tmp_path: Path
+) -> None:
+    live, record = ward.live, LoadRecord(tmp_path / "record")
+    job = ward.job(tmp_path, record)
+
+    result = asyncio.run(process.run(job))
+
+    assert result.problem == ""
+    assert (record.read().problem, record.read().note) == ("", result.note)
+    if live.engine == "postgresql":
+        assert live.sql("SET ROLE report; SELECT no FROM reg", "ward") == "1"
+        assert live.sql("SELECT rolcanlogin FROM pg_roles WHERE rolname = 'report'") == "t"
+    else:
+        assert "SELECT ON `ward`.`reg`" in live.sql("SHOW GRANTS FOR report@localhost")
+
+    live.sql("INSERT INTO reg VALUES (3)", "ward")
+    record.write(None)
+    assert "may be restored already" in asyncio.run(process.run(job)).problem
+    assert numbers(live) == {1, 3}
+
+
+@pytest.mark.parametrize("dumped", ["postgresql"], indirect=True)
+def test_postgresql_gets_the_roles_and_settings_that_the_load_needs(ward: Ward) -> None:
+    note = ward.restore()
+
+    assert "created without login: report." in note
+    assert ward.live.sql(
+        "TABLE here; SELECT extowner::regrole FROM pg_extension WHERE extname = 'citext';"
+        "SELECT rolname, rolcanlogin FROM pg_roles WHERE rolname IN ('report', 'unrelated')",
+        "ward",
+    ).split() == ["a", "admin", "report|f"]
+
+
+@pytest.mark.parametrize("dumped", ["postgresql"], indirect=True)
+def test_database_postgres_can_be_replaced(ward: Ward) -> None:
+    ward.restore(name="postgres")
+
+    assert numbers(ward.live, "postgres") == {1}
+    ward.live.sql("DROP OWNED BY report")
+
+
+def test_rules_of_a_collation_are_restored() -> None:
+    row = """{"encoding": 6, "datcollate": "C", "datctype": "C", "datlocprovider": "i",
+    "daticulocale": "id", "daticurules": "&a < 'g'"}"""
+
+    assert database_options(row)[-1] == "ICU_RULES '&a < ''g'''"
+
+
+@pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+def test_foreign_keys_between_databases_stay_with_those_in_use(ward: Ward, tmp_path: Path) -> None:
+    live = ward.live
+    live.sql(
+        "CREATE DATABASE bills; CREATE TABLE bills.bill (no int, other int,"
+        " FOREIGN KEY (no) REFERENCES ward.reg (no) ON DELETE CASCADE, CHECK (other > 0))"
+    )
+    pair = Pair(source=ward.pair.test, test=ward.pair.test)
+    dump = replace(pair.take(tmp_path, "bills"), test=ward.dump.test)
+    keys = (
+        "SELECT constraint_schema, unique_constraint_schema, delete_rule"
+        " FROM information_schema.REFERENTIAL_CONSTRAINTS"
+    )
+
+    ward.restore()
+    assert live.sql(keys).split() == ["bills", "ward", "CASCADE"]
+    steps.restore(pair.test, tmp_path, dump, {"bills": "copy"})
+    steps.restore(pair.test, tmp_path, dump, replace=True)
+    assert live.sql(keys).split() == ["bills", "ward", "CASCADE"]
+
+
+@pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+def test_failed_rename_leaves_the_old_tables_with_their_triggers(ward: Ward) -> None:
+    ward.live.sql("CREATE VIEW scans AS SELECT 1", "ward")
+    before = ward.live.sql("SHOW TABLES", "ward")
+
+    with pytest.raises(DumpError, match=r"no database was changed: .*'scans' already exists"):
+        ward.restore()
+
+    ward.live.sql("INSERT INTO reg VALUES (3)", "ward")
+    assert numbers(ward.live, table="audit") == {2, 3}
+    assert (ward.live.sql("SHOW TABLES", "ward"), beside(ward.live)) == (before, [])
+
+
+@pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+def test_database_with_a_damaged_table_and_a_stale_view_is_replaced(ward: Ward) -> None:
+    live = ward.live
+    live.sql(
+        "CREATE TABLE gone (a int); CREATE VIEW stale AS SELECT a FROM gone; DROP TABLE gone;"
+        "CREATE PROCEDURE old() SELECT 1; CREATE TABLE bad ENGINE=MyISAM AS SELECT 1; FLUSH TABLES",
+        "ward",
+    )
+    (live.folder / "data/ward/bad.MYI").write_bytes(b"damaged")
+
+    ward.restore()
+
+    [kept] = beside(live)
+    assert live.sql("SHOW TABLES; SHOW PROCEDURE STATUS LIKE 'old'", "ward").split() == [
+        *("audit", "highest", "queue", "reg", "scans")
+    ]
+    assert "PROCEDURE `old`" in live.sql("SELECT script FROM qlop_definitions", kept)
+
+
+@pytest.mark.guide(
+    "emergencies.md#lost-guests-and-data", "Only a dump and the offline key are left"
+)
+def test_commands_in_the_folder_restore_a_dump_without_qlop(
+    guide: Guide, dumped: Ward, tmp_path: Path
+) -> None:
+    (tmp_path / "offline.key").write_text(OFFLINE_KEY)
+    [file] = dumped.root.rglob(by_hand.FILE)
+    script = re.sub(r"/mnt/\S+Z", str(file.parent), guide.take()).replace("/root", str(tmp_path))
+
+    with getattr(servers, dumped.live.engine)(servers.ALL) as new:
+        first, second = (
+            subprocess.run(
+                ["bash", "-ec", script], env=os.environ | dict(new.environment),
+                capture_output=True, text=True, check=False,
+            )
+            for _ in range(2)
+        )  # fmt: skip
+
+        assert (first.returncode, first.stderr) == (0, "")
+        assert "ERROR" not in first.stdout
+        assert second.returncode != 0
+        new.sql("INSERT INTO reg VALUES (3)", "ward")
+        assert numbers(new, table="audit") == {1, 3}
+        assert new.sql("SELECT * FROM highest", "ward") == "3"
+        if new.engine == "postgresql":
+            assert new.sql("TABLE here; SET ROLE report; TABLE reg", "ward").split() == [*"a13"]
+        else:
+            assert new.sql(
+                "SELECT length(image), @@character_set_database, @@max_allowed_packet FROM scans",
+                "ward",
+            ).split() == [str(9 * 1024**2), "latin1", str(16 * 1024**2)]
+            assert "SELECT ON `ward`.`reg`" in new.sql("SHOW GRANTS FOR report@localhost")
+            assert new.sql("SELECT password('secret')") in new.sql(
+                f"SHOW CREATE USER {USER}@localhost"
+            )
