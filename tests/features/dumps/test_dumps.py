@@ -1,10 +1,8 @@
 """Dumps of real servers are restored in other real servers, or it is said why not."""
 
 import contextlib
-import os
 import re
 import resource
-import subprocess
 import threading
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -22,7 +20,6 @@ from tests.e2e.served import wait_until
 from tests.features.dumps import servers, site
 from tests.features.dumps.servers import Server
 from tests.features.dumps.site import OFFLINE_KEY, Pair, dumps_in, restorer
-from tests.guides.guide import Guide
 from tests.upgrades import WRITTEN_BY
 
 pytestmark = [
@@ -202,7 +199,7 @@ def test_missing_row_is_detected(pair: Pair, taken: tuple[Path, StoredDump]) -> 
     assert " instead of " in pair.verify(root, wrong)
 
 
-def test_failed_replacement_says_that_the_old_database_is_deleted(
+def test_failed_replacement_keeps_the_old_database(
     pair: Pair, taken: tuple[Path, StoredDump]
 ) -> None:
     root, dump = taken
@@ -211,10 +208,12 @@ def test_failed_replacement_says_that_the_old_database_is_deleted(
     verified = replace(dump, test=RestoreTest(at=dump.ended_at, guest="lis-test"))
     pair.test.server.sql("CREATE DATABASE live")
 
-    with pytest.raises(DumpError, match=r"live was deleted, but .* ERROR.*unknown"):
+    with pytest.raises(DumpError, match=r"no database was changed: .* ERROR.*unknown"):
         pair.test.using(
             lambda server: restorer(root, verified, server).restore(wanted, replace=True)
         )
+
+    assert "live" in names(pair.test.server)
 
 
 def test_restored_database_that_differs_is_reported_and_kept(
@@ -404,31 +403,3 @@ def test_accounts_are_restored_and_the_account_of_qlop_keeps_its_privileges(
     pair.test.using(restore)
 
     assert "nurse" in pair.test.server.sql(OWNERS[engine], "lis3")
-
-
-@pytest.mark.guide(
-    "emergencies.md#lost-guests-and-data", "Only a dump and the offline key are left"
-)
-def test_page_shows_how_to_restore_a_dump_without_qlop(
-    guide: Guide, pair: Pair, taken: tuple[Path, StoredDump], tmp_path: Path
-) -> None:
-    (root, dump), test = taken, pair.test.server
-    script = {"postgresql": guide.take("psql"), "mariadb": guide.take("mariadb")}[test.engine]
-    (tmp_path / "offline.key").write_text(OFFLINE_KEY)
-    (folder,) = root.glob("hospital/db/*")
-    script = re.sub(r"^cd .*", f"cd {folder}", script).replace("simrs", "lis")
-    script = script.replace("offline.key", str(tmp_path / "offline.key"))
-    script = script.replace("runuser -u postgres -- ", "")  # The account of the tests may do all.
-
-    done = subprocess.run(
-        ["bash", "-euo", "pipefail", "-c", script],
-        env=os.environ | dict(test.environment),
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-
-    assert done.returncode == 0, done.stderr
-    table = "public.patients" if test.engine == "postgresql" else "`patients`"
-    least, _ = dump.databases[0].rows[table]
-    assert test.sql("SELECT count(*) FROM patients", "lis") == str(least)

@@ -356,7 +356,7 @@ def test_failed_rename_leaves_the_old_tables_with_their_triggers(ward: Ward) -> 
 
 
 @pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
-def test_database_with_a_damaged_table_and_a_stale_view_is_replaced(ward: Ward) -> None:
+def test_damaged_table_is_named_and_a_stale_view_is_no_obstacle(ward: Ward) -> None:
     live = ward.live
     live.sql(
         "CREATE TABLE gone (a int); CREATE VIEW stale AS SELECT a FROM gone; DROP TABLE gone;"
@@ -365,6 +365,9 @@ def test_database_with_a_damaged_table_and_a_stale_view_is_replaced(ward: Ward) 
     )
     (live.folder / "data/ward/bad.MYI").write_bytes(b"damaged")
 
+    with pytest.raises(DumpError, match=r"no database was changed: .*'bad'.* drop that table"):
+        ward.restore()
+    live.sql("DROP TABLE bad", "ward")
     ward.restore()
 
     [kept] = beside(live)

@@ -17,7 +17,7 @@ from typing import Final
 from pydantic import TypeAdapter, ValidationError
 
 from qlop.age import AgeError
-from qlop.features.dumps.run import encrypted_stream, limit
+from qlop.features.dumps.run import by_hand, encrypted_stream, limit
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError
 from qlop.model.desired import backup_retention
@@ -143,6 +143,7 @@ class DumpFolder:
         """Describe the new dump, and give it its name."""
         sums = "".join(f"{file.sha256}  {file.name}\n" for file in dump.files)
         await self._write(f"{path}/{CHECKSUMS}", sums.encode())
+        await self._write(f"{path}/{by_hand.FILE}", by_hand.commands(dump).encode())
         await self._write(f"{path}/{DESCRIPTION}", _description(dump))
         await self.storage.rename(path, self.path_of(dump))
 

@@ -7,7 +7,7 @@ The guest gets all these statements first, and runs them to the end, also if qlo
 
 import itertools
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -76,6 +76,7 @@ AND r.CONSTRAINT_NAME = k.CONSTRAINT_NAME
 WHERE BINARY REFERENCED_TABLE_SCHEMA <> k.TABLE_SCHEMA ORDER BY 1, 2, 3, ORDINAL_POSITION
 """
 """The columns of the foreign keys from one database to another."""
+_IF_DAMAGED: Final = "If a table of the old database is damaged, drop that table first."
 _REFUSE: Final = (
     "FOR EACH ROW SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT ="
     " 'qlop restores this database. If this lasts, run qlop restore-dump --replace again.'"
@@ -149,7 +150,12 @@ async def replacing(
         for (table,) in await _texts(keeper, f"{_TABLES} AND ENGINE IS NOT NULL", name)
     ]
     locks = [f"LOCK TABLES {', '.join(tables)}"] if tables else []
-    async with gate.closed([_SETTINGS, f"SET wait_timeout = {SILENCE_S}", *locks]):
+    async with AsyncExitStack() as stack:
+        try:
+            silence = f"SET wait_timeout = {SILENCE_S}"
+            await stack.enter_async_context(gate.closed([_SETTINGS, silence, *locks]))
+        except DumpError as error:
+            raise DumpError(f"{error}. {_IF_DAMAGED}") from None
         yield Replacement(server=server, gate=gate, commit=commit)
 
 
@@ -262,7 +268,7 @@ async def _outcome(
         if parts:
             return str(failure)
         raise PortError(ErrorKind.AMBIGUOUS, str(failure)) from None
-    raise error
+    raise DumpError(f"{error}. {_IF_DAMAGED}")
 
 
 async def _definitions(server: DatabaseServer, name: str) -> tuple[str, str]:

@@ -15,6 +15,7 @@ from qlop.features.dumps.run.dumped import DumpedDatabase, Survey, is_scratch
 from qlop.features.dumps.run.failure import ChangedError, DumpError
 from qlop.features.dumps.run.postgresql_tables import NAME, OF_USERS
 from qlop.features.dumps.run.sql_session import Connect, Contents, SqlSession, unhex
+from qlop.features.dumps.run.swap import is_side_name
 from qlop.ports import GuestShell
 
 MAINTENANCE: Final = "postgres"
@@ -65,7 +66,8 @@ async def check_privileges(connect: Connect, databases: Sequence[str]) -> None:
     """Check that the account can read all rows of ``databases``; without names, of all."""
     if not databases:
         async with connect(MAINTENANCE) as session:
-            databases = [unhex(row[0]) for row in await session.rows(_DATABASES)]
+            found = [unhex(row[0]) for row in await session.rows(_DATABASES)]
+        databases = [one for one in found if not is_side_name(one)]
     for database in databases:
         async with connect(database) as session:
             for table, has_policy, role in await session.rows(_UNREADABLE):

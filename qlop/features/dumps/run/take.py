@@ -11,6 +11,7 @@ from qlop.features.dumps.run.archive import Archive, DumpFolder
 from qlop.features.dumps.run.database_server import DatabaseServer, Store
 from qlop.features.dumps.run.dumped import Survey
 from qlop.features.dumps.run.failure import DumpError
+from qlop.features.dumps.run.swap import is_side_name
 from qlop.model.desired.features.dumps import DatabaseEngine, DesiredDump
 from qlop.model.stored_dump import StoredDatabase, StoredDump, StoredFile
 from qlop.model.units import rounded_size
@@ -128,4 +129,4 @@ async def readable_databases(
                 f" {', '.join(survey.databases) or 'none'}."
             )
     await server.check_privileges(request.databases)
-    return survey, request.databases or survey.databases
+    return survey, request.databases or [one for one in survey.databases if not is_side_name(one)]

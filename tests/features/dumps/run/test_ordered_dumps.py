@@ -43,11 +43,11 @@ async def test_dump_that_was_restored_before_a_restart_only_ends_its_order(tmp_p
 
 @pytest.mark.parametrize("is_damaged", [False, True])
 async def test_swap_with_an_unknown_end_waits_for_a_person(
-    tmp_path: Path, is_damaged: bool
+    tmp_path: Path, *, is_damaged: bool
 ) -> None:
     here = restarted(tmp_path, replace(DONE, problem="The restore was interrupted."))
     if is_damaged:
-        next(tmp_path.iterdir()).write_text("{")
+        OrderedLoads(tmp_path).record(here.orders[0], DUMP.name).path.write_text("{")
 
     assert await here.after(30) == []
     [status] = here.runner.statuses()
