@@ -52,6 +52,7 @@ from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.reading import Known, Reading
 from qlop.model.observed.state import (
     BackupContent,
+    BackupSearch,
     GuestConfig,
     Observed,
     ObservedBackup,
@@ -60,7 +61,7 @@ from qlop.model.observed.state import (
     ObservedTask,
 )
 from qlop.model.observed.unmanaged import Unmanaged
-from qlop.model.observed.vmid_uses import VmidUses
+from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.model.orders import Order, Undelete
 from qlop.model.plan.plan import PlanInput
 from qlop.model.units import GIB
@@ -406,8 +407,26 @@ def observed(
         backups={VmId(vmid): reading for vmid, reading in (backups or {}).items()},
         vmid_uses=vmid_uses,
         past_tasks=(),
-        archived=(),
+        backup_search=BackupSearch(),
     )
+
+
+def searched(have: Observed, *marks: OwnerMark) -> Observed:
+    """The observation with a backup of a deleted guest for each owner mark."""
+    read = tuple(
+        (
+            StoredVolume(
+                vmid=one.vmid,
+                volume=f"nas:backup/vzdump-qemu-{one.vmid}.vma",
+                node=PVE1,
+                is_backup=True,
+                taken_at=NOW,
+            ),
+            Known(config(one, options={"name": one.service})),
+        )
+        for one in marks
+    )
+    return replace(have, backup_search=BackupSearch(read=read))
 
 
 def tombstone(

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
+from enum import Enum, auto
 
 from qlop.controller import guest_in_use
 from qlop.controller.cycle import CycleResult
@@ -10,6 +11,8 @@ from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.creation import create_guest
 from qlop.guests.existence import last_seen, own_backups
+from qlop.guests.ownership.catalogue import REPAIR, summary
+from qlop.guests.restore import replicas
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import previous, unread_hold
 from qlop.model.backup_status import OfferedRestore
@@ -32,6 +35,16 @@ LISTED_MAX = 10
 """How many backups a message lists, the newest first."""
 
 Candidate = own_backups.Judged[ObservedBackup]
+
+
+class Ignored(Enum):
+    """What may be unreadable when a backup is chosen."""
+
+    NOTHING = auto()
+    STORAGES = auto()
+    """For a copy, which replaces nothing: a storage may be silent."""
+    ALL = auto()
+    """A person has written ``--ignore-unreadable``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,18 +111,21 @@ def backup_question(seen: CycleResult, name: GuestName, at: datetime | None = No
     """Return what has to be read to choose a backup of a guest, which may be missing."""
     assert seen.source is not None, "the cluster was read"
     builder = PlanBuilder(seen.source)
-    own = own_backups.OwnBackups(builder, wanted_guest(seen, name))
-    own.restorable(at)
-    if not own.line:  # A new journal learns of the guest from its backups.
-        builder.ask(Questions(vmid_uses=True, archived=True))
+    own_backups.OwnBackups(builder, wanted_guest(seen, name)).choice(at)
     return builder.questions
 
 
-def choose(seen: CycleResult, want: DesiredGuest, at: datetime | None = None) -> Chosen:
+def choose(
+    seen: CycleResult,
+    want: DesiredGuest,
+    at: datetime | None = None,
+    *,
+    ignores: Ignored = Ignored.NOTHING,
+) -> Chosen:
     """Return the newest backup that counts, or the newest one from the time ``at`` or before.
 
     Raises:
-        CommandError: if there is none, or if it can't be read.
+        CommandError: if there is none, or if a better one may exist that qlop can't see.
     """
     assert seen.source is not None, "the cluster was read"
     if is_missing(seen, want.name):
@@ -117,29 +133,33 @@ def choose(seen: CycleResult, want: DesiredGuest, at: datetime | None = None) ->
     else:
         guest_in_use.existing(seen, want)
     own = own_backups.OwnBackups(PlanBuilder(seen.source), want)
-    who, listed = f"{want.name} ({own.line[-1].vmid})", own.restorable(at)
-    if isinstance(listed, Unknown):
+    choice, who = own.choice(at), f"{want.name} ({own.line[-1].vmid})"
+    found, unseen = choice.found, choice.unseen
+    if found is None and unseen:
         raise CommandError(
-            f"The backups of {who} could not be listed: {listed.reason}.",
-            f"bring the storage back, until `qlop backups {want.name}` lists them. Then try again",
+            f"qlop can't see all backups of {who}: {summary(unseen)}. Nothing was changed.", REPAIR
         )
-    found = own_backups.best(listed)
     if found is None:
-        raise _no_backup(own, want.name, who, listed, at)
-    if found.doubt:
+        raise _no_backup(own, want.name, who, choice.notes, at)
+    ignored = {Ignored.NOTHING: (), Ignored.STORAGES: own.gaps(), Ignored.ALL: unseen}[ignores]
+    if blocking := [why for why in unseen if why not in ignored]:
+        taken_at = found.backup.taken_at
+        is_copy = ignores is Ignored.STORAGES
+        way = f"--at {taken_at.isoformat()}" if is_copy else "--ignore-unreadable"
         raise CommandError(
-            f"The backup from {utc_text(found.backup.taken_at)} may be of another guest,"
-            f" because {found.doubt}. Nothing was changed.",
-            f"check storage {found.backup.storage}, or choose an older backup with --at",
+            f"qlop can't tell which backup of {who} is the newest: {summary(blocking)}."
+            " Nothing was changed.",
+            f"{REPAIR} To take the readable backup from {utc_text(taken_at)}, add `{way}`.",
         )
-    return Chosen(backup=found.backup, warnings=tuple(_warnings(seen, want, own, listed, found)))
+    notes = (*([f"Ignored: {summary(unseen)}."] if unseen else []), *choice.notes)
+    return Chosen(backup=found.backup, warnings=(*notes, *_warnings(seen, want, found)))
 
 
 def _no_backup(
     own: own_backups.OwnBackups,
     name: GuestName,
     who: str,
-    listed: Sequence[Candidate],
+    notes: Sequence[str],
     at: datetime | None,
 ) -> CommandError:
     everything = own.restorable()
@@ -148,7 +168,7 @@ def _no_backup(
     if at is not None and times:
         named = ", ".join(map(utc_text, times[:LISTED_MAX]))
         return CommandError("There is no backup from this time or before.", f"backups: {named}")
-    refused = "".join(f" {_refused_text(one)}" for one in listed[:1])
+    refused = "".join(f" {note}" for note in notes)
     return CommandError(
         f"No storage has a usable backup of {who}.{refused}",
         "if you have a backup elsewhere, copy it to a storage of the cluster first. To list the"
@@ -156,23 +176,13 @@ def _no_backup(
     )
 
 
-def _refused_text(one: Candidate) -> str:
-    return f"The backup from {utc_text(one.backup.taken_at)} does not count: {one.refusal}."
-
-
-def _warnings(
-    seen: CycleResult,
-    want: DesiredGuest,
-    own: own_backups.OwnBackups,
-    listed: Sequence[Candidate],
-    found: Candidate,
-) -> Iterator[str]:
-    """Yield what a person has to know about a backup before it is restored."""
+def _warnings(seen: CycleResult, want: DesiredGuest, found: Candidate) -> Iterator[str]:
+    """Yield what speaks against a backup that counts."""
     assert seen.source is not None, "the cluster was read"
-    position, in_use = listed.index(found), own.line[-1].vmid
-    yield from map(_refused_text, listed[: min(position, 1)])
-    if found.vmid != in_use:
-        yield f"This backup is of guest {found.vmid}, from before guest {in_use} took over."
+    observed = seen.source.observed
+    content = observed.backup_contents.get(found.backup.volume)
+    if isinstance(content, Known) and (text := replicas.copies_text(observed, found.vmid, content.value)):
+        yield text
     results = [
         test
         for tests in seen.source.history.restore_tests.values()

@@ -85,3 +85,6 @@ class GuestBackups:
     guest: GuestName
     backups: tuple[ListedBackup, ...]
     unread: tuple[StorageId, ...]
+    unreadable: tuple[str, ...] = ()
+    """What else may be a backup of this guest, and could not be read."""
+    hint: str = ""

@@ -154,6 +154,8 @@ class Observer:
             number = counted(self._events.skipped, "row")
             gaps.append(f"{number} of the task list or the cluster log could not be read")
         observed = self._observed(now, overview, gaps, listed=rows is not None)
+        if rows is not None:
+            observed = await self._answers.with_search(observed, wanted)
         observed = self.usage.added_to(
             observed,
             cluster=wanted.cluster,
@@ -230,6 +232,7 @@ class Observer:
             tasks=self._events.tasks.tasks,
             gaps=tuple(gaps),
             backups=self._backups.readings if listed else {},
+            backup_gaps=self._backups.gaps if listed else {},
             skipped=overview.skipped
             + self._events.skipped
             + len(self._reader.memory.gaps)

@@ -1,7 +1,7 @@
 """Say for each guest of the manifests whether it works, or why not."""
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -175,6 +175,9 @@ class EndWatch:
 
     names: Collection[GuestName]
     _active_at: datetime | None = None
+    _tried: set[GuestName] = field(default_factory=set)
+    _failed: set[GuestName] = field(default_factory=set)
+    """Guests that failed again while the person waited. Further attempts are no progress."""
 
     def is_over(self, found: SiteProgress) -> bool:
         """Return whether all guests work, or nothing has happened for long enough."""
@@ -182,6 +185,11 @@ class EndWatch:
         stages = {guest.stage if guest is not None else Stage.UNSURE for guest in guests}
         if stages <= {Stage.DONE}:
             return True
-        if self._active_at is None or found.is_busy or Stage.WORKING in stages:
+        own = {name: found.guests[name].stage for name in self.names if name in found.guests}
+        working = {name for name, stage in own.items() if stage is Stage.WORKING}
+        self._failed |= {name for name in self._tried & own.keys() if own[name] is Stage.FAILED}
+        self._tried |= working
+        if self._active_at is None or found.is_busy or working - self._failed:
             self._active_at = found.at
-        return found.at - self._active_at > (PATIENCE if Stage.UNSURE in stages else SETTLED)
+        pause = PATIENCE if Stage.UNSURE in stages else SETTLED
+        return not working and found.at - self._active_at > pause

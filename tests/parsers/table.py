@@ -29,7 +29,6 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import Failure
 from qlop.model.ids import NodeName, ServiceName, StorageId, VmId
 from qlop.model.observed.cluster_object import ObservedObject
-from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.model.privileges import LEASE_MAP
 from qlop.model.subject import Subject, SubjectKind, parse_subject
 from qlop.ports import CommandResult, Json, PortError
@@ -297,7 +296,6 @@ GUESTS: Mapping[str, Parser] = {
 }
 
 _BACKUP: Json = [{"volid": "a", "vmid": 100, "subtype": "qemu", "ctime": 1, "content": "backup"}]
-_STORED = StoredVolume(vmid=VmId(100), volume="a", node=NODE, is_backup=True, taken_at=NOW)
 CLUSTER: Mapping[str, Parser] = {
     **{
         f"PVE: {name}": of_json(*row)
@@ -376,10 +374,6 @@ CLUSTER: Mapping[str, Parser] = {
         [{"filename": "a", "fingerprint": "b"}, {"filename": "pve-root-ca.pem", "pem": "c"}],
     ),
     "size of a backup": of_json(parse_backup_content.parse_data_bytes, {"size": 1}),
-    "guest of a backup": Parser(
-        partial(parse_backup_content.parse_archived, backup=_STORED),
-        f"#{MARK}\nname: a\nsmbios1: uuid=b\nnet0: virtio=c",
-    ),
     "storage history": of_json(parse_usage.parse_storage_history, [{"time": 1, "used": 2}]),
     "lease": of_json(lease_calls.parse_entry, {"digest": "a", "map": [LEASE_MAP]}, PortError),
     "expiries": of_json(

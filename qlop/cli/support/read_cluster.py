@@ -126,6 +126,9 @@ def _is_answered(asked: Questions, read: Questions, seen: CycleResult) -> bool:
     contents = seen.source.observed.backup_contents if seen.source is not None else {}
     if asked.archives and seen.source is not None and seen.source.observed.archives is None:
         return False  # A slow storage needs longer than one cycle.
+    search = seen.source.observed.backup_search if seen.source is not None else None
+    if asked.archived and search is not None and not search.is_finished:
+        return False
     return asked.is_answered_by(read) and asked.backup_contents <= contents.keys()
 
 

@@ -42,8 +42,14 @@ def check(plan: SitePlan) -> None:
         return
     if not plan.vanished and all(row.way is not Way.EXISTS for row in plan.guests):
         _check_journal(plan)
+        if doubts := [row.note for row in plan.guests if row.hold and row.way is Way.LOST]:
+            raise CommandError("qlop can't read the backups. Nothing was changed.", doubts[0])
+        others = sorted(
+            {one.cluster for one in deleted_guests.unnamed(plan.builder) if one.cluster}
+        )
+        found = f" There are backups of cluster {', '.join(others)}." if others else ""
         raise CommandError(
-            f"No storage has a backup of a guest of cluster {source.desired.cluster.name}.",
+            f"No storage has a backup of a guest of cluster {source.desired.cluster.name}.{found}",
             "add the backup storage in PVE, and keep the old name in the Cluster document",
         )
     _check_journal(plan)
@@ -103,7 +109,7 @@ def _check_journal(plan: SitePlan) -> None:
     """Refuse if the journal takes a guest with a backup for a new one."""
     builder = plan.builder
     known = plan.vanished.keys() | builder.ownership.owned.keys() | builder.in_flight.keys()
-    for guest in deleted_guests.archived(plan.source):
+    for guest in builder.catalogue.lost.values():
         if guest.replica in builder.wanted and guest.replica not in known:
             raise CommandError(
                 f"There is a backup of {guest.name}, but the journal does not know this guest.",

@@ -11,18 +11,26 @@ from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import node_check
 from qlop.guests.creation import creation_actions, restored_disks
-from qlop.guests.existence import last_seen, missing_guest, own_backups
+from qlop.guests.existence import (
+    deleted_guests,
+    journal_gap,
+    last_seen,
+    missing_guest,
+    own_backups,
+)
 from qlop.guests.gates.restore_order import by_priority
+from qlop.guests.ownership.catalogue import REPAIR, summary
 from qlop.guests.placement import choose_node, find_template
-from qlop.guests.restore import missing
+from qlop.guests.restore import missing, replicas
 from qlop.model.action.action import RestoreGuest
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import CloneSource, DesiredGuest, ExistingSource
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import GuestName, NodeName, OrderId, ReplicaId, StorageId
+from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 from qlop.model.observed.reading import Known, Unknown
-from qlop.model.observed.state import BackupContent
+from qlop.model.observed.state import BackupContent, ObservedBackup
 from qlop.model.orders import NO_END, Restore, Suspend
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Comeback, Way
@@ -42,6 +50,7 @@ class Wishes:
     empty: frozenset[GuestName] = frozenset()
     skip: frozenset[GuestName] = frozenset()
     with_dumps: bool = False
+    ignores_unreadable: bool = False
     dumps: Mapping[GuestName, newer_dumps.Restorable] = field(default_factory=dict)
 
 
@@ -68,12 +77,15 @@ class SitePlan:
         """The guests that an earlier run keeps from being created."""
         self._given = builder.orders.restores
         builder.ask(Questions(vmid_uses=True, archived=True))
+        self.without_manifest = deleted_guests.without_manifest(builder)
+        """The newest backups of lost guests that this plan can't bring back."""
         wanted = [want for want in by_priority(self.source.desired) if self._is_meant(want)]
         rows = {want.name: self._comeback(want) for want in wanted}
         for want in wanted:  # As in a cycle, restores get their room first.
             if rows[want.name].way in {Way.BUILD, Way.EMPTY}:
                 rows[want.name] = self._placed(want, rows[want.name])
         self.guests = tuple(rows.values())
+        self.has_gap |= any(self._is_in_doubt(want) for want in wanted)
         self.questions = builder.questions.joined(builder.capacity.questions())
 
     def ordered(self, want: DesiredGuest) -> Restore | None:
@@ -90,16 +102,27 @@ class SitePlan:
             is_free = not want.has_data and not self.has_gap
             return is_free or missing_guest.recreation(self.builder, want) is not None
         confirmed = self.builder.orders.confirmed
-        if confirmed is None or confirmed.id == self.source.history.former_confirmation:
-            return not self.has_gap
-        return not self.has_gap or want.replica in confirmed.replicas
+        is_valid = (
+            confirmed is not None and confirmed.id != self.source.history.former_confirmation
+        )
+        if confirmed is not None and is_valid and want.replica in confirmed.replicas:
+            return True
+        return not self.has_gap and not self._is_in_doubt(want)
+
+    def _is_in_doubt(self, want: DesiredGuest) -> bool:
+        """Return whether the daemon holds a new guest, because it may have a backup."""
+        is_unknown = want.replica not in self.source.history.replicas and want.has_data
+        is_searched = is_unknown and self.source.history.is_gap_confirmed
+        return is_searched and bool(journal_gap.doubt(self.builder, want))
 
     def _is_meant(self, want: DesiredGuest) -> bool:
         if self.wishes.node is None:
             return True
         gone, order = self.vanished.get(want.replica), self._given.get(want.replica)
         if gone is not None:
-            return gone.guest.node == self.wishes.node
+            return gone.guest.node == self.wishes.node or gone.guest.is_only_named
+        if want.replica not in self.builder.ownership.owned and self.has_gap:
+            return True  # It has no backup, and the journal does not know its node.
         is_restored = isinstance(order, Restore) and order.missing_since is not None
         return is_restored or want.replica in self.builder.orders.recreations
 
@@ -117,11 +140,31 @@ class SitePlan:
         is_agreed = want.name in self.wishes.empty or self.is_confirmed(want)
         if can_be_built and is_agreed and not self.ordered(want):
             return replace(row, way=Way.EMPTY)
-        found = self._restore(want, gone) if gone is not None else "No backup was found."
-        if isinstance(found, Comeback):
-            return found
-        remedy = f" To create it without data, add `--empty {want.name}`." if can_be_built else ""
-        return replace(row, way=Way.LOST, note=f"{found}{remedy}")
+        own, given = own_backups.OwnBackups(builder, want), self.ordered(want)
+        choice = own.choice(self.wishes.at)
+        listed = own.restorable() if given is not None and self.wishes.at is None else []
+        listed = [] if isinstance(listed, Unknown) else listed
+        if gone and (
+            same := [one for one in listed if given and one.backup.volume == given.volume]
+        ):
+            return self._restore(want, gone, same[0].backup, (), given)
+        if choice.unseen and (choice.found is None or not self.wishes.ignores_unreadable):
+            return replace(row, way=Way.LOST, hold=Hold.MISSING, note=_unseen_text(want, choice))
+        if choice.found is None or gone is None:
+            return replace(row, way=Way.LOST, note=self._none_text(want, choice))
+        ignored = [f"Ignored: {summary(choice.unseen)}."] if choice.unseen else []
+        return self._restore(want, gone, choice.found.backup, (*ignored, *choice.notes), None)
+
+    def _none_text(self, want: DesiredGuest, choice: own_backups.Choice) -> str:
+        parts = [f"No backup was found{' from this time or before' if self.wishes.at else ''}."]
+        parts += choice.notes
+        if hint := deleted_guests.rename_hint(self.builder, want):
+            parts.append(hint)
+        elif self.wishes.at and want.replica in self.builder.catalogue.lost:
+            parts.append(f"It has later backups: `qlop backups {want.name}`.")
+        elif not isinstance(want.source, ExistingSource):
+            parts.append(f"To create it without data, add `--empty {want.name}`.")
+        return " ".join(parts)
 
     def _why_left(self, want: DesiredGuest, gone: VanishedGuest | None) -> str:
         if want.name in self.wishes.skip:
@@ -139,37 +182,30 @@ class SitePlan:
             f" If that is wrong: `qlop restore {want.name}`."
         )
 
-    def _restore(self, want: DesiredGuest, gone: VanishedGuest) -> Comeback | str:
-        """Return the restore of a guest, or why it has no backup."""
+    def _restore(
+        self,
+        want: DesiredGuest,
+        gone: VanishedGuest,
+        backup: ObservedBackup,
+        notes: Iterable[str],
+        same: Restore | None,
+    ) -> Comeback:
+        """Return the restore of a guest. ``same`` is an earlier order for this backup."""
         wishes, given = self.wishes, self.ordered(want)
-        listed = own_backups.OwnBackups(self.builder, want).restorable(wishes.at)
-        if isinstance(listed, Unknown):
-            return f"Its backups could not be listed: {listed.reason}."
-        same = [
-            one for one in listed if given and not wishes.at and one.backup.volume == given.volume
-        ]
-        found = same[0] if same else own_backups.best(listed)
-        if found is None:
-            refusal = f" The newest one does not count: {listed[0].refusal}." if listed else ""
-            return (
-                f"No backup was found{' from this time or before' if wishes.at else ''}.{refusal}"
-            )
-        if found.doubt and not same:
-            return f"Its newest backup may be of another guest, because {found.doubt}."
-        backup = found.backup
         row = Comeback(
             name=want.name,
             way=Way.RESTORE,
             backup=backup.volume,
             taken_at=backup.taken_at,
             storage=wishes.storage or (given.storage if given else ""),
+            note=" ".join(notes),
         )
         row = newer_dumps.added(
             row,
             wishes.dumps.get(want.name, {}),
             until=wishes.at,
             are_wanted=wishes.with_dumps,
-            given=given if same else None,
+            given=same,
         )
         content = self.source.observed.backup_contents.get(backup.volume)
         if isinstance(content, Known):
@@ -181,8 +217,12 @@ class SitePlan:
     ) -> Comeback:
         disks = [one for one in content.config.disks.values() if one.storage and not one.is_cdrom]
         shared = [one.slot for one in disks if one.storage and self._is_shared(one.storage)]
+        folder = "qemu-server" if known.kind is GuestKind.VM else "lxc"
+        copies = replicas.copies_text(self.source.observed, known.vmid, content)
+        if copies and self.wishes.node and not self.ordered(want):
+            note = f"{copies} To restore the backup instead: `qlop restore {want.name}`."
+            return Comeback(name=want.name, way=Way.LEFT, note=note)
         if self.wishes.node and disks and len(shared) == len(disks) and not self.ordered(want):
-            folder = "qemu-server" if known.kind is GuestKind.VM else "lxc"
             return Comeback(
                 name=want.name,
                 way=Way.LEFT,
@@ -192,6 +232,7 @@ class SitePlan:
         storage = StorageId(row.storage) if row.storage else None
         targets = restored_disks.layout(content, storage, want.disks).targets
         notes = {
+            copies: copies,
             f"The data of {', '.join(content.left_out)} is not in the backup.": content.left_out,
             f"If the shared storage still has its {', '.join(shared)}, that has newer data."
             " qlop does not delete it.": shared,
@@ -200,7 +241,9 @@ class SitePlan:
             row,
             size_bytes=content.data_bytes or sum(one.size_bytes or 0 for one in disks),
             storages=tuple(sorted(set(targets.values()))),
-            note=" ".join(text for text, applies in notes.items() if applies),
+            note=" ".join(
+                [row.note, *(text for text, applies in notes.items() if applies)]
+            ).strip(),
         )
 
     def _is_shared(self, storage: StorageId) -> bool:
@@ -229,7 +272,13 @@ class SitePlan:
             if isinstance(planned.action, RestoreGuest):
                 queues = tuple(one for one in planned.queues if one.startswith("storage:"))
                 row = replace(row, node=planned.action.node, queues=queues)
-        return _with_hold(row, held_in(builder.verdicts[want.name].verdict))
+        held = held_in(builder.verdicts[want.name].verdict)
+        given = self.ordered(want)
+        if given is not None and (held is None or held.reason is not Hold.BACKOFF):
+            row = replace(
+                row, note=f"{missing.after_failure(builder, want, given)} {row.note}".strip()
+            )
+        return _with_hold(row, held)
 
     def _placed(self, want: DesiredGuest, row: Comeback) -> Comeback:
         """Return a new guest with a node that has room. Its template may not exist yet."""
@@ -256,6 +305,16 @@ class SitePlan:
             if isinstance(found, str):
                 return Hold.NO_TEMPLATE, found
         return node_check.file_refusal(want, node, builder.capacity)
+
+
+def _unseen_text(want: DesiredGuest, choice: own_backups.Choice) -> str:
+    """Return why a guest is not restored while qlop can't see all of its backups."""
+    why = f"qlop can't tell which backup is the newest: {summary(choice.unseen)}."
+    repair = f"{REPAIR} Then run this command again."
+    if choice.found is None:
+        return f"{want.name} may have a backup: {summary(choice.unseen)}. {repair}"
+    at = utc_text(choice.found.backup.taken_at)
+    return f"{why} {repair} To restore the readable backup from {at}, add `--ignore-unreadable`."
 
 
 def _sorted(storages: Iterable[StorageId | None]) -> tuple[StorageId, ...]:

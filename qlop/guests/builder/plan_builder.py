@@ -13,6 +13,7 @@ from qlop.guests.builder import backoff, backup_index, backup_job_index, backup_
 from qlop.guests.builder.capacity import Capacity
 from qlop.guests.builder.proposal import Proposal, in_sequence
 from qlop.guests.ownership import built_templates, ownership
+from qlop.guests.ownership.catalogue import Catalogue
 from qlop.guests.ownership.lookalike import Lookalikes
 from qlop.guests.ownership.renames import Renames
 from qlop.model.action.action import Verb
@@ -208,6 +209,11 @@ class PlanBuilder:
     def renames(self) -> Renames:
         """Return the renames of services and clusters."""
         return Renames(self.orders.renames)
+
+    @cached_property
+    def catalogue(self) -> Catalogue:
+        """Return whose the backups are."""
+        return Catalogue(self.source, self.renames, self.cluster_names)
 
     @cached_property
     def cluster_names(self) -> frozenset[ClusterName]:

@@ -4,17 +4,20 @@ Backups contain the owner marks of guests, and the task lists of PVE show which 
 started.
 """
 
-from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from datetime import datetime
 
-from qlop.guests.ownership.renames import Renames
-from qlop.model.active_orders import in_force
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.existence import last_seen
+from qlop.guests.ownership.catalogue import Ours, Unreadable
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.restore_test_copy import purpose_of
-from qlop.model.ids import ClusterName, VmId
-from qlop.model.observed.last_known import ArchivedGuest, KnownGuest
-from qlop.model.observed.state import ObservedTask
+from qlop.model.ids import ClusterName, ReplicaId, VmId
+from qlop.model.observed.backups import kind_of
+from qlop.model.observed.last_known import KnownGuest, VanishedGuest
+from qlop.model.observed.state import ObservedTask, name_in
+from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.model.plan.plan import PlanInput
 
 _STARTS = {"qmstart": GuestKind.VM, "vzstart": GuestKind.CONTAINER}
@@ -34,40 +37,72 @@ class DeletedGuest:
     started_at: datetime | None = None
 
 
-def archived(source: PlanInput) -> tuple[KnownGuest, ...]:
-    """Return the guests of this cluster that exist only in backups, with their current names.
+def unrecorded(builder: PlanBuilder) -> Mapping[ReplicaId, KnownGuest]:
+    """Return the guests in backups whose replicas have no guest, and no missing one in the journal."""
+    owners = builder.ownership
+    known = (
+        *(owners.owned, owners.duplicates, owners.generations),
+        *(builder.in_flight, last_seen.vanished(builder)),
+    )
+    return {
+        replica: guest
+        for replica, guest in sorted(builder.catalogue.lost.items())
+        if builder.catalogue.is_searched and not any(replica in found for found in known)
+    }
 
-    Backups from before a rename contain the old name.
-    """
-    renames = Renames(in_force(source.orders, source.now).renames)
-    marks = ((found.guest, renames.current(found.mark)) for found in _in_backups(source))
-    return tuple(
-        replace(guest, replica=(mark.service, mark.index))
-        for guest, mark in marks
-        if mark.cluster == source.desired.cluster.name
+
+def add_unrecorded(builder: PlanBuilder) -> None:
+    """Let the guests that only backups show count as missing, for a command that names them."""
+    now = builder.source.now
+    lost = {
+        one: VanishedGuest(guest=guest, since=now) for one, guest in unrecorded(builder).items()
+    }
+    builder.vanished = {**lost, **last_seen.vanished(builder)}
+
+
+def rename_hint(builder: PlanBuilder, want: DesiredGuest) -> str:
+    """Return the names under which a guest without a backup may have some, empty if none."""
+    old = [service for service, index in without_manifest(builder) if index == want.index]
+    old = [service for service in old if service not in builder.source.desired.services]
+    if not old or want.replica in builder.source.history.replicas:
+        return ""
+    return (
+        f"The backups of {', '.join(old)} match no manifest. If {want.service} was renamed:"
+        f" `qlop rename {old[0] if len(old) == 1 else 'OLD'} {want.service}`."
     )
 
 
-def unnamed(source: PlanInput) -> tuple[DeletedGuest, ...]:
+def without_manifest(builder: PlanBuilder) -> Mapping[ReplicaId, StoredVolume]:
+    """Return the newest backup of each lost guest of this cluster that no manifest has."""
+    return {
+        replica: own[-1][0]
+        for replica, own in sorted(builder.catalogue.ours.items())
+        if replica not in builder.wanted and replica not in builder.ownership.owned
+    }
+
+
+def unnamed(builder: PlanBuilder) -> tuple[DeletedGuest, ...]:
     """Return the deleted guests that can't be matched to a guest of the manifests."""
-    wanted = {want.replica for want in source.desired.guests.values()}
-    matched = {guest.vmid for guest in archived(source) if guest.replica in wanted}
-    deleted = {guest.vmid: guest for guest in _started(source)}
-    for found in _in_backups(source):
-        guest = found.guest
-        deleted[guest.vmid] = DeletedGuest(
-            vmid=guest.vmid,
-            kind=guest.kind,
-            name=guest.name,
-            cluster=found.mark.cluster,
-            started_at=deleted[guest.vmid].started_at if guest.vmid in deleted else None,
-        )
-    return tuple(guest for vmid, guest in sorted(deleted.items()) if vmid not in matched)
-
-
-def _in_backups(source: PlanInput) -> Iterator[ArchivedGuest]:
-    """Yield the guests in backups. A job for all guests also saves templates and test copies."""
-    return (one for one in source.observed.archived or () if not purpose_of(one.mark.service))
+    deleted = {guest.vmid: guest for guest in _started(builder.source)}
+    matched = set[VmId]()
+    for backup, owner in builder.catalogue.entries:
+        config = None if isinstance(owner, Unreadable) else owner.config
+        if isinstance(owner, Ours) and owner.replica in builder.wanted:
+            matched.add(backup.vmid)
+        elif config is not None and config.mark is not None and config.mark.vmid == backup.vmid:
+            started = deleted.get(backup.vmid)
+            deleted[backup.vmid] = DeletedGuest(
+                vmid=backup.vmid,
+                kind=kind_of(backup.volume),
+                name=name_in(config.options),
+                cluster=config.mark.cluster,
+                started_at=started.started_at if started is not None else None,
+            )
+    return tuple(
+        guest
+        for vmid, guest in sorted(deleted.items())
+        if vmid not in matched or guest.cluster == builder.source.desired.cluster.name
+    )
 
 
 def _started(source: PlanInput) -> Iterator[DeletedGuest]:

@@ -3,24 +3,29 @@
 After a new installation of qlop the journal is empty, and after a restore from a backup it is
 old. Then qlop can't tell a deleted guest from one that was never created. The evidence for
 earlier work of qlop is in the cluster: owner marks that are not in the journal, tasks of qlop's
-token, and backups of its guests.
+token, and backups of its guests. A backup that can't be read may be such a backup.
+
+A confirmation does not bring back what the journal has lost. So from then on, qlop searches the
+backups before it creates a guest that the journal has never had.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import deleted_guests, unrecorded_creation
+from qlop.guests.ownership.catalogue import REPAIR, summary
 from qlop.model.action.action import Creation, MarkForReplacement, RestoreGuest
 from qlop.model.action.traits import traits_of
 from qlop.model.desired.source_name import is_restored
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.restore_test_copy import Purpose, purpose_of
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.local_time import utc_text
-from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import ObservedTask
+from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold, held_in
@@ -63,11 +68,64 @@ def hold(builder: PlanBuilder) -> None:
     # A guest that waits for its source is created next, and the prediction of that needs the data.
     is_next = bool(builder.needed_images or builder.awaited_templates)
     evidence = _evidence(builder, is_needed=bool(waiting) or is_next or is_stuck)
-    if not evidence or _is_confirmed(builder, waiting):
-        return
-    held = _held(evidence)
+    doubts = _doubts(builder, waiting, has_gap=bool(evidence))
+    rest = {subject: first for subject, first in waiting.items() if subject not in doubts}
+    gap = _held(evidence) if evidence and not _is_confirmed(builder, rest) else None
     for subject, first in waiting.items():
-        builder.hold_from(subject, first.id, held)
+        if held := doubts.get(subject) or gap or _unsearched(builder, first):
+            builder.hold_from(subject, first.id, held)
+
+
+def _never_seen(builder: PlanBuilder, replica: ReplicaId) -> DesiredGuest | None:
+    """Return the manifest of a guest with data that the journal has never had."""
+    want, history = builder.wanted.get(replica), builder.source.history
+    is_known = replica in history.replicas or replica in builder.ownership.owned
+    return want if want is not None and want.has_data and not is_known else None
+
+
+def _doubts(
+    builder: PlanBuilder, waiting: Mapping[GuestName, PlannedAction], *, has_gap: bool
+) -> dict[GuestName, Held]:
+    """Return the holds of new guests that may have a backup which can't be read."""
+    history, order = builder.source.history, builder.orders.confirmed
+    is_valid = order is not None and order.id != history.former_confirmation
+    agreed = order.replicas if order is not None and is_valid else frozenset()
+    found = {}
+    for subject, first in waiting.items() if has_gap or history.is_gap_confirmed else ():
+        want = _never_seen(builder, (first.service, first.index))
+        if want is not None and want.replica not in agreed and (why := doubt(builder, want)):
+            found[subject] = Held(
+                reason=Hold.JOURNAL_INCOMPLETE,
+                message=f"Not created: {want.name} may have run before, and may have {why}.",
+                remedy=f"{REPAIR} qlop tries again every minute. If this is no backup of"
+                f" {want.name}: `qlop confirm-missing --ignore-unreadable`.",
+            )
+    return found
+
+
+def doubt(builder: PlanBuilder, want: DesiredGuest) -> str:
+    """Return which backups may be those of a guest without a known one, empty if none."""
+    if want.replica in builder.catalogue.lost:
+        return ""
+    texts = [text for _, text in builder.catalogue.doubts(want)]
+    return summary(texts) if texts else ""
+
+
+def _unsearched(builder: PlanBuilder, first: PlannedAction) -> Held | None:
+    """Return the hold of a new guest after a confirmation, until the backups show that it is new."""
+    want, catalogue = _never_seen(builder, (first.service, first.index)), builder.catalogue
+    if want is None or not (builder.source.history.is_gap_confirmed or builder.gap_confirmed_by):
+        return None
+    if want.replica in catalogue.lost:
+        message = f"Not created: there is a backup of {want.name}, so it has run before."
+        return Held(reason=Hold.MISSING, message=message, remedy=f"`qlop restore {want.name}`")
+    if not catalogue.unanswered:
+        return None
+    return Held(
+        reason=Hold.OBSERVATION_INCOMPLETE,
+        message=f"qlop must first check that {want.name} has no backup: {catalogue.unanswered[0]}.",
+        remedy="qlop keeps reading. If a storage does not answer, repair or disable it.",
+    )
 
 
 def _is_ordered(builder: PlanBuilder, planned: PlannedAction) -> bool:
@@ -78,30 +136,25 @@ def _is_ordered(builder: PlanBuilder, planned: PlannedAction) -> bool:
 
 
 def noted(builder: PlanBuilder, seen: GuestsSeen | None) -> GuestsSeen | None:
-    """Return the record ``seen`` with the evidence that was found or confirmed in this plan."""
-    if not builder.gap and not builder.gap_confirmed_by:
+    """Return the record ``seen`` with the evidence, and the guests that only backups show."""
+    history, confirmed = builder.source.history, builder.orders.confirmed
+    lost = [
+        guest
+        for replica, guest in deleted_guests.unrecorded(builder).items()
+        if builder.gap
+        or history.gap
+        or (history.is_gap_confirmed and _never_seen(builder, replica))
+    ]
+    if not builder.gap and not builder.gap_confirmed_by and not lost:
         return seen
-    seen, confirmed = seen or GuestsSeen(at=builder.source.now), builder.orders.confirmed
-    known = builder.ownership.owned.keys() | {guest.replica for guest in seen.vanished}
-    newest: dict[ReplicaId | None, KnownGuest] = {}
-    if builder.gap:
-        archived = deleted_guests.archived(builder.source)
-        for guest in sorted(archived, key=_recency):
-            if guest.replica not in known:
-                newest[guest.replica] = guest
+    seen = seen or GuestsSeen(at=builder.source.now)
     return replace(
         seen,
         gap=builder.gap,
         former_confirmation=confirmed.id if builder.gap and confirmed is not None else "",
         gap_confirmed_by=builder.gap_confirmed_by,
-        vanished=(*seen.vanished, *newest.values()),
+        vanished=(*seen.vanished, *lost),
     )
-
-
-def _recency(guest: KnownGuest) -> tuple[bool, int, int]:
-    """Return what sorts the last guest in use last. A successor may never have had its turn."""
-    was_in_use = not guest.line or any(turn.vmid == guest.vmid for turn in guest.line)
-    return was_in_use, guest.generation, guest.vmid
 
 
 def _evidence(builder: PlanBuilder, *, is_needed: bool) -> tuple[str, ...]:
@@ -115,6 +168,8 @@ def _evidence(builder: PlanBuilder, *, is_needed: bool) -> tuple[str, ...]:
         if is_needed:  # `qlop confirm-missing` shows data about deleted guests.
             builder.ask(Questions(past_of=source.caller, vmid_uses=True, archived=True))
         return history.gap
+    if history.is_gap_confirmed and any(_never_seen(builder, one) for one in builder.wanted):
+        builder.ask(Questions(vmid_uses=True, archived=True))
     is_new = not history.replicas and not history.is_gap_confirmed
     if not is_new and not source.checks_journal:
         return ()
@@ -128,19 +183,26 @@ def _evidence(builder: PlanBuilder, *, is_needed: bool) -> tuple[str, ...]:
     if not found and not is_new:
         return ()
     builder.ask(Questions(vmid_uses=True, archived=True))
-    if source.observed.archived is None:
-        return ("the backups of deleted guests have not been read yet",)
+    catalogue = builder.catalogue
+    uses = source.observed.vmid_uses
+    if catalogue.unanswered or (catalogue.unlisted and uses is not None and not uses.checked):
+        return catalogue.unanswered or catalogue.unlisted
     found += [
         f"there is a backup of {guest.name} ({guest.vmid}), which does not exist"
-        for guest in deleted_guests.archived(source)
-        if guest.replica not in builder.ownership.owned
+        for replica, guest in sorted(catalogue.lost.items())
+        if replica not in builder.ownership.owned
     ]
-    uses = source.observed.vmid_uses
-    found += [
-        f"storage {name} can't list all its backups" for name in (uses.unlisted if uses else ())
-    ]
+    found += catalogue.unlisted
+    if doubts := [why for want in builder.wanted.values() if (why := _first_doubt(builder, want))]:
+        found.append(f"backup {doubts[0].volume} may be of a deleted guest")
     builder.gap = tuple(found)
     return builder.gap
+
+
+def _first_doubt(builder: PlanBuilder, want: DesiredGuest) -> StoredVolume | None:
+    if want.replica in builder.ownership.owned:
+        return None
+    return next((backup for backup, _ in builder.catalogue.doubts(want)), None)
 
 
 def _unknown_guests(builder: PlanBuilder, *, is_new: bool) -> Iterator[str]:

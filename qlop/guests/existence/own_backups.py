@@ -1,34 +1,35 @@
-"""Decide which backups count for a guest of the manifests.
+"""Decide which backups count for a guest of the manifests, and which one a restore takes.
 
-A backup counts if it is finished, is of this guest of this cluster, and was made while that guest
-was in use. PVE lists backups by VMID only, and several clusters may share a storage. The proof is
-the owner mark in the backup. For the status, the notes of qlop's own backups and the line suffice.
+A backup counts if it is finished, the catalogue shows it as this guest's, and it was made while
+that guest was in use. For the status, the notes of qlop's own backups and the line suffice.
 """
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from datetime import datetime
-from typing import Generic, TypeVar
+from datetime import datetime, timedelta
+from typing import Generic, Self, TypeVar
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import last_seen
+from qlop.guests.ownership.catalogue import NOT_READ, Ours, SomebodyElses, Unreadable, doubt_text
 from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.line import Line, Turn, in_use_at
-from qlop.model.ids import ServiceName, VmId
+from qlop.model.ids import VmId
+from qlop.model.local_time import utc_text
 from qlop.model.observed import backups as archive
 from qlop.model.observed.backup_verification import Verification
 from qlop.model.observed.backups import Archive
 from qlop.model.observed.reading import Known, Unknown
-from qlop.model.observed.state import GuestConfig, ObservedBackup
-from qlop.model.orders import Rename
+from qlop.model.observed.state import ObservedBackup
 from qlop.model.plan.questions import Questions
 
 READ_AHEAD = 8
 """How many backups are read at once after one that did not count."""
 
 NOT_IN_USE = "it was made while its guest was not in use"
-NOT_READ = "it has not been read yet"
+NOT_LISTED = "not listed yet"
+DAMAGED = "it failed its verification"
 
 Backup = TypeVar("Backup", Archive, ObservedBackup)
 
@@ -51,24 +52,51 @@ class Judged(Generic[Backup]):
         return not self.refusal and not self.doubt
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Choice:
+    """The best readable backup for a restore, None if there is none.
+
+    With ``unseen``, a better one may exist: it says what could not be read.
+    """
+
+    found: Judged[ObservedBackup] | None
+    unseen: tuple[str, ...]
+    notes: tuple[str, ...]
+    """What a person has to know about ``found``, or why there is none."""
+
+
 class OwnBackups:
     """The backups of all guests that a replica has had. Its guest in use may be missing."""
 
     def __init__(self, builder: PlanBuilder, want: DesiredGuest) -> None:
-        self._builder, self._replica = builder, want.replica
+        self._builder, self._want, self._replica = builder, want, want.replica
         owners = builder.ownership
         guest, found = owners.owned.get(self._replica), owners.generations.get(self._replica)
         gone = None if guest is not None else last_seen.vanished(builder).get(self._replica)
         last = guest or (gone.guest if gone is not None else None)
-        first = (Turn(generation=0, vmid=last.vmid),) if last is not None else ()
+        first: Line = (Turn(generation=0, vmid=last.vmid),) if last is not None else ()
+        if gone is not None and gone.guest.line and gone.guest.line[-1].vmid == gone.guest.vmid:
+            first = gone.guest.line
         self.line: Line = found.line if found is not None else first
         """Empty if the replica never had a guest."""
         self._kind = last.kind if last is not None else want.kind
+        self._gone = gone.guest if gone is not None else None
         existing = (*owners.predecessors.get(self._replica, ()), *([guest] if guest else []))
         self._hardware_ids = {one.vmid: config_of(one).hardware_id for one in existing}
         if gone is not None:
             self._hardware_ids[gone.guest.vmid] = gone.guest.hardware_id
         self.vmids = frozenset(turn.vmid for turn in self.line)
+        self._others: frozenset[VmId] = frozenset()
+
+    def with_other_guests(self) -> Self:
+        """Add the deleted guests of the replica that are not in its line, and return ``self``.
+
+        A guest that was created empty begins a new line. These backups say nothing about its state.
+        """
+        own = self._builder.catalogue.ours.get(self._replica, ())
+        self._others |= {backup.vmid for backup, _ in own} - self.vmids
+        self.vmids |= self._others
+        return self
 
     def archives(self) -> list[Judged[Archive]]:
         """Return the backups in ``Observed.archives``, in the order of ``preferred``."""
@@ -86,23 +114,120 @@ class OwnBackups:
     def restorable(self, at: datetime | None = None) -> list[Judged[ObservedBackup]] | Unknown:
         """Ask for the backups, and return those without known damage, the best one first.
 
-        With ``at``, later ones are left out. A restore takes the first one without a refusal.
+        With ``at``, later ones are left out. The list may be incomplete: a restore uses ``choice``.
         """
-        self._builder.ask(Questions(missing=self.vmids))
-        found: list[Judged[ObservedBackup]] = []
+        listed = self._listed(at)
+        readings = self._builder.source.observed.backups
+        if not all(isinstance(readings.get(vmid), Known) for vmid in self.vmids):
+            return Unknown("; ".join(self.gaps()))
+        return [one for one in listed if one.refusal != DAMAGED]
+
+    def gaps(self) -> tuple[str, ...]:
+        """Return why ``restorable`` may lack backups: the storages that did not answer."""
+        observed, gaps = self._builder.source.observed, list[str]()
         for vmid in sorted(self.vmids):
-            listed = self._builder.source.observed.backups.get(vmid)
+            listed = observed.backups.get(vmid)
             if not isinstance(listed, Known):
-                return listed if isinstance(listed, Unknown) else Unknown("not listed yet")
-            found += (
-                self._judge(vmid, backup)
+                gaps.append(listed.reason if isinstance(listed, Unknown) else NOT_LISTED)
+            else:
+                gaps += observed.backup_gaps.get(vmid, ())
+        return tuple(dict.fromkeys(gaps))
+
+    def _listed(self, at: datetime | None) -> list[Judged[ObservedBackup]]:
+        """Ask for the backups, and for the contents of as many as it takes to find one that counts."""
+        self._builder.ask(Questions(missing=self.vmids))
+        readings = self._builder.source.observed.backups
+        found = self.preferred(
+            (
+                Judged(backup=backup, vmid=vmid, refusal=DAMAGED)
+                if backup.verification is Verification.FAILED
+                else self._judge(vmid, backup)
+                for vmid in sorted(self.vmids)
+                if isinstance(listed := readings.get(vmid), Known)
                 for backup in listed.value
-                if backup.kind is self._kind and backup.verification is not Verification.FAILED
-                if at is None or backup.taken_at <= at
-            )
-        found = self.preferred(found, at)
+                if backup.kind is self._kind and (at is None or backup.taken_at <= at)
+            ),
+            at,
+        )
         self._builder.ask(Questions(backup_contents=frozenset(self._to_read(found))))
         return found
+
+    def choice(self, at: datetime | None = None) -> Choice:
+        """Ask for all that a restore must know, and return its backup from ``at`` or before."""
+        self.with_other_guests()
+        listed, gaps = self._listed(at), self.gaps()
+        found = next((one for one in listed if one.counts), None)
+        better = listed[: listed.index(found)] if found is not None else listed
+        doubts = (
+            doubt_text(one.backup.volume, one.backup.taken_at, one.doubt)
+            for one in better
+            if one.doubt
+        )
+        is_waiting = any(one.doubt == NOT_READ for one in better) or NOT_LISTED in gaps
+        elsewhere = () if is_waiting else self._unseen_elsewhere(found, at)
+        passed = next((one for one in better if one.refusal), None)
+        return Choice(
+            found=found,
+            unseen=tuple(dict.fromkeys((*gaps, *doubts, *elsewhere))),
+            notes=tuple(self._notes(found, passed, listed)),
+        )
+
+    def before(self, volume: str) -> ObservedBackup | None:
+        """Return the backup that counts, and is the last one before a damaged one."""
+        self.with_other_guests()
+        at = next(
+            (one.backup.taken_at for one in self._listed(None) if one.backup.volume == volume),
+            None,
+        )
+        earlier = self._listed(at - timedelta(seconds=1)) if at is not None else []
+        return next((one.backup for one in earlier if one.counts), None)
+
+    def _unseen_elsewhere(
+        self, found: Judged[ObservedBackup] | None, at: datetime | None
+    ) -> tuple[str, ...]:
+        """Return what may hide a better backup under a VMID that the journal does not know."""
+        history, catalogue, gone = (
+            self._builder.source.history,
+            self._builder.catalogue,
+            self._gone,
+        )
+        is_unsure = found is None or bool(gone and (history.gap or gone.is_only_named))
+        if is_unsure or (gone is not None and history.is_gap_confirmed):
+            self._builder.ask(Questions(vmid_uses=True, archived=True))
+        if not is_unsure:
+            return ()
+        doubts = catalogue.doubts(self._want, found.backup.taken_at if found else None)
+        return (
+            *catalogue.unanswered,
+            *catalogue.unlisted,
+            *(
+                text
+                for backup, text in doubts
+                if backup.vmid not in self.vmids
+                if at is None or backup.taken_at is None or backup.taken_at <= at
+            ),
+        )
+
+    def _notes(
+        self,
+        found: Judged[ObservedBackup] | None,
+        passed: Judged[ObservedBackup] | None,
+        listed: Iterable[Judged[ObservedBackup]],
+    ) -> Iterator[str]:
+        if passed is not None:
+            at = utc_text(passed.backup.taken_at)
+            yield f"The backup from {at} does not count: {passed.refusal}."
+        if found is None or not self.line:
+            return
+        last = self.line[-1].vmid
+        if found.vmid in self._others:
+            yield f"This backup is of guest {found.vmid}, which was {self._want.name} at that time."
+        elif found.vmid != last:
+            yield f"This backup is of guest {found.vmid}, from before guest {last} took over."
+        earlier = {*self._others, last} - {found.vmid} if self._others else set()
+        if other := next((one for one in listed if one.vmid in earlier and not one.refusal), None):
+            at = utc_text(other.backup.taken_at)
+            yield f"Guest {other.vmid} was {self._want.name} too. Its newest backup is from {at}."
 
     def preferred(
         self, backups: Iterable[Judged[Backup]], at: datetime | None = None
@@ -112,6 +237,7 @@ class OwnBackups:
         After an undo, the newest backup of the line has the data that a person has given up.
         """
         wanted = {turn.vmid for turn in self.line[-1:]} if at is None else in_use_at(self.line, at)
+        wanted = wanted | self._others
         return sorted(
             backups,
             key=lambda one: (one.vmid in wanted, one.backup.taken_at, one.backup.volume),
@@ -136,48 +262,37 @@ class OwnBackups:
                 return
 
     def _judge(self, vmid: VmId, backup: Backup) -> Judged[Backup]:
-        content = self._builder.source.observed.backup_contents.get(backup.volume)
-        in_use, cluster = in_use_at(self.line, backup.taken_at), archive.cluster_in(backup.notes)
-        if cluster is not None and cluster not in self._builder.cluster_names:
-            return Judged(backup=backup, vmid=vmid, refusal=f"it is of cluster {cluster}")
-        if isinstance(content, Known):
-            refusal = self._refusal(vmid, content.value.config, in_use)
-            return Judged(backup=backup, vmid=vmid, refusal=refusal)
-        if isinstance(backup, Archive):
+        owner = self._builder.catalogue.owner(backup.volume, vmid, backup.notes)
+        in_use = in_use_at(self.line, backup.taken_at)
+        if not isinstance(owner, Unreadable):
+            return Judged(backup=backup, vmid=vmid, refusal=self._refusal(vmid, owner, in_use))
+        if isinstance(backup, Archive) and vmid not in self._others:
             if vmid not in in_use:
                 return Judged(backup=backup, vmid=vmid, refusal=NOT_IN_USE)
-            if cluster is not None and len(in_use) == 1:
+            is_noted = archive.cluster_in(backup.notes) is not None and len(in_use) == 1
+            if is_noted and owner.reason == NOT_READ:
                 return Judged(backup=backup, vmid=vmid)
-        doubt = f"it can't be read: {content.reason}" if isinstance(content, Unknown) else NOT_READ
-        return Judged(backup=backup, vmid=vmid, doubt=doubt)
+        return Judged(backup=backup, vmid=vmid, doubt=owner.reason)
 
-    def _refusal(self, vmid: VmId, config: GuestConfig, in_use: frozenset[VmId]) -> str:
+    def _refusal(self, vmid: VmId, owner: Ours | SomebodyElses, in_use: frozenset[VmId]) -> str:
         """Return why the guest in a backup was not the one in use, empty if it was."""
-        is_same = bool(config.hardware_id) and config.hardware_id == self._hardware_ids.get(vmid)
-        if config.mark is None or config.mark.vmid != vmid:
+        if isinstance(owner, SomebodyElses) and owner.cluster is not None:
+            return f"it is of cluster {owner.cluster}"
+        saved = owner.config.hardware_id if owner.config is not None else ""
+        is_same = bool(saved) and saved == self._hardware_ids.get(vmid)
+        if isinstance(owner, SomebodyElses):
             if not is_same:
                 return "it is of an unmanaged guest with the same VMID"
             return "" if vmid in in_use else NOT_IN_USE
-        mark = config.mark
-        if mark.cluster not in self._builder.cluster_names:
-            return f"it is of cluster {mark.cluster}"
-        if not is_same and (mark.service not in self._names() or mark.index != self._replica[1]):
+        mark = owner.mark
+        if not is_same and owner.replica != self._replica:
             return f"it is of {mark.service}, guest {mark.index}, which had the same VMID"
-        if not mark.line:
-            return NOT_IN_USE if mark.next_build else ""
+        if mark.is_in_use or not mark.line:
+            return "" if mark.is_in_use else NOT_IN_USE
         # A guest gets its own turn into its mark a moment after the turn has begun.
         last = mark.line[-1]
         has_later = any(one.vmid == vmid and one.generation > last.generation for one in self.line)
-        has_begun = has_later and in_use == {vmid}
-        return "" if last.vmid == vmid or has_begun else NOT_IN_USE
-
-    def _names(self) -> set[ServiceName]:
-        """Return the name of the service, and those that it had before it was renamed."""
-        names = {self._replica[0]}
-        for order in reversed(self._builder.orders.renames):
-            if isinstance(order, Rename) and order.new in names:
-                names.add(order.old)
-        return names
+        return "" if has_later and in_use == {vmid} else NOT_IN_USE
 
 
 def best(backups: Iterable[Judged[Backup]]) -> Judged[Backup] | None:

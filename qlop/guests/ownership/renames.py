@@ -41,10 +41,13 @@ class Renames:
         """
         if guest.replica is None or guest.replica[0] in services:
             return guest
-        service, index = guest.replica
-        for order in self._names:
-            service = order.new if order.old == service else service
-        return replace(guest, replica=(service, index))
+        return replace(guest, replica=(self.service(guest.replica[0], services), guest.replica[1]))
+
+    def service(self, name: ServiceName, services: Container[ServiceName]) -> ServiceName:
+        """Return the present name of a service. A name that is in the manifests stays."""
+        for order in self._names if name not in services else ():
+            name = order.new if order.old == name else name
+        return name
 
     def copy(self, mark: OwnerMark, history: History) -> ReplicaId:
         """Return the replica of a copy. A copy follows a rename, and keeps its owner mark."""

@@ -10,15 +10,17 @@ from dataclasses import replace
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.creation import creation_actions, restored_content, vmid_owner
-from qlop.guests.existence import interrupted_creation, last_seen, possible_duplicate
+from qlop.guests.existence import interrupted_creation, last_seen, own_backups, possible_duplicate
 from qlop.guests.ownership import ownership
 from qlop.guests.placement import choose_node
 from qlop.model.action.action import Verb
+from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource, Identity
 from qlop.model.ids import NodeName, StorageId
+from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.orders import Restore
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.plan.verdict import Held, Hold, held_in
 
 
 def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
@@ -34,7 +36,30 @@ def _plan_guest(builder: PlanBuilder, want: DesiredGuest) -> bool:
         return False
     proposal = _restore(builder, want, order, gone.guest)
     builder.add_actions(want.name, None, want.replica, proposal)
+    held = held_in(builder.verdicts[want.name].verdict)
+    offer = after_failure(builder, want, order)
+    if held is not None and held.reason is Hold.BACKOFF and offer:
+        builder.reword_hold(want.name, replace(held, remedy=f"{offer} {held.remedy}"))
     return True
+
+
+def after_failure(builder: PlanBuilder, want: DesiredGuest, order: Restore) -> str:
+    """Return the offer of the next best backup if an ordered restore has failed, else nothing."""
+    failures = builder.source.history.failures.items()
+    if not any(
+        subject_and_verb(action) == (want.name, Verb.RESTORE.value) and failure.at >= order.at
+        for action, failure in failures
+    ):
+        return ""
+    own = own_backups.OwnBackups(builder, want)
+    before = own.before(order.volume)
+    if before is None:
+        return ""
+    return (
+        f"The restore has failed. If the backup is damaged, take the one from"
+        f" {utc_text(before.taken_at)}: `qlop restore {want.name} --at"
+        f" {before.taken_at.isoformat()}`."
+    )
 
 
 def _restore(

@@ -68,6 +68,11 @@ class OwnerMark:
     """The name and version of the secret that qlop wrote as the cloud-init password. PVE never
     shows a password, so qlop compares this instead. Empty if qlop wrote none."""
 
+    @property
+    def is_in_use(self) -> bool:
+        """Return whether its guest was the one in use when this mark was read."""
+        return self.line[-1].vmid == self.vmid if self.line else not self.next_build
+
 
 def is_ours(mark: OwnerMark | None, cluster: ClusterName, vmid: VmId) -> TypeGuard[OwnerMark]:
     """Return whether ``mark`` was written for the guest ``vmid`` of this cluster.

@@ -11,6 +11,8 @@ from qlop.model.observed.backup_verification import Verification
 from qlop.model.observed.reading import Known, Reading, Unknown
 
 _MARK = re.compile(r"\[qlop/v1 (?P<cluster>\S+)\]$")
+_CONTAINER = re.compile(r"vzdump-lxc-|backup/ct/")
+"""In the file name of a container's backup, or in its group on a Proxmox Backup Server."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,3 +91,13 @@ def cluster_in(notes: str) -> ClusterName | None:
     """Return the cluster whose qlop wrote the notes of a backup, None if no qlop did."""
     found = _MARK.search(notes)
     return ClusterName(found["cluster"]) if found is not None else None
+
+
+def guest_name_in(notes: str) -> str:
+    """Return the name of the guest in the notes of a backup, as qlop and PVE write it by default."""
+    return _MARK.sub("", notes).strip()
+
+
+def kind_of(volume: str) -> GuestKind:
+    """Return whether a backup contains a VM or a container."""
+    return GuestKind.CONTAINER if _CONTAINER.search(volume) is not None else GuestKind.VM

@@ -9,7 +9,6 @@ from datetime import datetime
 
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.line import Line
-from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import NodeName, ReplicaId, VmId
 
 AddressClaim = tuple[str, str, str]
@@ -69,13 +68,13 @@ class KnownGuest:
     """The target and the schedule of each of its replication jobs, for the same time."""
     disks: KnownDisks = field(default=KnownDisks(), repr=False)
 
+    @property
+    def is_only_named(self) -> bool:
+        """Return whether a managed guest was never seen: a backup or an owner mark names it.
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ArchivedGuest:
-    """A guest that exists only in a backup, with the owner mark from the backup."""
-
-    mark: OwnerMark
-    guest: KnownGuest
+        Then ``node`` is a guess.
+        """
+        return not self.fingerprint and not self.claims
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -17,7 +17,6 @@ from qlop.model.observed.balancer import ObservedBalancer
 from qlop.model.observed.cluster_object import ObservedObjects
 from qlop.model.observed.firewall import FirewallReading, ServiceFirewall
 from qlop.model.observed.images import ObservedImages
-from qlop.model.observed.last_known import ArchivedGuest
 from qlop.model.observed.mappings import Mappings
 from qlop.model.observed.migration import MigrationCheck, NodeLimits
 from qlop.model.observed.node import ObservedNode, ObservedStorage
@@ -26,7 +25,7 @@ from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.replication import ReplicationJobs
 from qlop.model.observed.token_rights import TokenRights
 from qlop.model.observed.usage import Usage
-from qlop.model.observed.vmid_uses import VmidUses
+from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.model.subject import SubjectKind
 
 
@@ -184,6 +183,21 @@ class BackupContent:
         return slot == "rootfs" or flag == "1"
 
 
+def name_in(options: Mapping[str, OptionValue]) -> str:
+    """Return the name of a VM or container in its options, empty if it has none."""
+    name = options.get("name") or options.get("hostname")
+    return name if isinstance(name, str) else ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BackupSearch:
+    """The configurations in those backups of ``VmidUses`` that may be of lost guests."""
+
+    read: tuple[tuple[StoredVolume, Known[GuestConfig] | Unknown], ...] = ()
+    is_finished: bool = True
+    """False while some backups have not been tried."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Observed:
     """The state of the cluster at the time ``taken_at``.
@@ -218,8 +232,10 @@ class Observed:
     """None if not read. Then no VMID is known to be free."""
     past_tasks: tuple[ObservedTask, ...] | None = None
     """All tasks of qlop's user that the nodes still have in their lists. None if not read."""
-    archived: tuple[ArchivedGuest, ...] | None = None
-    """Guests with an owner mark of any cluster that exist only in backups. None if not read."""
+    backup_search: BackupSearch | None = None
+    """None if not read. ``guests.ownership.catalogue`` decides whose these backups are."""
+    backup_gaps: Mapping[VmId, tuple[str, ...]] = field(default_factory=dict)
+    """Why a list in ``backups`` may be incomplete: the storages that did not answer."""
     site: Site | None = None
     """Bridges, files and pools. None if not read."""
     sought_files: frozenset[str] | None = None

@@ -19,6 +19,13 @@ class StoredVolume:
     is_backup: bool
     taken_at: datetime | None = None
     """None for an unfinished backup: it uses the VMID, but is never the newest backup."""
+    notes: str = ""
+    """The first line of the notes of a backup."""
+
+    def rank(self) -> tuple[bool, float, str]:
+        """Return the sort key. The newest backup has the highest one."""
+        at = self.taken_at.timestamp() if self.taken_at is not None else 0.0
+        return self.is_backup, at, self.volume
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -29,6 +36,12 @@ class VmidUses:
     """
 
     volumes: Mapping[VmId, StoredVolume] = field(default_factory=dict)
+    backups: frozenset[StoredVolume] = frozenset()
+    """All finished backups that were listed."""
+    has_all_backups: bool = False
+    """Whether the slow storages were asked for all their backups too."""
+    disks: frozenset[StoredVolume] = frozenset()
+    """All disk images that were listed."""
     in_jobs: frozenset[VmId] = frozenset()
     """VMIDs in backup jobs."""
     unread: tuple[str, ...] = ()

@@ -20,6 +20,7 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.plan.questions import Questions
 from qlop.model.subject import SURVIVE_KINDS
+from qlop.observer.plan_questions.backup_search import BackupSearcher
 from qlop.observer.plan_questions.earlier_qlop import PastReader
 from qlop.observer.plan_questions.guest_tasks import GuestTaskReader
 from qlop.observer.plan_questions.in_guests import InGuestReader
@@ -49,6 +50,7 @@ class AnswerReader:
         self._guest_tasks = GuestTaskReader(api)
         self._vmid_uses = VmidUseReader(api)
         self._past = PastReader(api)
+        self._searcher = BackupSearcher(api)
         self._migrations = MigrationReader(api)
         self.balancers = BalancerReader(api, clock)
         self._node_limits = NodeLimitReader(api)
@@ -136,8 +138,6 @@ class AnswerReader:
             await self._node_limits.read_rules_due(now)
         if asked.past_of:
             await self._past.read_tasks(asked.past_of, online)
-        if asked.archived:
-            await self._past.read_archived(self._vmid_uses.found, guests)
 
     async def read_protection(
         self, now: datetime, asked: Questions, overview: Overview, rows: Sequence[Row]
@@ -163,6 +163,12 @@ class AnswerReader:
         if nodes_of is not None:
             self._protection.compare(self._replication.found)
 
+    async def with_search(self, observed: Observed, wanted: WantedReads) -> Observed:
+        """Return the observation with the search in all backups, which needs its guests."""
+        is_wanted = wanted.questions.archived
+        found = await self._searcher.search(observed, wanted.cluster, wanted=is_wanted)
+        return observed if found is None else replace(observed, backup_search=found)
+
     def added_to(self, observed: Observed) -> Observed:
         """Return the observation with the answers."""
         return replace(
@@ -170,7 +176,6 @@ class AnswerReader:
             guest_tasks=self._guest_tasks.readings,
             vmid_uses=self._vmid_uses.found,
             past_tasks=self._past.tasks,
-            archived=self._past.archived,
             migrations=self._migrations.found,
             load_balancers=self.balancers.found,
             has_balancer=self._migrations.has_balancer,

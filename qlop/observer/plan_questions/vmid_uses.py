@@ -7,12 +7,12 @@ storage is read through one node only.
 
 import asyncio
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from itertools import count
 
-from qlop.model.ids import VmId
+from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
@@ -48,7 +48,7 @@ class VmidUseReader:
         """The data, None if no plan needs it. This is the same object until the next read."""
         self._read_at: datetime | None = None
         self._guests: frozenset[VmId] = frozenset()
-        self._has_all_backups = False
+        self._storages: frozenset[StorageId] = frozenset()
 
     async def read_due(
         self,
@@ -67,14 +67,16 @@ class VmidUseReader:
         uses, before, self._guests = self.found, self._guests, frozenset(guests)
         stores = [*overview.stores(_RELEVANT)]
         slow = [store for store in stores if _is_slow(store)]
-        if uses is None or not before <= self._guests or self._is_old(uses, now):
+        storages = frozenset(store.storage for store in stores)
+        is_changed = not before <= self._guests or not storages <= self._storages
+        if uses is None or is_changed or self._is_old(uses, now):
             uses = await self._list([store for store in stores if store not in slow], overview)
             uses = replace(uses, checked=frozenset() if slow else None)
-            self._read_at, self._has_all_backups = now, False
+            self._read_at, self._storages = now, storages
         if uses.checked is not None and not (uses.unread or vmids <= uses.checked):
             uses = await self._look_for(uses, vmids, slow)
-        if all_backups and not (self._has_all_backups or uses.unread):
-            uses, self._has_all_backups = await self._list_backups(uses, slow), True
+        if all_backups and not (uses.has_all_backups or uses.unread):
+            uses = await self._list_backups(uses, slow)
         self.found = uses
 
     def _is_old(self, uses: VmidUses, now: datetime) -> bool:
@@ -93,7 +95,7 @@ class VmidUseReader:
         lists = [(store, kind) for store in stores for kind in sorted(store.content & _RELEVANT)]
         answers = await asyncio.gather(*(self._volumes(*one) for one in lists))
         read = zip((store for store, _ in lists), answers, strict=True)
-        return _with(uses, [*_unavailable(overview), *read])
+        return _with(uses, [*overview.unavailable(_RELEVANT), *read])
 
     async def _look_for(
         self, uses: VmidUses, vmids: frozenset[VmId], stores: Sequence[ObservedStorage]
@@ -119,7 +121,7 @@ class VmidUseReader:
         read = [*zip(stores, answers, strict=True)]
         unlisted = {store.storage for store, answer in read if isinstance(answer, Unknown)}
         uses = _with(uses, [one for one in read if isinstance(one[1], Known)])
-        return replace(uses, unlisted=tuple(sorted(unlisted)))
+        return replace(uses, unlisted=tuple(sorted(unlisted)), has_all_backups=True)
 
     async def _volumes(self, store: ObservedStorage, only: str | VmId) -> _Volumes:
         call = read_calls.storage_volumes(store.node, store.storage, only)
@@ -145,31 +147,11 @@ def _with(uses: VmidUses, answers: Iterable[tuple[ObservedStorage, _Volumes]]) -
             uses = replace(uses, unread_disks={**uses.unread_disks, store.storage: answer.reason})
         elif answer.value:
             volumes = dict(uses.volumes)
-            for volume in answer.value:
-                volumes[volume.vmid] = max(volumes.get(volume.vmid, volume), volume, key=_rank)
-            uses = replace(uses, volumes=volumes)
+            for one in answer.value:
+                volumes[one.vmid] = max(volumes.get(one.vmid, one), one, key=StoredVolume.rank)
+            backups = {one for one in answer.value if one.is_backup and one.taken_at}
+            disks = {one for one in answer.value if not one.is_backup}
+            uses = replace(
+                uses, volumes=volumes, backups=uses.backups | backups, disks=uses.disks | disks
+            )
     return uses
-
-
-def _rank(volume: StoredVolume) -> tuple[bool, float, str]:
-    """Return the sort key of a volume. The newest backup has the highest one."""
-    at = volume.taken_at.timestamp() if volume.taken_at is not None else 0.0
-    return volume.is_backup, at, volume.volume
-
-
-def _unavailable(overview: Overview) -> Iterator[tuple[ObservedStorage, Unknown]]:
-    """Yield each shared storage that no node can reach, with a message.
-
-    Local storages are left out. Many clusters define a local storage for all nodes, although only
-    some nodes have it.
-    """
-    online = overview.online
-    relevant = [
-        store
-        for store in overview.storages.values()
-        if store.node in online and store.content & _RELEVANT
-    ]
-    reachable = {store.storage for store in relevant if store.active}
-    shared = {store.storage: store for store in relevant if store.shared}
-    for name in sorted(shared.keys() - reachable):
-        yield shared[name], Unknown(f"storage {name} is not available on any node")

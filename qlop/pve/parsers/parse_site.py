@@ -99,6 +99,7 @@ def _stored(row: Row, node: NodeName) -> StoredVolume:
         node=node,
         is_backup=row["content"] == "backup",
         taken_at=None if is_unfinished(row) else instant(row, "ctime"),
+        notes=text(row, "notes").partition("\n")[0].strip(),
     )
 
 

@@ -44,6 +44,21 @@ class Overview:
                 shared |= {store.storage} if store.shared else set()
                 yield store
 
+    def unavailable(self, content: frozenset[str]) -> Iterator[tuple[ObservedStorage, Unknown]]:
+        """Yield each shared storage for any of ``content`` that no node can reach, with a message.
+
+        Local storages are left out. Many clusters define a local storage for all nodes, although
+        only some nodes have it.
+        """
+        online = self.online
+        relevant = [
+            one for one in self.storages.values() if one.node in online and one.content & content
+        ]
+        reachable = {store.storage for store in relevant if store.active}
+        shared = {store.storage: store for store in relevant if store.shared}
+        for name in sorted(shared.keys() - reachable):
+            yield shared[name], Unknown(f"storage {name} is not available on any node")
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Override:

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Mapping
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import partial
 
 from qlop.model.ids import VmId
@@ -23,6 +23,11 @@ VERIFYING = frozenset({"pbs"})
 TIMEOUT_S = 30.0
 """The timeout of pveproxy for requests to other nodes."""
 
+RETRY = timedelta(minutes=1)
+"""How old a list may be if a storage did not answer."""
+
+_BACKUP = frozenset({"backup"})
+
 UNANSWERED = Unknown("the storages did not answer in time; qlop asks them again later")
 
 Backups = Reading[tuple[ObservedBackup, ...]]
@@ -37,6 +42,8 @@ class BackupReader:
         self._read_at: dict[VmId, datetime] = {}
         self.readings: Mapping[VmId, Backups] = {}
         """The backups of each guest. This is the same object until the next read."""
+        self.gaps: Mapping[VmId, tuple[str, ...]] = {}
+        """For each guest with a list, why it may be incomplete."""
 
     def note_ended(self, vmid: VmId) -> None:
         """Read the backups of a guest again, because one of its tasks has ended."""
@@ -48,19 +55,19 @@ class BackupReader:
             return
         readings = {vmid: reading for vmid, reading in self.readings.items() if vmid in wanted}
         self._read_at = {vmid: at for vmid, at in self._read_at.items() if vmid in wanted}
-        period = self._options.backup_period
-        due = [
-            vmid
-            for vmid in sorted(wanted)
-            if vmid not in self._read_at or now - self._read_at[vmid] >= period
-        ]
-        stores = list(overview.stores(frozenset({"backup"})))
+        gaps = {vmid: why for vmid, why in self.gaps.items() if vmid in wanted}
+        due = [vmid for vmid in sorted(wanted) if self._is_due(vmid, now)]
+        stores = list(overview.stores(_BACKUP))
+        away = [why.reason for _, why in overview.unavailable(_BACKUP)]
         limit = asyncio.Semaphore(self._options.concurrency)
 
         async def read(vmid: VmId) -> None:
             async with limit:
                 self._read_at[vmid] = now
-                readings[vmid] = await self._read(vmid, stores)
+                found, unread = await self._read(vmid, stores)
+                gaps[vmid] = (*away, *unread)
+                is_unknown = gaps[vmid] and not found
+                readings[vmid] = Unknown("; ".join(gaps[vmid])) if is_unknown else Known(found)
 
         for vmid in due:
             readings[vmid] = UNANSWERED
@@ -69,10 +76,18 @@ class BackupReader:
                 async with asyncio.TaskGroup() as group:
                     for vmid in due:
                         group.create_task(read(vmid))
-        self.readings = readings
+        self.readings, self.gaps = readings, {vmid: why for vmid, why in gaps.items() if why}
 
-    async def _read(self, vmid: VmId, stores: list[ObservedStorage]) -> Backups:
-        """Return the backups of a guest. Unreadable storages do not hide the backups on others."""
+    def _is_due(self, vmid: VmId, now: datetime) -> bool:
+        is_whole = isinstance(self.readings.get(vmid), Known) and vmid not in self.gaps
+        period = self._options.backup_period
+        at = self._read_at.get(vmid)
+        return at is None or now - at >= (period if is_whole else min(period, RETRY))
+
+    async def _read(
+        self, vmid: VmId, stores: list[ObservedStorage]
+    ) -> tuple[tuple[ObservedBackup, ...], list[str]]:
+        """Return the backups of a guest, and the errors of the storages that did not answer."""
         found: list[ObservedBackup] = []
         gaps: list[str] = []
         for store in stores:
@@ -88,8 +103,4 @@ class BackupReader:
                 gaps.append(reading.reason)
             else:
                 found += reading.value
-        if gaps and not found:
-            return Unknown("; ".join(gaps))
-        return Known(
-            tuple(sorted(found, key=lambda backup: (backup.taken_at, backup.volume, backup.node)))
-        )
+        return tuple(sorted(found, key=lambda one: (one.taken_at, one.volume, one.node))), gaps

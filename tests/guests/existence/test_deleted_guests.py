@@ -7,10 +7,9 @@ from typing import Any
 
 import pytest
 
+from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import deleted_guests
-from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import ClusterName, OrderId, ServiceName, Upid, VmId
-from qlop.model.observed.last_known import ArchivedGuest, KnownGuest
 from qlop.model.observed.state import ObservedTask
 from qlop.model.orders import Rename, RenameCluster
 from qlop.model.plan.plan import PlanInput
@@ -20,21 +19,11 @@ TOKEN = "qlop@pve!daemon"
 OLD_CLUSTER = ClusterName("clinic")
 MARK = b.mark("database", 1, 10005)
 HARDWARE = {VmId(10005): MARK.hardware_id}
-BACKUP = ArchivedGuest(
-    mark=MARK,
-    guest=KnownGuest(
-        vmid=VmId(10005),
-        kind=GuestKind.VM,
-        name="database",
-        node=b.PVE1,
-        replica=(ServiceName("database"), 1),
-    ),
-)
 ORDER = {"at": b.NOW, "by": "ani", "reason": "", "until": b.NOW + timedelta(days=9)}
 
 
-def source(*backups: ArchivedGuest, tasks: tuple[ObservedTask, ...] = ()) -> PlanInput:
-    have = replace(b.observed(), archived=backups, past_tasks=tasks)
+def source(*marks, tasks: tuple[ObservedTask, ...] = ()) -> PlanInput:
+    have = b.searched(replace(b.observed(), past_tasks=tasks), *marks)
     return replace(b.plan_input(b.desired(b.desired_guest("db")), have), caller=TOKEN)
 
 
@@ -65,12 +54,12 @@ def test_backup_from_before_a_rename_belongs_to_the_renamed_guest() -> None:
         guests=HARDWARE,
         **ORDER,  # type: ignore[arg-type]
     )
-    old = replace(BACKUP, mark=replace(MARK, cluster=OLD_CLUSTER))
+    old = replace(MARK, cluster=OLD_CLUSTER)
     plan_input = source(old)
     plan_input = replace(plan_input, orders=replace(plan_input.orders, renames=(renamed, cluster)))
 
-    assert [one.replica for one in deleted_guests.archived(plan_input)] == [("db", 1)]
-    assert deleted_guests.unnamed(plan_input) == ()
+    assert [*PlanBuilder(plan_input).catalogue.lost] == [("db", 1)]
+    assert deleted_guests.unnamed(PlanBuilder(plan_input)) == ()
 
 
 @pytest.mark.parametrize(
@@ -84,17 +73,17 @@ def test_backup_follows_all_later_renames(names: str) -> None:
         *(Rename(**head, old=old, new=new) for old, new in services),
         *(RenameCluster(**head, old=old, new=new) for old, new in clusters),
     )
-    plan_input = source(replace(BACKUP, mark=replace(MARK, cluster=OLD_CLUSTER)))
+    plan_input = source(replace(MARK, cluster=OLD_CLUSTER))
     plan_input = replace(plan_input, orders=replace(plan_input.orders, renames=renames))
 
-    assert [one.replica for one in deleted_guests.archived(plan_input)] == [("db", 1)]
+    assert [*PlanBuilder(plan_input).catalogue.lost] == [("db", 1)]
 
 
 def test_backup_of_another_cluster_belongs_to_no_guest_of_the_manifests() -> None:
-    plan_input = source(replace(BACKUP, mark=replace(MARK, cluster=OLD_CLUSTER)))
+    plan_input = source(replace(MARK, cluster=OLD_CLUSTER))
 
-    assert deleted_guests.archived(plan_input) == ()
-    (found,) = deleted_guests.unnamed(plan_input)
+    assert PlanBuilder(plan_input).catalogue.lost == {}
+    (found,) = deleted_guests.unnamed(PlanBuilder(plan_input))
     assert (found.vmid, found.name, found.cluster) == (10005, "database", OLD_CLUSTER)
 
 
@@ -115,6 +104,6 @@ def test_backup_of_another_cluster_belongs_to_no_guest_of_the_manifests() -> Non
 def test_missing_guest_is_found_if_qlop_started_and_did_not_destroy_it(
     tasks: tuple[ObservedTask, ...], *, is_found: bool
 ) -> None:
-    found = deleted_guests.unnamed(source(tasks=tasks))
+    found = deleted_guests.unnamed(PlanBuilder(source(tasks=tasks)))
 
     assert [one.vmid for one in found] == ([10005] if is_found else [])

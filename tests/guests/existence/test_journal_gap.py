@@ -7,11 +7,10 @@ from datetime import datetime, timedelta
 import pytest
 
 from qlop.model.action.action import Verb
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import Power
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import OrderId, ServiceName, Upid, VmId
-from qlop.model.observed.last_known import ArchivedGuest, KnownGuest
 from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.orders import ConfirmMissing, Order
 from qlop.model.plan.plan import Plan, PlanInput
@@ -26,12 +25,7 @@ WEB, DB = b.desired_guest(), b.desired_guest("db")
 WANT = b.desired(WEB, DB)
 DB_REPLICA = (ServiceName("db"), 1)
 WEB_GUEST = b.guest(config=b.config(b.mark()))
-OLD_DB = ArchivedGuest(
-    mark=b.mark("db", 1, 10005),
-    guest=KnownGuest(
-        vmid=VmId(10005), kind=GuestKind.VM, name="db", node=b.PVE1, replica=DB_REPLICA
-    ),
-)
+OLD_DB = b.mark("db", 1, 10005)
 
 
 def task(upid: str = "1", verb: str = "qmclone", at: datetime = b.NOW) -> ObservedTask:
@@ -112,7 +106,7 @@ def test_guests_of_a_new_cluster_are_created_without_a_confirmation() -> None:
     [
         pytest.param(WITH_WEB, id="guest-with-an-owner-mark"),
         pytest.param(replace(EMPTY, past_tasks=(task(),)), id="task-of-qlop"),
-        pytest.param(replace(EMPTY, archived=(OLD_DB,)), id="backup-of-a-guest"),
+        pytest.param(b.searched(EMPTY, OLD_DB), id="backup-of-a-guest"),
     ],
 )
 def test_new_journal_on_a_used_cluster_creates_nothing(have: Observed) -> None:
@@ -151,7 +145,7 @@ def test_confirmation_is_invalid_after_the_journal_is_lost_again() -> None:
 
 
 def test_guest_with_a_backup_stays_missing_after_the_list_was_confirmed() -> None:
-    have = replace(WITH_WEB, archived=(OLD_DB,))
+    have = b.searched(WITH_WEB, OLD_DB)
     journal = seen(have)
 
     plan = planned(have, journal, [confirm(DB_REPLICA)])
@@ -169,8 +163,8 @@ def test_tasks_and_backups_are_read_only_before_a_creation() -> None:
     both = b.observed(
         WEB_GUEST, b.guest(10001, name="db", config=b.config(b.mark("db", 1, 10001)))
     )
-    everything = replace(both, past_tasks=None, archived=None)
-    nothing = replace(EMPTY, past_tasks=None, archived=None)
+    everything = replace(both, past_tasks=None, backup_search=None)
+    nothing = replace(EMPTY, past_tasks=None, backup_search=None)
 
     assert planned(nothing).questions.past_of == TOKEN
     assert planning.verbs(planned(nothing)) == ()
@@ -178,7 +172,7 @@ def test_tasks_and_backups_are_read_only_before_a_creation() -> None:
 
 
 def test_tasks_and_backups_are_read_until_the_list_is_confirmed() -> None:
-    unread = replace(WITH_WEB, past_tasks=None, archived=None)
+    unread = replace(WITH_WEB, past_tasks=None, backup_search=None)
 
     questions = planned(unread, seen(WITH_WEB)).questions
 

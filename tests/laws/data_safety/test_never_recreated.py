@@ -11,10 +11,9 @@ from hypothesis import strategies as st
 from qlop.guests.ownership.marks import mark_of
 from qlop.model.action.action import CloneGuest, CreateGuest, DestroyGuest, MarkForReplacement
 from qlop.model.desired.state import WhenMissing
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import Power
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import GuestName, OrderId, ServiceName, Upid, VmId
-from qlop.model.observed.last_known import ArchivedGuest, KnownGuest
 from qlop.model.observed.state import ObservedTask
 from qlop.model.orders import Recreate
 from qlop.planner import planner
@@ -27,19 +26,7 @@ from tests.strategies.worlds import World, healthy_worlds
 Replica = tuple[ServiceName, int]
 TOKEN = "qlop@pve!daemon"
 FINAL = CreateGuest | CloneGuest | MarkForReplacement | DestroyGuest
-ARCHIVED = [
-    ArchivedGuest(
-        mark=b.mark("old", number, 10700 + number),
-        guest=KnownGuest(
-            vmid=VmId(10700 + number),
-            kind=GuestKind.VM,
-            name=f"old-{number}",
-            node=b.PVE1,
-            replica=(ServiceName("old"), number),
-        ),
-    )
-    for number in (1, 2)
-]
+ARCHIVED = [b.mark("old", number, 10700 + number) for number in (1, 2)]
 TASKS = [
     ObservedTask(
         upid=Upid(f"{number}"),
@@ -141,9 +128,9 @@ def test_nothing_is_created_with_a_lost_or_old_journal(
     """A guest, a task or a backup shows that qlop was used before."""
     world, _ = found
     guests = [one for one in world.observed.guests.values() if is_ours(one, world)]
-    backups = data.draw(st.lists(st.sampled_from(ARCHIVED), unique_by=lambda one: one.guest.vmid))
+    backups = data.draw(st.lists(st.sampled_from(ARCHIVED), unique_by=lambda one: one.vmid))
     tasks = data.draw(st.lists(st.sampled_from(TASKS), unique_by=lambda one: one.upid))
-    observed = replace(world.observed, past_tasks=tuple(tasks), archived=tuple(backups))
+    observed = b.searched(replace(world.observed, past_tasks=tuple(tasks)), *backups)
     source = replace(
         world.source, observed=observed, history=fold(()), caller=TOKEN, checks_journal=True
     )

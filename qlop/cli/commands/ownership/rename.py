@@ -16,7 +16,7 @@ from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.guests.adoption import mark_write
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.existence import last_seen
+from qlop.guests.existence import deleted_guests, last_seen
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import mark_of
 from qlop.guests.preconditions import suspend
@@ -48,6 +48,7 @@ def rename(old: Old, new: New, *, given: OrderOptions) -> int:
     settings = options.settings_of(given.config, given.overrides)
     source, cache = read_cluster.read_complete(settings)
     builder = PlanBuilder(source)
+    deleted_guests.add_unrecorded(builder)
     before, after = ServiceName(old), ServiceName(new)
     guests = guests_of(builder, before)
     if not guests and (unfinished := unwritten(builder, guests_of(builder, after))):

@@ -77,7 +77,7 @@ def _list(name: str, config: Path | None, overrides: list[str] | None, *, as_jso
         terminal.show(shown for one in found for shown in list_lines(one, now=now))
     if problem := problem_of(seen):
         terminal.show_note(f"The list may be incomplete: {problem}")
-    return options.ERROR if problem or any(one.unread for one in found) else 0
+    return options.ERROR if problem or any(one.unread or one.unreadable for one in found) else 0
 
 
 def _backups_now(config: Path | None, overrides: list[str] | None) -> tuple[DaemonReply, int]:

@@ -6,6 +6,9 @@ never existed. A person can.
 
 from collections.abc import Iterator
 from datetime import timedelta
+from typing import Annotated
+
+import typer
 
 from qlop.cli.commands.recovery.recreate import missing_guests
 from qlop.cli.support import options, order_options, read_cluster, terminal
@@ -14,12 +17,14 @@ from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.existence import deleted_guests, possible_duplicate
+from qlop.guests.existence import deleted_guests, journal_gap, possible_duplicate
 from qlop.guests.existence.deleted_guests import DeletedGuest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import ReplicaId
 from qlop.model.local_time import utc_text
 from qlop.model.orders import ConfirmMissing
+from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Hold, held_in
 from qlop.text.line import Line, Span, Tone, line, table
 
@@ -29,34 +34,79 @@ CONFIRMED_FOR = timedelta(hours=1)
 WORD = "confirmed"
 
 
+IgnoresUnreadable = Annotated[
+    bool,
+    typer.Option(
+        "--ignore-unreadable",
+        help="Also create guests that may have a backup which can't be read.",
+    ),
+]
+
+
 def confirm_missing(
-    *, yes: options.Yes = False, given: OrderOptions, as_json: options.Json = False
+    *,
+    ignores_unreadable: IgnoresUnreadable = False,
+    yes: options.Yes = False,
+    given: OrderOptions,
+    as_json: options.Json = False,
 ) -> int:
     """Show the guests that do not exist, and confirm the list.
 
     Required once after qlop was reinstalled or restored from a backup. Guests that have a backup
     are not created: they stay missing until you restore them or run `qlop recreate`.
     """
-    result, _ = read_cluster.read(options.settings_of(given.config, given.overrides))
-    if problem := problem_of(result):
-        raise CommandError(f"the list is not available now: {problem}")
-    assert result.source is not None, "problem_of has checked that the cluster was read"
+    result = read_cluster.read_more(
+        options.settings_of(given.config, given.overrides), _check, _questions
+    )
+    assert result.source is not None, "_check has checked that the cluster was read"
     created = [*unconfirmed(result)]
     holds = [held.reason for one in result.status.subjects if (held := held_in(one.verdict))]
     is_needed = result.source.history.gap or Hold.JOURNAL_INCOMPLETE in holds
     if not created and not is_needed:
         terminal.say("Nothing to confirm: the journal is complete.")
         return options.CONVERGED
-    terminal.show_on_stderr(list_lines(result, created))
+    builder = PlanBuilder(result.source)
+    if created and builder.catalogue.unanswered:
+        raise CommandError(
+            f"Not all backups could be listed: {builder.catalogue.unanswered[0]}.",
+            "repair or disable the storage in PVE, and try again",
+        )
+    terminal.show_on_stderr(list_lines(builder, result, created, ignores=ignores_unreadable))
     if not yes and not terminal.is_confirmed(
         WORD, f"Type {WORD} if the list is correct", flag="--yes"
     ):
         raise CommandError("Nothing was confirmed.")
     order = ConfirmMissing(
         **order_options.head(given, default=CONFIRMED_FOR),
-        replicas=frozenset(want.replica for want in created),
+        replicas=agreed(builder, created, ignores=ignores_unreadable),
     )
     return order_options.give([order], given, as_json=as_json)
+
+
+def _check(result: CycleResult) -> None:
+    if problem := problem_of(result):
+        raise CommandError(f"the list is not available now: {problem}")
+
+
+def _questions(result: CycleResult) -> Questions:
+    is_needed = any(unconfirmed(result))
+    return Questions(vmid_uses=is_needed, archived=is_needed)
+
+
+def agreed(
+    builder: PlanBuilder, created: list[DesiredGuest], *, ignores: bool
+) -> frozenset[ReplicaId]:
+    """Return the guests that the list shows as new. The daemon may fail to read their backups."""
+    return frozenset(
+        want.replica
+        for want in created
+        if not want.has_data
+        or not (want.replica in builder.catalogue.lost or _doubt(builder, want, ignores=ignores))
+    )
+
+
+def _doubt(builder: PlanBuilder, want: DesiredGuest, *, ignores: bool) -> str:
+    return journal_gap.doubt(builder, want) if want.has_data and not ignores else ""
 
 
 def unconfirmed(result: CycleResult) -> Iterator[DesiredGuest]:
@@ -69,22 +119,20 @@ def unconfirmed(result: CycleResult) -> Iterator[DesiredGuest]:
             yield want
 
 
-def list_lines(result: CycleResult, created: list[DesiredGuest]) -> list[Line]:
+def list_lines(
+    builder: PlanBuilder, result: CycleResult, created: list[DesiredGuest], *, ignores: bool
+) -> list[Line]:
     """Return the guests that do not exist: which stay missing, and which qlop will create."""
-    assert result.source is not None, "callers have checked that the cluster was read"
-    archived = {guest.replica: guest for guest in deleted_guests.archived(result.source)}
-    unnamed = deleted_guests.unnamed(result.source)
-    uses = result.source.observed.vmid_uses
+    archived, unnamed = builder.catalogue.lost, deleted_guests.unnamed(builder)
     unlisted = [
-        line(Span(f"Storage {name} can't list all its backups. Look there yourself.", Tone.WARN))
-        for name in (uses.unlisted if uses is not None else ())
+        line(Span(f"{why[0].upper()}{why[1:]}. Look there yourself.", Tone.WARN))
+        for why in builder.catalogue.unlisted
     ]
     trace = "no backup under this name" if unnamed else "no trace of an earlier guest"
     rows = [
         (Span(name, Tone.STRONG), Span(held.message))
         for name, held in sorted(missing_guests(result).items())
     ]
-    builder = PlanBuilder(result.source)
     for want in created:
         backup = archived.get(want.replica)
         text = (
@@ -92,6 +140,14 @@ def list_lines(result: CycleResult, created: list[DesiredGuest]) -> list[Line]:
             if backup is None
             else f"has a backup (VMID {backup.vmid}): stays missing until you restore it"
         )
+        if doubt := journal_gap.doubt(builder, want):
+            is_held = _doubt(builder, want, ignores=ignores)
+            result_text = (
+                "Not created without --ignore-unreadable" if is_held else "Created, empty"
+            )
+            text = f"may have {doubt}. {result_text}."
+        elif backup is None and (hint := deleted_guests.rename_hint(builder, want)):
+            text = f"{text}. {hint}"
         if backup is None and (held := possible_duplicate.hold(builder, want)):
             text = f"{held.message} {held.remedy}"
         rows.append((Span(want.name, Tone.STRONG), Span(text)))

@@ -15,6 +15,7 @@ from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.preconditions import suspend
+from qlop.controller.restore_orders import Ignored
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.restore_test_copy import Purpose
 from qlop.model.ids import GuestName
@@ -105,7 +106,8 @@ def restore(
         order: Followed = restore_orders.undo_restore(head, seen, want)
         _confirm(name, _undo_text(seen, want), confirmed=confirmed)
         return follow_order.give([replace(order, name=guest)], given, wait=wait, as_json=as_json)
-    seen, backup = chosen_backup.read(settings, guest, at)
+    ignores = Ignored.ALL if site.ignores_unreadable else Ignored.NOTHING
+    seen, backup = chosen_backup.read(settings, guest, at, ignores)
     want = restore_orders.wanted_guest(seen, guest)
     assert seen.source is not None, "the cluster was read"
     if restore_orders.is_missing(seen, guest):

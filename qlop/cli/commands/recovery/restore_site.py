@@ -24,7 +24,7 @@ from qlop.render import site_restore
 from qlop.render.order_progress import Stage
 from qlop.settings.settings import Settings
 from qlop.text.json_value import Plain, json_value
-from qlop.text.line import Span, Tone, line
+from qlop.text.line import Line, Span, Tone, line, table
 
 WORD: Final = "off"
 FLAGS: Final = "--yes --old-servers-off"
@@ -64,6 +64,13 @@ class SiteOptions:
             "--dumps", help="With --all or --node: also restore verified dumps that are newer."
         ),
     ] = False
+    ignores_unreadable: Annotated[
+        bool,
+        typer.Option(
+            "--ignore-unreadable",
+            help="Take the newest readable backup, although a newer one may exist.",
+        ),
+    ] = False
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="With --all or --node: only show the plan.")
     ] = False
@@ -92,14 +99,20 @@ def restore_site(
         at=None if at is None else typed_time.parse("--at", at),
         storage=storage,
         with_dumps=site.dumps,
+        ignores_unreadable=site.ignores_unreadable,
     )
     plan = _read_plan(settings, site, given, wishes)
     total = duration.predicted(plan.guests)
     document: dict[str, Plain] = {
         "plan": json_value(plan.guests),
         "predicted_seconds": round(total.total_seconds()),
+        "without_manifest": [
+            {"service": service, "index": index, "backup": backup.volume}
+            for (service, index), backup in plan.without_manifest.items()
+        ],
     }
-    lines = site_restore.plan_lines(plan.guests, plan.source.cluster_now)
+    left = _without_manifest(plan)
+    lines = [*site_restore.plan_lines(plan.guests, plan.source.cluster_now), *left]
     lines += (
         [site_restore.time_line(total, duration.ASSUMED_RATE, is_measured=False)] if total else []
     )
@@ -131,7 +144,7 @@ def restore_site(
         ]
         terminal.show_json(document)
     elif wait:
-        terminal.show(site_restore.result_lines(ends, plan.source.desired))
+        terminal.show([*site_restore.result_lines(ends, plan.source.desired), *left])
     else:
         terminal.say("The orders are given. To wait for the result, run this without --no-wait.")
     terminal.show([] if as_json else site_restore.unprotected_lines(unprotected))
@@ -139,6 +152,21 @@ def restore_site(
     if Stage.FAILED in stages:
         return options.ERROR
     return options.HELD if Stage.HELD in stages else options.CONVERGED
+
+
+def _without_manifest(plan: SitePlan) -> list[Line]:
+    """Return the lost guests that stay lost, because no manifest has them."""
+    rows = [
+        (Span(service, Tone.STRONG), Span(f"guest {index}"), Span(backup.volume))
+        for (service, index), backup in plan.without_manifest.items()
+    ]
+    if not rows:
+        return []
+    return [
+        line(Span("These backups match no manifest, and are not restored:", Tone.WARN)),
+        *table(rows, indent="  "),
+        line("To restore one, add its manifest. If it has a new name: `qlop rename OLD NEW`."),
+    ]
 
 
 def _read_plan(

@@ -9,6 +9,7 @@ from qlop.cli.support import read_cluster, terminal, typed_name, typed_time
 from qlop.cli.support.recovery import record_missing
 from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
+from qlop.controller.restore_orders import Ignored
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
@@ -31,7 +32,7 @@ At = Annotated[
 
 
 def read(
-    settings: Settings, guest: GuestName, at: str | None
+    settings: Settings, guest: GuestName, at: str | None, ignores: Ignored = Ignored.STORAGES
 ) -> tuple[CycleResult, ObservedBackup]:
     """Return the state of the cluster, and the newest backup of a guest from ``at`` or before.
 
@@ -55,7 +56,7 @@ def read(
         terminal.show_note(f"{guest} is missing. qlop first records that in its journal.")
         record_missing.record(settings, replica)
         seen = read_backups()
-    chosen = restore_orders.choose(seen, restore_orders.wanted_guest(seen, guest), until)
+    chosen = restore_orders.choose(seen, restore_orders.wanted_guest(seen, guest), until, ignores=ignores)
     _show(seen, chosen.backup)
     terminal.show_on_stderr([line(Span(text, Tone.WARN)) for text in chosen.warnings])
     return seen, chosen.backup

@@ -1,7 +1,9 @@
 """List all backups of a guest, and say of each whether it counts."""
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.existence import deleted_guests
 from qlop.guests.existence.own_backups import Judged, OwnBackups
+from qlop.guests.ownership.catalogue import summary
 from qlop.model.backup_status import GuestBackups, ListedBackup
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import StorageId
@@ -36,6 +38,26 @@ def judged(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> list[Judged[
     )
 
 
+def _with_other_guests(source: PlanInput, plan: Plan, want: DesiredGuest) -> list[Judged[Archive]]:
+    """Return also the backups of deleted guests that only the catalogue knows."""
+    builder = PlanBuilder(source)
+    deleted_guests.add_unrecorded(builder)
+    own = OwnBackups(builder, want).with_other_guests()
+    return own.archives() if own.line else judged(builder, plan, want) or []
+
+
+def _unreadable(source: PlanInput, want: DesiredGuest, found: list[Judged[Archive]]) -> list[str]:
+    """Return what may be backups of a guest under other VMIDs, and could not be read."""
+    catalogue, listed = PlanBuilder(source).catalogue, {one.backup.volume for one in found}
+    newest = max((one.backup.taken_at for one in found if one.counts), default=None)
+    doubts = [text for one, text in catalogue.doubts(want, newest) if one.volume not in listed]
+    return [
+        *catalogue.unanswered,
+        *(() if newest else catalogue.unlisted),
+        *([summary(doubts)] if doubts else []),
+    ]
+
+
 def unread_storages(source: PlanInput, want: DesiredGuest) -> tuple[StorageId, ...]:
     """Return the storages that may have backups of a guest, and do not answer."""
     archives, policy = source.observed.archives, source.desired.services[want.service].backup
@@ -46,14 +68,14 @@ def unread_storages(source: PlanInput, want: DesiredGuest) -> tuple[StorageId, .
 
 def questions(source: PlanInput, plan: Plan, want: DesiredGuest) -> Questions:
     """Return what has to be read to know of each backup of a guest whether it counts."""
-    doubtful = (one for one in judged(PlanBuilder(source), plan, want) or () if one.doubt)
+    doubtful = (one for one in _with_other_guests(source, plan, want) if one.doubt)
     volumes = frozenset(one.backup.volume for one in doubtful if one.backup.is_usable)
-    return Questions(archives=True, backup_contents=volumes)
+    return Questions(archives=True, vmid_uses=True, archived=True, backup_contents=volumes)
 
 
 def backups_of(source: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackups:
     """Return all backups of the guests that a replica has had, the newest first."""
-    found = judged(PlanBuilder(source), plan, want) or []
+    found = _with_other_guests(source, plan, want)
     best = next((one for one in found if one.backup.is_usable and not one.refusal), None)
     tests = source.history.restore_tests.get(want.replica, ())
     results = {test.backup: test for test in tests}
@@ -76,6 +98,8 @@ def backups_of(source: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackup
         guest=want.name,
         backups=tuple(sorted(listed, key=lambda one: (one.taken_at, one.volume), reverse=True)),
         unread=unread_storages(source, want),
+        unreadable=tuple(_unreadable(source, want, found)),
+        hint="" if found else deleted_guests.rename_hint(PlanBuilder(source), want),
     )
 
 

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from functools import partial
 
 from qlop.model.ids import StorageId
+from qlop.model.observed.backups import kind_of
 from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import BackupContent
 from qlop.ports import PveApi
@@ -19,6 +20,8 @@ TIMEOUT_S = 30.0
 
 WAIT_S = 5.0
 """After this time, the remaining backups are left to the next observation."""
+
+CONCURRENCY = 6
 
 RETRY = timedelta(minutes=1)
 """How long qlop waits before it reads an unreadable backup again."""
@@ -35,25 +38,31 @@ class BackupContentReader:
 
     async def read_due(self, now: datetime, wanted: frozenset[str], overview: Overview) -> None:
         """Read new and unreadable backups in ``wanted``, and forget all others."""
-        kept = {
-            volume: reading
-            for volume, reading in self.found.items()
-            if volume in wanted
-            and (isinstance(reading, Known) or now - self._read_at[volume] < RETRY)
-        }
+        kept = {volume: reading for volume, reading in self.found.items() if volume in wanted}
         self._read_at = {volume: self._read_at[volume] for volume in kept}
+        failed = (
+            volume
+            for volume in sorted(kept, key=self._read_at.__getitem__)
+            if not isinstance(kept[volume], Known) and abs(now - self._read_at[volume]) >= RETRY
+        )
+        due = iter([*sorted(wanted - kept.keys()), *failed])
         ends_at = asyncio.get_running_loop().time() + WAIT_S
-        for volume in sorted(wanted - kept.keys()):
-            kept[volume] = await self._read(volume, overview)
-            self._read_at[volume] = now
-            if asyncio.get_running_loop().time() > ends_at:
-                break
+
+        async def work() -> None:
+            for volume in due:
+                kept[volume] = await self._read(volume, overview)
+                self._read_at[volume] = now
+                if asyncio.get_running_loop().time() > ends_at:
+                    return
+
+        if wanted:
+            await asyncio.gather(*(work() for _ in range(CONCURRENCY)))
         if kept != self.found:
             self.found = kept
 
     async def _read(self, volume: str, overview: Overview) -> Reading[BackupContent]:
         """Return the content of a backup, from the first node that can read it."""
-        storage, kind = StorageId(volume.partition(":")[0]), parse_backup_content.kind_of(volume)
+        storage, kind = StorageId(volume.partition(":")[0]), kind_of(volume)
         reasons: list[str] = []
         for store in overview.stores(frozenset({"backup"})):
             if store.storage != storage:

@@ -56,6 +56,8 @@ def list_lines(found: GuestBackups, *, now: datetime) -> list[Line]:
         line(Span(f"  Storage {name} does not answer. It may have more.", Tone.BAD))
         for name in found.unread
     ]
+    unread += [line(Span(f"  It may have more: {why}.", Tone.BAD)) for why in found.unreadable]
+    unread += [line(Span(f"  {found.hint}", Tone.WARN))] if found.hint else []
     return [title, *table((_listed_row(one, now) for one in found.backups), indent="  "), *unread]
 
 
