@@ -12,9 +12,9 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.creation import create_guest
 from qlop.guests.existence import last_seen, own_backups
 from qlop.guests.ownership.catalogue import REPAIR, summary
-from qlop.guests.restore import replicas
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import previous, unread_hold
+from qlop.guests.restore import replicas
 from qlop.model.backup_status import OfferedRestore
 from qlop.model.command_error import CommandError
 from qlop.model.desired.source_name import may_return_to
@@ -181,7 +181,9 @@ def _warnings(seen: CycleResult, want: DesiredGuest, found: Candidate) -> Iterat
     assert seen.source is not None, "the cluster was read"
     observed = seen.source.observed
     content = observed.backup_contents.get(found.backup.volume)
-    if isinstance(content, Known) and (text := replicas.copies_text(observed, found.vmid, content.value)):
+    if isinstance(content, Known) and (
+        text := replicas.copies_text(observed, found.vmid, content.value)
+    ):
         yield text
     results = [
         test

@@ -18,10 +18,11 @@ FOR_PROGRAMS = {
     "journal/run_output.py",
     "features/load_tests/run/k6_script.py",
     "cli/setup/files.py",
+    "features/dumps/run/swap.py",
     "render/change_policy.py",
     "cli/commands/recovery/restore_dump.py",
 }
-"""Files with a format of their own: for names of files and snapshots, marks, and windows."""
+"""Files with a format of their own: for names of files, databases and snapshots, marks, and windows."""
 
 OWN_FORMAT = re.compile(r"strftime\(|\{[^{}]*:[^{}]*%[dH](?![^{}]*Z\})[^{}]*\}")
 """A format with a day or an hour. Those that end with Z are ISO 8601 for programs, or have a zone."""

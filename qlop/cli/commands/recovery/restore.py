@@ -13,9 +13,9 @@ from qlop.cli.support.recovery import chosen_backup, follow_order
 from qlop.cli.support.terminal import CommandError
 from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
+from qlop.controller.restore_orders import Ignored
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.preconditions import suspend
-from qlop.controller.restore_orders import Ignored
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.restore_test_copy import Purpose
 from qlop.model.ids import GuestName

@@ -56,7 +56,9 @@ def read(
         terminal.show_note(f"{guest} is missing. qlop first records that in its journal.")
         record_missing.record(settings, replica)
         seen = read_backups()
-    chosen = restore_orders.choose(seen, restore_orders.wanted_guest(seen, guest), until, ignores=ignores)
+    chosen = restore_orders.choose(
+        seen, restore_orders.wanted_guest(seen, guest), until, ignores=ignores
+    )
     _show(seen, chosen.backup)
     terminal.show_on_stderr([line(Span(text, Tone.WARN)) for text in chosen.warnings])
     return seen, chosen.backup
