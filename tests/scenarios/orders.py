@@ -8,7 +8,7 @@ from itertools import count
 from qlop.cli.commands.nodes.drain import unmanaged_on
 from qlop.cli.commands.ownership import claim as claims
 from qlop.cli.commands.ownership import rename
-from qlop.cli.commands.recovery.confirm_missing import unconfirmed
+from qlop.cli.commands.recovery.confirm_missing import agreed, unconfirmed
 from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -202,7 +202,8 @@ def _without_end(sign: Sign) -> Head:
 
 
 def _confirm_missing(sign: Sign, _what: str, seen: CycleResult) -> list[Order]:
-    replicas = frozenset((want.service, want.index) for want in unconfirmed(seen))
+    assert seen.source is not None
+    replicas = agreed(PlanBuilder(seen.source), [*unconfirmed(seen)], ignores=False)
     return [ConfirmMissing(**sign(), replicas=replicas)]
 
 

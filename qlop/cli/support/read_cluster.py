@@ -113,6 +113,8 @@ def read_more(
             runner = parts.cycle_runner
             for ask in more:
                 while not _is_answered(asked := ask(seen), runner.also_read, seen):
+                    if seen.source is None or not seen.source.observed.storages:
+                        raise CommandError(problem_of(seen) or "PVE has listed no storage")
                     runner.also_read = runner.also_read.joined(asked)
                     seen = await runner.cycle(read_manifests=False, act=False)
                     check(seen)

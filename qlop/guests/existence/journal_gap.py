@@ -178,7 +178,9 @@ def _evidence(builder: PlanBuilder, *, is_needed: bool) -> tuple[str, ...]:
         return ()
     builder.ask(Questions(past_of=source.caller))
     if source.observed.past_tasks is None:
-        return ("the tasks of qlop have not been read yet",)
+        error = source.observed.past_tasks_error
+        state = f"could not be read: {error}" if error else "have not been read yet"
+        return (f"the tasks of qlop {state}",)
     found += _unrecorded_tasks(builder, source.observed.past_tasks)
     if not found and not is_new:
         return ()

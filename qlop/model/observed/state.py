@@ -232,6 +232,7 @@ class Observed:
     """None if not read. Then no VMID is known to be free."""
     past_tasks: tuple[ObservedTask, ...] | None = None
     """All tasks of qlop's user that the nodes still have in their lists. None if not read."""
+    past_tasks_error: str = field(default="", repr=False)
     backup_search: BackupSearch | None = None
     """None if not read. ``guests.ownership.catalogue`` decides whose these backups are."""
     backup_gaps: Mapping[VmId, tuple[str, ...]] = field(default_factory=dict)

@@ -176,6 +176,7 @@ class AnswerReader:
             guest_tasks=self._guest_tasks.readings,
             vmid_uses=self._vmid_uses.found,
             past_tasks=self._past.tasks,
+            past_tasks_error=self._past.error,
             migrations=self._migrations.found,
             load_balancers=self.balancers.found,
             has_balancer=self._migrations.has_balancer,

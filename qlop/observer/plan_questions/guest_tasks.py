@@ -15,6 +15,8 @@ from qlop.pve.parsers import parse
 from qlop.pve.reads import api_reads
 
 TIMEOUT_S = 30.0
+RETRY_S = 60.0
+"""How long qlop waits before it asks again, after a node did not answer."""
 
 Tasks = Reading[tuple[ObservedTask, ...]]
 
@@ -26,27 +28,33 @@ class GuestTaskReader:
         self._api = api
         self.readings: Mapping[VmId, Tasks] = {}
         """The tasks of each guest. This is the same object until the next read."""
+        self._retry_at = 0.0
 
     async def read_due(self, wanted: frozenset[VmId], nodes: Iterable[NodeName]) -> None:
         """Read the tasks of new guests in ``wanted``, and forget those of all others."""
-        if wanted == self.readings.keys():
+        loop = asyncio.get_running_loop()
+        kept = {
+            vmid: reading
+            for vmid, reading in self.readings.items()
+            if vmid in wanted and (isinstance(reading, Known) or loop.time() < self._retry_at)
+        }
+        if wanted == kept.keys() == self.readings.keys():
             return
-        kept = {vmid: reading for vmid, reading in self.readings.items() if vmid in wanted}
         all_nodes = sorted(nodes)  # The guest may have been on any of them.
         for vmid in sorted(wanted - kept.keys()):
             lists = [read_calls.node_tasks(node, vmid) for node in all_nodes]
             kept[vmid] = await tasks_in(self._api, lists)
+            self._retry_at = loop.time() + RETRY_S
         self.readings = kept
 
 
 async def tasks_in(api: PveApi, lists: Iterable[PveCall]) -> Tasks:
-    """Return the tasks of several nodes, newest first. Unreadable lists are left out."""
+    """Return the tasks of several nodes, newest first. Unknown if one list is unreadable."""
     read = await asyncio.gather(
         *(api_reads.ask(api, call, parse.parse_tasks, TIMEOUT_S) for call in lists)
     )
-    if not any(isinstance(reading, Known) for reading in read):
-        return Unknown(
-            "; ".join(reading.reason for reading in read if isinstance(reading, Unknown))
-        )
+    reasons = [reading.reason for reading in read if isinstance(reading, Unknown)]
+    if reasons or not read:
+        return Unknown("; ".join(reasons) or "no node is online")
     found = [task for reading in read if isinstance(reading, Known) for task in reading.value]
     return Known(parse.newest_first(found))

@@ -1,9 +1,11 @@
 """An earlier qlop is recognised by its tasks."""
 
+import asyncio
 from dataclasses import dataclass, field
 
 from qlop.model.ids import NodeName
 from qlop.observer.plan_questions.earlier_qlop import PastReader
+from qlop.observer.plan_questions.guest_tasks import RETRY_S
 from qlop.ports import ErrorKind, Json, PortError, PveCall
 
 NODES = [NodeName("pve1"), NodeName("pve2")]
@@ -24,25 +26,26 @@ class Cluster:
         return [{"upid": upid, "starttime": 1797495702, "endtime": 1797495712, "status": "OK"}]
 
 
-async def test_tasks_are_read_once_from_every_node_that_answers() -> None:
+async def test_tasks_are_read_once() -> None:
     cluster = Cluster()
     reader = PastReader(cluster)
 
     for _ in range(2):
-        await reader.read_tasks("qlop@pve!daemon", NODES)
+        await reader.read_tasks("qlop@pve!daemon", NODES[:1])
 
-    assert len(cluster.asked) == 2
+    assert len(cluster.asked) == 1
     assert reader.tasks is not None
     assert [(one.verb, one.vmid, one.user) for one in reader.tasks] == [
         ("qmclone", 9000, "qlop@pve!daemon")
     ]
 
 
-async def test_tasks_are_unknown_until_a_node_answers() -> None:
+async def test_tasks_are_unknown_until_every_node_answers() -> None:
     reader = PastReader(Cluster())
 
-    await reader.read_tasks("qlop@pve!daemon", NODES[1:])
-    assert reader.tasks is None
-
     await reader.read_tasks("qlop@pve!daemon", NODES)
+    assert (reader.tasks, reader.error) == (None, "/nodes/pve2/tasks: no answer")
+
+    await asyncio.sleep(RETRY_S)
+    await reader.read_tasks("qlop@pve!daemon", NODES[:1])
     assert [one.verb for one in reader.tasks] == ["qmclone"]

@@ -19,6 +19,7 @@ from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import deleted_guests, journal_gap, possible_duplicate
 from qlop.guests.existence.deleted_guests import DeletedGuest
+from qlop.guests.ownership import ownership
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import ReplicaId
@@ -71,6 +72,10 @@ def confirm_missing(
             f"Not all backups could be listed: {builder.catalogue.unanswered[0]}.",
             "repair or disable the storage in PVE, and try again",
         )
+    if created and (why := result.source.observed.past_tasks_error):
+        raise CommandError(f"The tasks of qlop could not be read: {why}.", "try again")
+    if created and (held := ownership.unread_hold(builder.ownership, "It may be on the list.")):
+        raise CommandError(held.message, held.remedy)
     terminal.show_on_stderr(list_lines(builder, result, created, ignores=ignores_unreadable))
     if not yes and not terminal.is_confirmed(
         WORD, f"Type {WORD} if the list is correct", flag="--yes"
