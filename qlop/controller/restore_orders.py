@@ -10,6 +10,7 @@ from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.creation import create_guest
+from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import last_seen, own_backups
 from qlop.guests.ownership.catalogue import REPAIR, summary
 from qlop.guests.ownership.marks import config_of, mark_of
@@ -24,7 +25,7 @@ from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import VanishedGuest
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.order_head import Head
 from qlop.model.orders import MakeCopy, Restore, UndoRestore
@@ -152,7 +153,8 @@ def choose(
             f"{REPAIR} To take the readable backup from {utc_text(taken_at)}, add `{way}`.",
         )
     notes = (*([f"Ignored: {summary(unseen)}."] if unseen else []), *choice.notes)
-    return Chosen(backup=found.backup, warnings=(*notes, *_warnings(seen, want, found)))
+    lacking = DiskData(PlanBuilder(seen.source), want).restore_warnings(found.backup.volume)
+    return Chosen(backup=found.backup, warnings=(*notes, *_warnings(seen, want, found), *lacking))
 
 
 def _no_backup(
@@ -312,11 +314,8 @@ def offer(head: Head, seen: CycleResult, name: GuestName) -> OfferedRestore:
             f"see: qlop explain {name}",
         )
     chosen = choose(seen, want)
-    warnings, content = chosen.warnings, seen.source.observed.backup_contents[chosen.backup.volume]
-    if isinstance(content, Known) and content.value.left_out:
-        warnings += (f"The data of {', '.join(content.value.left_out)} is not in this backup.",)
     return OfferedRestore(
         order=replace(restore_missing(head, seen, want, chosen.backup.volume, ""), name=name),
         taken_at=chosen.backup.taken_at - seen.status.cluster_ahead,
-        warnings=warnings,
+        warnings=chosen.warnings,
     )

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from qlop.controller.site_restore.site_plan import SitePlan
+from qlop.guests.data.disk_data import DiskData
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.history.records import History
 from qlop.model.order_head import Head
@@ -84,6 +85,7 @@ def _of(
             index=want.index,
             name=want.name,
             missing_since=gone.since,
+            empty=DiskData(plan.builder, want).emptied(gone.guest),
         )
     elif row.way in _MISSING:
         yield from _keep_missing(plan, want, row, sign)

@@ -11,6 +11,7 @@ from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import node_check
 from qlop.guests.creation import creation_actions, restored_disks
+from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import (
     deleted_guests,
     journal_gap,
@@ -231,9 +232,10 @@ class SitePlan:
             )
         storage = StorageId(row.storage) if row.storage else None
         targets = restored_disks.layout(content, storage, want.disks).targets
+        lacking = DiskData(self.builder, want).missing_in(content)
         notes = {
             copies: copies,
-            f"The data of {', '.join(content.left_out)} is not in the backup.": content.left_out,
+            f"The data of {', '.join(lacking)} is not in the backup.": lacking,
             f"If the shared storage still has its {', '.join(shared)}, that has newer data."
             " qlop does not delete it.": shared,
         }

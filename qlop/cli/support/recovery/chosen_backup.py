@@ -13,7 +13,6 @@ from qlop.controller.restore_orders import Ignored
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedBackup
 from qlop.settings.settings import Settings
 from qlop.text.duration import age_text
@@ -100,11 +99,7 @@ def check(seen: CycleResult, guest: GuestName) -> None:
 
 
 def _show(seen: CycleResult, backup: ObservedBackup) -> None:
-    """Show the age of a backup, and which disks are not in it."""
+    """Show the age of a backup."""
     age = age_text(datetime.now(UTC) + seen.status.cluster_ahead - backup.taken_at)
     lines = [line(f"Backup: {utc_text(backup.taken_at)} ({age} old), {backup.volume}")]
-    content = seen.source.observed.backup_contents.get(backup.volume) if seen.source else None
-    if isinstance(content, Known) and content.value.left_out:
-        slots = ", ".join(content.value.left_out)
-        lines.append(line(Span(f"The data of {slots} is not in this backup.", Tone.WARN)))
     terminal.show_on_stderr(lines)
