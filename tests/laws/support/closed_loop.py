@@ -112,12 +112,18 @@ class Simulation:
         self.cluster = Cluster(self.spec, seed=1, now=BEGAN.timestamp())
         self.invariants = Invariants(self.cluster.world, self.records)
 
-    async def run(self, *, kill_after: int | None = None, min_s: float = 0.0) -> bool:
+    async def run(
+        self,
+        *,
+        kill_after: int | None = None,
+        min_s: float = 0.0,
+        until: Callable[[CycleResult], bool] = lambda _: False,
+    ) -> bool:
         """Run the daemon until it is idle, or until it has written so many records.
 
-        Return whether it is idle.
+        Return whether it is idle. It also counts as idle after a cycle for which ``until`` is true.
         """
-        return await _Daemon(self, kill_after).run(min_s=min_s)
+        return await _Daemon(self, kill_after, until).run(min_s=min_s)
 
     async def calls_during(self, for_s: float = CALM_S) -> Sequence[str]:
         """Continue to run for a while, and return the calls that changed something."""
@@ -170,7 +176,13 @@ def _visible(guest: Guest) -> tuple[object, ...]:
 class _Daemon:
     """One process of the daemon."""
 
-    def __init__(self, simulation: Simulation, kill_after: int | None) -> None:
+    def __init__(
+        self,
+        simulation: Simulation,
+        kill_after: int | None,
+        until: Callable[[CycleResult], bool] = lambda _: False,
+    ) -> None:
+        self._until = until
         self._simulation = simulation
         self._kill_after = kill_after
         self._dead = False
@@ -271,6 +283,8 @@ class _Daemon:
 
     def _is_idle(self) -> bool:
         last = self._simulation.last
+        if last is not None and self._until(last):
+            return True
         if last is None or last.plan is None or last.plan.on_guests or last.status.stalled:
             return False
         if self._executor is None or self._executor.inflight:

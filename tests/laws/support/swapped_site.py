@@ -3,62 +3,32 @@
 The site keeps its own record of which guest is in use, and of what each backup is worth.
 """
 
-import asyncio
 import re
-from collections import Counter
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from datetime import timedelta
 from functools import cache
 
 from typing_extensions import override
 
-from pvesim import cluster_spec
-from pvesim.accidents import commands
-from pvesim.core.state import Guest
-from pvesim.messages import ScriptError
 from qlop.cli.commands.ownership import rename
 from qlop.cli.support.terminal import CommandError
 from qlop.controller import restore_orders
-from qlop.controller.cycle import CycleResult
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.manifest.load import load
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import Desired
-from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName, OrderId, ServiceName
-from qlop.model.order_head import Head
-from qlop.model.orders import Approve, Order, Restore, Revoke, UndoRestore, approval_id
-from qlop.model.plan.verdict import Held, Hold, held_in
+from qlop.model.orders import Approve, Restore, Revoke, UndoRestore, approval_id
+from qlop.model.plan.verdict import Held, Hold
 from qlop.ports import Method, PveCall
-from tests.laws.support.closed_loop import GivenManifests, Simulation
+from tests.laws.support.operated_site import COMMAND, FIRST, OperatedSite
 from tests.manifest import trees
 from tests.scenarios import orders
-from tests.scenarios.invariants import Invariants
 from tests.simulated.api import InProcessApi
-from tests.simulated.prober import SimProber
 from tests.virtual_time import VirtualClock
-from tests.whole_daemon import WholeDaemon
 
-FIRST = 10000
-_TOKEN = "qlop@pve!daemon=22222222-3333-4444-5555-666666666666"
-_CLUSTER = """
-base: hospital
-guests:
-  - {vmid: 9100, node: pve1, os: agent, config: {template: 1, name: debian-13-cloud, memory: 2048,
-     agent: 1, scsi0: "nas:3", boot: "order=scsi0"}}
-users: [{userid: qlop@pve, tokens: {daemon: 22222222-3333-4444-5555-666666666666}}]
-roles:
-  Guests: [Sys.Audit, Sys.Syslog, VM.Audit, VM.Backup, VM.Allocate, VM.Clone, VM.PowerMgmt,
-           VM.Config.CDROM, VM.Config.CPU, VM.Config.Cloudinit, VM.Config.Disk, VM.Config.HWType,
-           VM.Config.Memory, VM.Config.Network, VM.Config.Options, Datastore.Audit,
-           Datastore.AllocateSpace, SDN.Use, Pool.Audit]
-acl: [{path: /, who: qlop@pve, role: Guests}]
-"""
 _LINE = re.compile(r" line=\S*?(\d+):(\d+)(?:@\w+)? ")
-_COMMAND = re.compile(r"`qlop (?!explain|status|backups|plan|[^`]*--dry-run)([^`]+)`")
-"""A command that changes something."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -99,11 +69,6 @@ def _desired(manifest: Manifest) -> Desired:
     return found.desired
 
 
-@cache
-def _spec() -> cluster_spec.ClusterSpec:
-    return cluster_spec.load(_CLUSTER)
-
-
 @dataclass(slots=True)
 class _Backup:
     volume: str
@@ -116,29 +81,12 @@ class _Backup:
     """So many newer backups have to exist before this one may go."""
 
 
-class _Watched(Invariants):
-    """Also tells the site about each change, before it is sent."""
-
-    on_call: Callable[[PveCall], None]
-
-    @override
-    def check(self, call: PveCall, desired: Desired | None) -> None:
-        super().check(call, desired)
-        self.on_call(call)
-
-
-class Site:
+class Site(OperatedSite):
     """A cluster with qlop. ``step`` does one thing, lets qlop work, and checks the laws."""
 
     def __init__(self, manifest: Manifest, *, has_jobs: bool) -> None:
         self.manifest = manifest
-        token = cluster_spec.DEFAULT_TOKEN if has_jobs else _TOKEN
-        self._sim = Simulation(_desired(manifest), spec=_spec(), token=token)
-        self._world = self._sim.cluster.world
-        watched = _Watched(self._world, self._sim.records, lambda: self._claimed)
-        watched.on_call = self._note_call
-        self._sim.invariants = watched
-        self._claimed: set[int] = set()
+        super().__init__(_desired(manifest), has_jobs=has_jobs)
         self._in_use, self._generation = FIRST, 0
         self._decisions: set[str] = set()
         """What people have decided that may put another guest into use, once each."""
@@ -146,8 +94,11 @@ class Site:
         """The shortest retention that may be in force for new backups."""
         self._backups: dict[str, _Backup] = {}
         self._is_settled = False
-        self.reached: Counter[str] = Counter()
-        self.log: list[str] = []
+
+    @property
+    @override
+    def name(self) -> str:
+        return self.manifest.name
 
     async def step(self, event: str, kill_after: int | None = None) -> None:
         """Do ``event``. Then qlop works to the end, or until it has written so many records."""
@@ -204,6 +155,7 @@ class Site:
         assert (self._sim.invariants.broken, self._sim.errors) == ([], [])
         self._note_backups()
 
+    @override
     def _note_call(self, call: PveCall) -> None:
         self._note_backups()
         found = _LINE.search(str(call.params.get("description", "")))
@@ -215,6 +167,7 @@ class Site:
         elif found is None and not self._generation and call.route.endswith(("/lxc", "/clone")):
             self._in_use = int(call.params.get("newid") or call.params["vmid"])
 
+    @override
     def _note_backups(self) -> None:
         """Add new backups, and check that the approved retention allows the loss of others."""
         volumes = {
@@ -258,46 +211,6 @@ class Site:
         self.reached["choice"] += 1
         return chosen
 
-    async def _look(self, *, with_backups: bool = False) -> CycleResult:
-        """Read the cluster as a command does."""
-        clock = VirtualClock()
-        runner = WholeDaemon(
-            api=InProcessApi(self._sim.cluster, clock, token=self._sim.token),
-            prober=SimProber(self._sim.cluster, clock),
-            journal=self,
-            manifests=GivenManifests(lambda: self._sim.desired),
-            clock=clock,
-            caller=self._sim.token.partition("=")[0],
-            on_cycle=lambda _: None,
-            on_error=lambda _: None,
-            book=self._sim.book,
-        ).cycle_runner
-        seen = await runner.cycle(read_manifests=True, act=False)
-        while with_backups:
-            asked = restore_orders.backup_question(seen, GuestName(self.manifest.name))
-            if asked.is_answered_by(runner.also_read):
-                break
-            runner.also_read = runner.also_read.joined(asked)
-            seen = await runner.cycle(read_manifests=False, act=False)
-        return seen
-
-    def records(self) -> tuple[JournalRecord, ...]:
-        return tuple(self._sim.records)
-
-    def append(self, record: JournalRecord) -> None:
-        raise AssertionError(f"a command has written {record}")
-
-    def _status(self) -> CycleResult:
-        assert self._sim.last is not None
-        return self._sim.last
-
-    def _hold(self, seen: CycleResult) -> Held | None:
-        """Return the hold of the guest, or else of its backup job."""
-        verdicts = seen.plan.all_verdicts if seen.plan is not None else ()
-        names = (self.manifest.name, f"backup-job/{self.manifest.name}")
-        holds = {str(one.subject): held_in(one.verdict) for one in verdicts}
-        return next(filter(None, map(holds.get, names)), None)
-
     def _has_no_command(self, held: Held) -> bool:
         """Return whether a hold asks for an edit of the manifest.
 
@@ -313,7 +226,7 @@ class Site:
     async def _follow(self, choice: int = 0) -> bool:
         """Run a command that the hold recommends, and check that the hold ends."""
         held = self._hold(self._status())
-        found = _COMMAND.findall(held.remedy) if held is not None else []
+        found = COMMAND.findall(held.remedy) if held is not None else []
         found = [one.split() for one in found if one != f"not-ours {self._in_use}"]
         if held is not None and held.remedy.startswith("Restore the manifest."):
             self._edit(is_new_source=not self.manifest.is_new_source)
@@ -358,31 +271,6 @@ class Site:
             await self._check_choice()
         for what in words if verb == "not-ours" else ["=".join(words) or "all"]:
             self._order(*orders.parse_orders(f"{verb} {what} 3h", seen, VirtualClock().now()))
-
-    def _head(self) -> Head:
-        now = VirtualClock().now()
-        return Head(id=OrderId(""), at=now, by="siti", reason="", until=now + timedelta(hours=3))
-
-    def _order(self, *given: Order) -> None:
-        for order in given:
-            self._sim.book.append(replace(order, id=OrderId(f"o{len(self._sim.book.records())}")))
-
-    def _guests(self) -> list[Guest]:
-        return [guest for vmid, guest in sorted(self._world.guests.items()) if vmid >= FIRST]
-
-    def _notes(self, guest: Guest) -> str:
-        return guest.config.get("description", "")
-
-    async def _do(self, command: str, wait_s: float = 15) -> None:
-        """Change the cluster by hand, unless PVE refuses it."""
-        with suppress(ScriptError):
-            commands.do(self._sim.cluster, command, VirtualClock().now().timestamp())
-        await self._wait(wait_s)
-
-    async def _wait(self, seconds: float) -> None:
-        await asyncio.sleep(seconds)
-        self._sim.cluster.advance(VirtualClock().now().timestamp())
-        self._note_backups()
 
     def _edit(self, **changes: object) -> None:
         self.manifest = replace(self.manifest, **changes)  # type: ignore[arg-type]
@@ -431,7 +319,7 @@ class Site:
         self._edit(is_new_source=not self.manifest.is_new_source)
         held = self._hold(await self._look())
         if held is not None and held.reason is Hold.APPROVAL and "replace" in held.message:
-            await self._command("approve", _COMMAND.findall(held.remedy)[0].split()[1:])
+            await self._command("approve", COMMAND.findall(held.remedy)[0].split()[1:])
 
     async def rename_service(self) -> None:
         before = self.manifest.name

@@ -1,0 +1,77 @@
+"""Law: no disk comes back empty unasked, and the last backup with some data stays."""
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from tests.laws.data_safety.test_line import Step, steps_of
+from tests.laws.support import closed_loop
+from tests.laws.support.data_manifest import Manifest
+from tests.laws.support.data_site import EVENTS, DataSite
+
+CASES = settings().max_examples
+
+MANIFESTS = st.builds(
+    Manifest,
+    kind=st.sampled_from(["vm"] * 4 + ["container"] * 4 + ["stateless"] * 2 + ["follower"]),
+    has_vmid=st.sampled_from([False, False, True]),
+    keep=st.integers(1, 2),
+)
+STEPS = st.tuples(
+    st.sampled_from(["night", "night", "delete", "replace", "last-remedy", *EVENTS]),
+    st.none() | st.none() | st.integers(1, 22),
+)
+
+
+def play(manifest: Manifest, steps: list[Step], *, has_jobs: bool = True) -> DataSite:
+    site = DataSite(manifest, has_jobs=has_jobs)
+
+    async def story() -> None:
+        for step in (("nothing", None), ("night", None), *steps):
+            await site.step(*step)
+        await site.end()
+
+    try:
+        closed_loop.run(story())
+    except Exception as error:
+        error.add_note("\n".join(site.log))
+        raise
+    return site
+
+
+@settings(max_examples=CASES if CASES > 100 else 25)
+@given(MANIFESTS, st.lists(STEPS, min_size=3, max_size=8), st.booleans())
+def test_data_survives_any_sequence(manifest: Manifest, steps: list[Step], has_jobs: bool) -> None:  # noqa: FBT001
+    play(manifest, steps, has_jobs=has_jobs)
+
+
+@pytest.mark.parametrize("has_jobs", [True, False])
+@pytest.mark.parametrize(
+    ("manifest", "events", "reached"),
+    [
+        (Manifest(keep=2), "replace delete last-remedy night night", "recreate"),
+        (Manifest(has_vmid=True), "delete last-remedy night night", "recreate"),
+        (Manifest(kind="stateless"), "delete", "restore"),
+        (Manifest(kind="stateless"), "lose-site", "site restore"),
+        (Manifest(), "toggle-backup first-remedy night night", "approve"),
+        (
+            Manifest(kind="container"),
+            "toggle-backup first-remedy night first-remedy night",
+            "pruned",
+        ),
+        (Manifest(), "leave-out night night", "pruned"),
+        (Manifest(), "remove-disk night night crash last-remedy", "restore"),
+        (Manifest(kind="container"), "remove-disk lose-journal night night", "approve"),
+        (Manifest(), "swap wipe-notes lose-journal night", "doubt"),
+    ],
+)
+def test_data_survives_a_bad_day(
+    manifest: Manifest, events: str, reached: str, *, has_jobs: bool
+) -> None:
+    assert play(manifest, steps_of(events), has_jobs=has_jobs).reached[reached]
+
+
+def test_follower_with_a_persistent_disk_is_restored_not_recreated() -> None:
+    site = play(Manifest(kind="follower"), steps_of("replace delete"))
+
+    assert (site.reached["restore"], site.reached["emptied"]) == (1, 0)
