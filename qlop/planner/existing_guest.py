@@ -123,6 +123,8 @@ def _start_before(
     has_successor = want.replica in builder.ownership.successors
     if guest.power is not Power.STOPPED or is_ordered or has_successor:
         return None
+    if DiskData(builder, want).lost(guest):
+        return None
     start = _power(builder, want, guest, have)
     can_start = start.steps and builder.backoff_hold(action_id(start.steps[0].action)) is None
     return start if can_start else None

@@ -7,7 +7,7 @@ use the VMID that a restore needs, and let the retention delete the good backups
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import last_seen, own_backups
-from qlop.guests.ownership import ownership
+from qlop.guests.ownership import catalogue, ownership
 from qlop.model.desired.state import DesiredGuest, ExistingSource
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
@@ -115,7 +115,7 @@ def _held(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held
     found = None if isinstance(listed, Unknown) else own_backups.best(listed)
     message = f"{who} no longer exists. {_deletion_text(builder, gone)} {consequence}"
     doubt = found.doubt if found is not None else ""
-    if isinstance(listed, Unknown) or doubt not in {"", own_backups.NOT_READ}:
+    if isinstance(listed, Unknown) or doubt not in {"", catalogue.NOT_READ}:
         return Held(
             reason=Hold.MISSING,
             message=f"{message} {_doubt_text(listed, found)}",

@@ -27,6 +27,7 @@ from qlop.guests.builder.proposal import (
 from qlop.guests.changes import power
 from qlop.guests.config import allowed_changes, existing_volumes
 from qlop.guests.creation import create_guest
+from qlop.guests.data.disk_data import DiskData
 from qlop.guests.ownership.marks import config_of, disks_to_move, mark_of
 from qlop.guests.ownership.ownership import generations
 from qlop.guests.replacement import blockers, cancellation, following, handover, replacement_reason
@@ -278,6 +279,7 @@ def with_old_guest_running(
     successor = builder.ownership.successors.get(want.replica)
     if (
         not cancellation.has_all_disks(guest)
+        or DiskData(builder, want).lost(guest)
         or guest.kind is not want.kind
         or guest.power is not Power.STOPPED
     ):

@@ -62,6 +62,12 @@ def test_data_survives_any_sequence(manifest: Manifest, steps: list[Step], has_j
         (Manifest(), "leave-out night night", "pruned"),
         (Manifest(), "remove-disk night night crash last-remedy", "restore"),
         (Manifest(kind="container"), "remove-disk lose-journal night night", "approve"),
+        (
+            Manifest(kind="stateless", keep=2),
+            "remove-disk toggle-backup swap:18 last-remedy:9",
+            "swap",
+        ),
+        (Manifest(kind="container"), "reuse lose-site", "site restore"),
         (Manifest(), "swap wipe-notes lose-journal night", "doubt"),
     ],
 )

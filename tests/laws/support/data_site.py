@@ -108,7 +108,7 @@ class DataSite(OperatedSite):
             return
         await self._wait(11)  # PVE's list of guests is ten seconds late.
         for _ in range(5):
-            await self._sim.run(until=self._is_stuck)
+            assert await self._sim.run(until=self._is_stuck), self._sim.problems()
             seen = self._status()
             assert seen.plan is not None
             assert seen.source is not None
@@ -128,7 +128,9 @@ class DataSite(OperatedSite):
         return held is not None and held.reason in {Hold.DEPENDENCY, Hold.BACKOFF}
 
     def _is_stuck(self, seen: CycleResult) -> bool:
-        """Return whether qlop only repeats a restore that can't succeed."""
+        """Return whether a law is broken, or qlop only repeats a restore that can't succeed."""
+        if self._sim.errors:
+            return True
         held = self._hold(seen)
         damaged = any(one.volume.damaged for one in self.data.backups.values())
         is_idle = seen.plan is not None and not seen.plan.actions
@@ -142,6 +144,9 @@ class DataSite(OperatedSite):
 
     def _check(self) -> None:
         assert not (wrong := [*self._sim.invariants.broken, *self._sim.errors]), wrong
+        self._work()
+
+    def _work(self) -> None:
         self._note_backups()
         running = [one for one in self._own() if one.is_running and not one.lock]
         assert len(running) <= 1, f"{[one.vmid for one in running]} run"
@@ -152,7 +157,7 @@ class DataSite(OperatedSite):
 
     @override
     def _note_call(self, call: PveCall) -> None:
-        self._check()
+        self._work()
         guest = next(
             (one for one in self._own() if str(one.vmid) == str(call.at.get("vmid"))), None
         )
