@@ -18,6 +18,7 @@ from qlop.model.orders import Rename
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import refused
 from qlop.safety.managed_guests import known_config
+from qlop.safety.restores import overwrites_nothing
 
 
 def check_duplicates(source: PlanInput, plan: Plan) -> Iterator[Finding]:
@@ -41,6 +42,7 @@ def check_duplicates(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     orders = in_force(source.orders, source.now)
     owned = _owned_replicas(source, orders)
     identified = {want.vmid for want in source.desired.guests.values()} | owned.keys()
+    identified |= {one.action.vmid for one in created.values() if overwrites_nothing(source, one)}
     for guest in source.observed.guests.values():
         config, excluded = known_config(guest), orders.not_ours.get(guest.vmid)
         if config is None or guest.template or guest.vmid in identified:

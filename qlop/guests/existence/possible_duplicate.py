@@ -7,7 +7,7 @@ it is. The hold names the guest, what both have in common, and the command for e
 from collections.abc import Sequence
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.existence import missing_guest
+from qlop.guests.existence import interrupted_creation, missing_guest
 from qlop.guests.ownership.lookalike import Lookalike
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.observed.state import ObservedGuest
@@ -24,7 +24,9 @@ def hold(builder: PlanBuilder, want: DesiredGuest, *, generation: int = 0) -> He
     The possible guests are read in every cycle until a person has decided, because PVE does not
     log changes to the notes of a container.
     """
-    found = builder.lookalikes.of(want, generation=generation)[:NAMED_MAX]
+    found = builder.lookalikes.of(want, generation=generation)
+    # PVE may still list the remains of a failed restore with the name of the deleted guest.
+    found = tuple(one for one in found if not _is_remains(builder, one.guest))[:NAMED_MAX]
     if not found:
         return None
     restoring = [builder.tasks.get(match.guest.vmid) for match in found]
@@ -47,6 +49,11 @@ def hold(builder: PlanBuilder, want: DesiredGuest, *, generation: int = 0) -> He
         message=f"Not created: {named}.",
         remedy=_remedy(builder, want, found),
     )
+
+
+def _is_remains(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    is_empty = interrupted_creation.is_empty_vm(guest)
+    return is_empty and interrupted_creation.find_at(builder, guest) is not None
 
 
 def _text(guest: ObservedGuest) -> str:

@@ -52,6 +52,7 @@ def test_data_survives_any_sequence(manifest: Manifest, steps: list[Step], has_j
         (Manifest(keep=2), "replace delete last-remedy night night", "recreate"),
         (Manifest(has_vmid=True), "delete last-remedy night night", "recreate"),
         (Manifest(kind="stateless"), "delete", "restore"),
+        (Manifest(keep=2), "night delete damage", "restore"),
         (Manifest(kind="stateless"), "lose-site", "site restore"),
         (Manifest(), "toggle-backup first-remedy night night", "approve"),
         (
