@@ -113,6 +113,8 @@ def backup_question(seen: CycleResult, name: GuestName, at: datetime | None = No
     assert seen.source is not None, "the cluster was read"
     builder = PlanBuilder(seen.source)
     own_backups.OwnBackups(builder, wanted_guest(seen, name)).choice(at)
+    if is_missing(seen, name):  # The journal may be from before its last guest.
+        builder.ask(Questions(vmid_uses=True, archived=True))
     return builder.questions
 
 

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from qlop.controller.site_restore.site_plan import SitePlan
 from qlop.guests.data.disk_data import DiskData
+from qlop.guests.existence import journal_gap
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.history.records import History
 from qlop.model.order_head import Head
@@ -41,7 +42,12 @@ def orders(plan: SitePlan, sign: Sign, history: History | None = None) -> list[O
     """Return the orders that an earlier run has not given. They are valid only with ``history``."""
     wanted = plan.source.desired.guests
     found = [one for row in plan.guests for one in _of(plan, wanted[row.name], row, sign, history)]
-    unborn = [wanted[row.name] for row in plan.guests if row.way in _NEW | _MISSING]
+    unborn = [
+        wanted[row.name]
+        for row in plan.guests
+        if row.way in _NEW
+        or (row.way in _MISSING and not journal_gap.doubt(plan.builder, wanted[row.name]))
+    ]
     confirmed = plan.builder.orders.confirmed
     replicas = frozenset(want.replica for want in unborn)
     is_confirmed = (
@@ -99,7 +105,8 @@ def _keep_missing(
         yield Revoke(**sign(), order=given.id)
     is_held = want.replica in plan.vanished and want.has_data
     if want.name not in plan.suspensions and (not is_held or plan.is_confirmed(want)):
-        why = "has no backup" if row.way is Way.LOST else "was left out of the restore"
+        lost = "may have a backup that can't be read" if row.hold else "has no backup"
+        why = lost if row.way is Way.LOST else "was left out of the restore"
         order = Suspend(
             **sign(), scope=Scope(kind=ScopeKind.GUEST, name=want.name), is_for_restore=True
         )

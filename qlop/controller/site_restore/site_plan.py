@@ -86,7 +86,9 @@ class SitePlan:
             if rows[want.name].way in {Way.BUILD, Way.EMPTY}:
                 rows[want.name] = self._placed(want, rows[want.name])
         self.guests = tuple(rows.values())
-        self.has_gap |= any(self._is_in_doubt(want) for want in wanted)
+        self.has_gap |= self.source.history.is_gap_confirmed and any(
+            map(self._is_in_doubt, wanted)
+        )
         self.questions = builder.questions.joined(builder.capacity.questions())
 
     def ordered(self, want: DesiredGuest) -> Restore | None:
@@ -113,7 +115,7 @@ class SitePlan:
     def _is_in_doubt(self, want: DesiredGuest) -> bool:
         """Return whether the daemon holds a new guest, because it may have a backup."""
         is_unknown = want.replica not in self.source.history.replicas and want.has_data
-        is_searched = is_unknown and self.source.history.is_gap_confirmed
+        is_searched = is_unknown and journal_gap.may_be_old(self.builder)
         return is_searched and bool(journal_gap.doubt(self.builder, want))
 
     def _is_meant(self, want: DesiredGuest) -> bool:
@@ -220,10 +222,18 @@ class SitePlan:
         shared = [one.slot for one in disks if one.storage and self._is_shared(one.storage)]
         folder = "qemu-server" if known.kind is GuestKind.VM else "lxc"
         copies = replicas.copies_text(self.source.observed, known.vmid, content)
-        if copies and self.wishes.node and not self.ordered(want):
+        # The guest may have got a disk after its last backup.
+        later = {
+            *known.disks.used,
+            *(one.slot for one in want.disks if one.storage and not one.is_cd_drive),
+        }
+        later -= content.config.disks.keys()
+        later -= {one.slot for one in want.disks if one.storage and self._is_shared(one.storage)}
+        may_move = self.wishes.node and not self.ordered(want)
+        if copies and may_move:
             note = f"{copies} To restore the backup instead: `qlop restore {want.name}`."
             return Comeback(name=want.name, way=Way.LEFT, note=note)
-        if self.wishes.node and disks and len(shared) == len(disks) and not self.ordered(want):
+        if may_move and disks and len(shared) == len(disks) and not later:
             return Comeback(
                 name=want.name,
                 way=Way.LEFT,

@@ -5,8 +5,8 @@ old. Then qlop can't tell a deleted guest from one that was never created. The e
 earlier work of qlop is in the cluster: owner marks that are not in the journal, tasks of qlop's
 token, and backups of its guests. A backup that can't be read may be such a backup.
 
-A confirmation does not bring back what the journal has lost. So from then on, qlop searches the
-backups before it creates a guest that the journal has never had.
+A confirmation does not bring back what the journal has lost. So from then on, and while a guest is
+missing, qlop searches the backups before it creates a guest that the journal has never had.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -14,7 +14,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.existence import deleted_guests, unrecorded_creation
+from qlop.guests.existence import deleted_guests, last_seen, unrecorded_creation
 from qlop.guests.ownership.catalogue import REPAIR, summary
 from qlop.model.action.action import Creation, MarkForReplacement, RestoreGuest
 from qlop.model.action.traits import traits_of
@@ -76,6 +76,16 @@ def hold(builder: PlanBuilder) -> None:
             builder.hold_from(subject, first.id, held)
 
 
+def may_be_old(builder: PlanBuilder) -> bool:
+    """Return whether the journal may lack guests, although the cluster shows no gap.
+
+    A journal from a backup, on a new cluster, shows only that the guests in it are missing.
+    """
+    if builder.source.history.is_gap_confirmed:
+        return True
+    return any(replica in builder.wanted for replica in last_seen.vanished(builder))
+
+
 def _never_seen(builder: PlanBuilder, replica: ReplicaId) -> DesiredGuest | None:
     """Return the manifest of a guest with data that the journal has never had."""
     want, history = builder.wanted.get(replica), builder.source.history
@@ -91,7 +101,7 @@ def _doubts(
     is_valid = order is not None and order.id != history.former_confirmation
     agreed = order.replicas if order is not None and is_valid else frozenset()
     found = {}
-    for subject, first in waiting.items() if has_gap or history.is_gap_confirmed else ():
+    for subject, first in waiting.items() if has_gap or may_be_old(builder) else ():
         want = _never_seen(builder, (first.service, first.index))
         if want is not None and want.replica not in agreed and (why := doubt(builder, want)):
             found[subject] = Held(
@@ -114,7 +124,7 @@ def doubt(builder: PlanBuilder, want: DesiredGuest) -> str:
 def _unsearched(builder: PlanBuilder, first: PlannedAction) -> Held | None:
     """Return the hold of a new guest after a confirmation, until the backups show that it is new."""
     want, catalogue = _never_seen(builder, (first.service, first.index)), builder.catalogue
-    if want is None or not (builder.source.history.is_gap_confirmed or builder.gap_confirmed_by):
+    if want is None or not (may_be_old(builder) or builder.gap_confirmed_by):
         return None
     if want.replica in catalogue.lost:
         message = f"Not created: there is a backup of {want.name}, so it has run before."
@@ -141,9 +151,7 @@ def noted(builder: PlanBuilder, seen: GuestsSeen | None) -> GuestsSeen | None:
     lost = [
         guest
         for replica, guest in deleted_guests.unrecorded(builder).items()
-        if builder.gap
-        or history.gap
-        or (history.is_gap_confirmed and _never_seen(builder, replica))
+        if builder.gap or history.gap or (may_be_old(builder) and _never_seen(builder, replica))
     ]
     if not builder.gap and not builder.gap_confirmed_by and not lost:
         return seen
@@ -168,7 +176,7 @@ def _evidence(builder: PlanBuilder, *, is_needed: bool) -> tuple[str, ...]:
         if is_needed:  # `qlop confirm-missing` shows data about deleted guests.
             builder.ask(Questions(past_of=source.caller, vmid_uses=True, archived=True))
         return history.gap
-    if history.is_gap_confirmed and any(_never_seen(builder, one) for one in builder.wanted):
+    if may_be_old(builder) and any(_never_seen(builder, one) for one in builder.wanted):
         builder.ask(Questions(vmid_uses=True, archived=True))
     is_new = not history.replicas and not history.is_gap_confirmed
     if not is_new and not source.checks_journal:

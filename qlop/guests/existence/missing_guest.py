@@ -73,6 +73,7 @@ def _held(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held
     guest, observed = gone.guest, builder.source.observed
     builder.ask(Questions(deleted=frozenset() if gone.deletion else frozenset({guest.vmid})))
     listed = own_backups.OwnBackups(builder, want).restorable()
+    own_backups.OwnBackups(builder, want).choice()  # Read what the page needs to offer a restore.
     kind = "VM" if guest.kind is GuestKind.VM else "Container"
     who = f"{kind} {guest.vmid} ({guest.name}), last seen on {guest.node},"
     task = builder.tasks.get(guest.vmid)

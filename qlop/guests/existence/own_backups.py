@@ -131,6 +131,13 @@ class OwnBackups:
                 gaps.append(listed.reason if isinstance(listed, Unknown) else NOT_LISTED)
             else:
                 gaps += observed.backup_gaps.get(vmid, ())
+        service = self._builder.source.desired.services.get(self._want.service)
+        name = service.backup.storage if service is not None and service.backup else None
+        # PVE does not list a disabled storage at all.
+        if name is not None and not any(
+            store.storage == name and store.active for store in observed.storages.values()
+        ):
+            gaps.append(f"storage {name} is not available on any node")
         return tuple(dict.fromkeys(gaps))
 
     def _listed(self, at: datetime | None) -> list[Judged[ObservedBackup]]:

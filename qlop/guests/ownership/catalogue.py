@@ -6,7 +6,7 @@ to conclude that a guest has no backup, or no newer one, asks ``Catalogue.doubts
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property
 
@@ -118,11 +118,13 @@ class Catalogue:
 
     @cached_property
     def ours(self) -> Mapping[ReplicaId, Sequence[tuple[StoredVolume, Ours]]]:
-        """Return the entries of each replica, oldest first."""
+        """Return the entries of each replica, oldest first. A renamed guest has its last name."""
+        own = [(backup, owner) for backup, owner in self.entries if isinstance(owner, Ours)]
+        last = {(backup.vmid, owner.mark.hardware_id): owner.replica for backup, owner in own}
         found: dict[ReplicaId, list[tuple[StoredVolume, Ours]]] = {}
-        for backup, owner in self.entries:
-            if isinstance(owner, Ours):
-                found.setdefault(owner.replica, []).append((backup, owner))
+        for backup, owner in own:
+            replica = last[backup.vmid, owner.mark.hardware_id]
+            found.setdefault(replica, []).append((backup, replace(owner, replica=replica)))
         return found
 
     @cached_property

@@ -9,7 +9,7 @@ import pytest
 from pvesim import cluster_spec
 from qlop.controller.site_restore.site_plan import Wishes
 from qlop.model.command_error import CommandError
-from qlop.model.orders import ConfirmMissing
+from qlop.model.orders import ConfirmMissing, Revoke
 from qlop.model.plan.site_restore import Way
 from qlop.model.plan.verdict import Hold, held_in
 from qlop.observer.plan_questions import backup_search
@@ -279,3 +279,41 @@ async def test_guest_of_a_dead_node_is_restored_without_a_journal():
 
     assert rows(plan)["db"].backup == volume
     assert site.names() == ["db"]
+
+
+async def test_old_journal_on_a_new_cluster_creates_no_guest_that_has_a_backup():
+    earlier, later = await used(manifests("db")), await used(manifests("db", "lab"), days_later=1)
+    back_up(later, "lab")
+    site = after_loss(manifests("db", "lab"), later)
+    site.journal = earlier.journal
+
+    await run_for(site, 300)
+
+    assert site.names() == []
+    assert "`qlop restore lab`" in hold_of(site, "lab").remedy
+
+
+async def test_guest_with_an_unreadable_backup_stays_missing_after_its_suspension():
+    old = await used(manifests("db", "web"))
+    back_up(old, "db"), back_up(old, "web")
+    site = after_loss(manifests("db", "web"), old)
+    fail_reads(site, "10000")
+    await site.restore(Wishes(ignores_unreadable=True))
+
+    (suspension,) = site.last.source.orders.suspensions
+    site.book.append(Revoke(**site.signer()(), order=suspension.id))
+    await run_for(site, 300)
+
+    assert site.names() == ["web"]
+    assert "missing key" in hold_of(site, "db").message
+
+
+async def test_absent_backup_storage_of_the_manifest_is_not_taken_for_an_empty_one():
+    old = await used(manifests("db"))
+    back_up(old, "db")
+    text = manifests("db", more="backup: {storage: gone, schedule: daily},")
+
+    row = rows(await after_loss(text, old).plan(Wishes()))["db"]
+
+    assert row.way is Way.LOST
+    assert "storage gone is not available" in row.note
