@@ -59,8 +59,8 @@ WHERE VARIABLE_NAME IN ('HANDLER_WRITE', 'HANDLER_UPDATE', 'HANDLER_DELETE')
 """
 _ATTEMPTS: Final = 3
 _UNSETTLED: Final = -1
-_TABLE_CHANGED: Final = re.compile(r"(?i)(error:? |\()(1146|1213|1412)\b")
-"""The errors for a table that is gone, in a deadlock, or newer than the snapshot."""
+_TABLE_CHANGED: Final = re.compile(r"(?i)(error:? |\()(1054|1146|1213|1412)\b")
+"""The errors for a column or table that is gone, a deadlock, or a table newer than the snapshot."""
 _FIRST_WITH_HISTORY: Final = (10, 11)
 _NEXT_SECOND: Final = "DO sleep(1.1 - microsecond(now(6)) / 1e6)"
 _LONG_AGO_S: Final = 10

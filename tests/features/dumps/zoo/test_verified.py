@@ -223,6 +223,8 @@ def test_no_committed_row_is_lost_silently_while_clients_insert_alter_and_trunca
                 (root := tmp_path / str(number)).mkdir()
                 wait_until(lambda: visits)
                 committed = len(visits)
+                while allowed.acquire(blocking=False):  # The last dump has left them over.
+                    pass
                 allowed.release(2)  # Fewer changes than a dump has attempts.
                 taken.append((root, pair.take(root, "lab"), committed))
         finally:
