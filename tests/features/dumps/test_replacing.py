@@ -8,7 +8,7 @@ import re
 import signal
 import subprocess
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -340,6 +340,40 @@ def test_foreign_keys_between_databases_stay_with_those_in_use(ward: Ward, tmp_p
     steps.restore(pair.test, tmp_path, dump, {"bills": "copy"})
     steps.restore(pair.test, tmp_path, dump, replace=True)
     assert live.sql(keys).split() == ["bills", "ward", "CASCADE"]
+
+
+def own_dump(ward: Ward, root: Path, script: str) -> Callable[[], object]:
+    """Change the database in use, and verify a dump of it. Return what replaces it by this dump."""
+    ward.live.sql(script, "ward")
+    pair = Pair(source=ward.pair.test, test=ward.pair.test)
+    dump = pair.take(root, "ward")
+    assert pair.verify(root, dump) == ""
+    return lambda: steps.restore(pair.test, root, replace(dump, test=ward.dump.test), replace=True)
+
+
+@pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+def test_tables_with_triggers_keep_the_names_of_their_foreign_keys(
+    ward: Ward, tmp_path: Path
+) -> None:
+    live, show = ward.live, "SHOW CREATE TABLE visit; SHOW CREATE TABLE bed"
+    restore = own_dump(
+        ward,
+        tmp_path,
+        """
+        CREATE TABLE visit (id int PRIMARY KEY, no int, earlier int, n int REFERENCES reg (no),
+            CONSTRAINT of_reg FOREIGN KEY (no) REFERENCES reg (no) ON DELETE CASCADE,
+            CONSTRAINT follows FOREIGN KEY (earlier) REFERENCES visit (id), KEY (id, no));
+        CREATE TABLE bed (a int, b int, CONSTRAINT used FOREIGN KEY (a, b) REFERENCES visit (id, no));
+        CREATE TRIGGER seen BEFORE INSERT ON visit FOR EACH ROW SET NEW.n = NEW.no;
+        """,
+    )
+    before = live.sql(show, "ward")
+    live.sql("CREATE TRIGGER later BEFORE INSERT ON bed FOR EACH ROW SET NEW.a = 1", "ward")
+
+    restore()
+
+    assert live.sql(show, "ward") == live.sql(show, *beside(live)) == before
+    assert live.sql("INSERT visit (id, no) VALUES (1, 2); SELECT n FROM visit", "ward") == "2"
 
 
 @pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)

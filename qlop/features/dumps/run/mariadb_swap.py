@@ -6,7 +6,8 @@ The guest gets all these statements first, and runs them to the end, also if qlo
 """
 
 import itertools
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+import re
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field, replace
 from typing import Final
@@ -73,9 +74,9 @@ hex(COLUMN_NAME), hex(REFERENCED_COLUMN_NAME)
 FROM information_schema.KEY_COLUMN_USAGE k JOIN information_schema.REFERENTIAL_CONSTRAINTS r
 ON BINARY r.CONSTRAINT_SCHEMA = k.TABLE_SCHEMA AND BINARY r.TABLE_NAME = k.TABLE_NAME
 AND r.CONSTRAINT_NAME = k.CONSTRAINT_NAME
-WHERE BINARY REFERENCED_TABLE_SCHEMA <> k.TABLE_SCHEMA ORDER BY 1, 2, 3, ORDINAL_POSITION
+ORDER BY 1, 2, 3, ORDINAL_POSITION
 """
-"""The columns of the foreign keys from one database to another."""
+"""The columns of all foreign keys."""
 _IF_DAMAGED: Final = "If a table of the old database is damaged, drop that table first."
 _REFUSE: Final = (
     "FOR EACH ROW SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT ="
@@ -93,6 +94,34 @@ class _Steps:
     undo: list[str] = field(default_factory=list)
     code: list[str] = field(default_factory=list)
     views: list[str] = field(default_factory=list)
+
+
+@dataclass(frozen=True, slots=True)
+class _Key:
+    """A foreign key of a table in ``schema`` to one in ``target``. The columns are quoted."""
+
+    schema: str
+    table: str
+    name: str
+    target: str
+    parent: str
+    rules: str
+    own: str
+    other: str
+
+    def added(self) -> str:
+        # This is the default. ALTER TABLE would store it as NO ACTION.
+        rules = re.sub(r"ON \w+ RESTRICT", "", self.rules)
+        return (
+            f"ADD CONSTRAINT {quoted(self.name)} FOREIGN KEY ({self.own}) REFERENCES"
+            f" {quoted(self.target)}.{quoted(self.parent)} ({self.other}) {rules}"
+        )
+
+    def renamed(self, name: str) -> str:
+        return (
+            f"ALTER TABLE {quoted(self.schema)}.{quoted(self.table)}"
+            f" DROP FOREIGN KEY {quoted(self.name)}, {replace(self, name=name).added()}"
+        )
 
 
 @asynccontextmanager
@@ -122,7 +151,8 @@ async def replacing(
     async def commit(begin: Callable[[], None]) -> str:
         code = [await _code(server, one) for one in swaps]
         await gate.stop()
-        steps = _Steps(code=[f"{one};" for one in await _keys(keeper, swaps)])
+        steps = _Steps()
+        _add_keys(steps, await _keys(keeper) if old else (), swaps)
         for swap, script in zip(swaps, code, strict=True):
             await _add_old(steps, keeper, swap, definitions.get(swap.name))
             await _add_new(steps, keeper, swap, script)
@@ -217,27 +247,34 @@ async def _add_new(steps: _Steps, session: SqlSession, swap: Swap, script: str) 
     steps.views += [] if swap.is_copy else [f"USE {name}", views]
 
 
-async def _keys(session: SqlSession, swaps: Sequence[Swap]) -> list[str]:
-    """Return the statements that free the kept tables of foreign keys to and from other databases.
+async def _keys(session: SqlSession) -> list[_Key]:
+    keys = []
+    for key, found in itertools.groupby(await _texts(session, _KEYS), lambda row: row[:6]):
+        columns = zip(*(map(quoted, row[6:]) for row in found), strict=True)
+        keys.append(_Key(*key, *map(", ".join, columns)))
+    return keys
+
+
+def _add_keys(steps: _Steps, keys: Sequence[_Key], swaps: Sequence[Swap]) -> None:
+    """Add what frees the kept tables of foreign keys to and from other databases.
 
     A foreign key follows a renamed table, so those of other databases would use the old tables.
+    Old and new tables meet in one database, so a new key with a taken name has another one meanwhile.
     """
     kept = {one.name: one.kept for one in swaps if one.kept}
-
-    def statements(key: Sequence[str], rows: Sequence[Sequence[str]]) -> Iterator[str]:
-        schema, table, name, target, parent, rules = key
-        alter = f"ALTER TABLE {quoted(kept.get(schema, schema))}.{quoted(table)}"
-        if schema in kept or target in kept:
-            yield f"{alter} DROP FOREIGN KEY {quoted(name)}"
-        if schema not in kept and target in kept:
-            own, other = (", ".join(quoted(row[at]) for row in rows) for at in (-2, -1))
-            yield (
-                f"{alter} ADD CONSTRAINT {quoted(name)} FOREIGN KEY ({own}) REFERENCES"
-                f" {quoted(target)}.{quoted(parent)} ({other}) {rules}"
-            )
-
-    found = itertools.groupby(await _texts(session, _KEYS) if kept else (), lambda row: row[:6])
-    return [one for key, rows in found for one in statements(key, [*rows])]
+    final = {one.load.name: one.name for one in swaps}
+    taken = {(one.schema, one.name.lower()) for one in keys}
+    for number, key in enumerate(keys):
+        if key.schema != key.target and {key.schema, key.target} & kept.keys():
+            alter = f"ALTER TABLE {quoted(kept.get(key.schema, key.schema))}.{quoted(key.table)}"
+            steps.code.append(f"{alter} DROP FOREIGN KEY {quoted(key.name)};")
+            steps.code += [] if key.schema in kept else [f"{alter} {key.added()};"]
+        elif (name := final.get(key.schema)) and (name, key.name.lower()) in taken:
+            if key.name.startswith(f"{key.table}_ibfk_"):
+                continue  # Such a name follows that of its table.
+            moved = replace(key, schema=name, target=name, name=f"{key.schema[:24]}_key_{number}")
+            steps.prepare.append(key.renamed(moved.name))
+            steps.code.append(f"{moved.renamed(key.name)};")
 
 
 async def _outcome(
