@@ -378,15 +378,34 @@ def test_tables_with_triggers_keep_the_names_of_their_foreign_keys(
 
 @pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
 def test_failed_rename_leaves_the_old_tables_with_their_triggers(ward: Ward) -> None:
-    ward.live.sql("CREATE VIEW scans AS SELECT 1", "ward")
-    before = ward.live.sql("SHOW TABLES", "ward")
+    live, show = ward.live, "SHOW FULL TABLES; SHOW TRIGGERS"  # It says when each was created.
+    before, stray = live.sql(show, "ward"), live.folder / "data/ward/scans.ibd"
+    stray.touch()
 
-    with pytest.raises(DumpError, match=r"no database was changed: .*'scans' already exists"):
+    with (
+        clients(live) as confirmed,
+        pytest.raises(DumpError, match=r"no database was changed: .*scans"),
+    ):
         ward.restore()
 
-    ward.live.sql("INSERT INTO reg VALUES (3)", "ward")
-    assert numbers(ward.live, table="audit") == {2, 3}
-    assert (ward.live.sql("SHOW TABLES", "ward"), beside(ward.live)) == (before, [])
+    stray.unlink()
+    assert numbers(live, table="audit") == numbers(live) >= {2, *confirmed}
+    assert (live.sql(show, "ward"), beside(live)) == (before, [])
+
+
+@pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+def test_old_view_gives_way_to_a_dumped_table_of_its_name(ward: Ward) -> None:
+    live = ward.live
+    live.sql(
+        "CREATE SEQUENCE s; ALTER TABLE reg ADD n int DEFAULT nextval(s);"
+        "RENAME TABLE reg TO person; CREATE VIEW reg AS SELECT * FROM person",
+        "ward",
+    )
+
+    ward.restore()
+
+    assert (numbers(live), numbers(live, *beside(live), "person")) == ({1}, {2})
+    assert live.sql("SHOW TABLES", "ward").split() == ["audit", "highest", "queue", "reg", "scans"]
 
 
 @pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)

@@ -2,6 +2,7 @@
 
 MariaDB can't rename a database. One RENAME TABLE moves all old tables away and all new ones in.
 Triggers, routines, events and views can't be moved, so they are created again from the dump.
+Old views and old tables with triggers only get other names in it, so a failure leaves them whole.
 The guest gets all these statements first, and runs them to the end, also if qlop is killed.
 """
 
@@ -48,7 +49,10 @@ _SETTINGS: Final = (
     "SET sql_mode = '', foreign_key_checks = 0, lock_wait_timeout = 60, max_statement_time = 0,"
     " system_versioning_alter_history = KEEP"
 )
-_DUMP: Final = "mariadb-dump --no-data --skip-lock-tables --force --comments --triggers"
+_DUMP: Final = (
+    "mariadb-dump --no-data --skip-lock-tables --force --comments --triggers --routines --events"
+    ' --default-character-set=utf8mb4 -- "$1"'
+)
 _TABLES: Final = (
     "SELECT hex(TABLE_NAME) FROM information_schema.TABLES WHERE TABLE_SCHEMA = {}"
     " AND TABLE_TYPE NOT IN ('VIEW', 'TEMPORARY')"
@@ -57,10 +61,11 @@ _TRIGGERS: Final = """
 SELECT hex(TRIGGER_NAME), hex(EVENT_OBJECT_TABLE) FROM information_schema.TRIGGERS
 WHERE EVENT_OBJECT_SCHEMA = {}
 """
+_VIEWS: Final = """
+SELECT hex(TABLE_NAME) FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_TYPE = 'VIEW'
+"""
 _CODE: Final = """
-SELECT hex('VIEW'), hex(TABLE_NAME) FROM information_schema.TABLES
-WHERE TABLE_SCHEMA = {0} AND TABLE_TYPE = 'VIEW'
-UNION ALL SELECT hex(concat(type)), hex(name) FROM mysql.proc WHERE db = {0}
+SELECT hex(concat(type)), hex(name) FROM mysql.proc WHERE db = {0}
 UNION ALL SELECT hex('EVENT'), hex(name) FROM mysql.event WHERE db = {0}
 """
 _DEFAULTS: Final = """
@@ -89,9 +94,9 @@ class _Steps:
     """The statements of a swap, in the order of their use. ``undo`` follows a failed ``renames``."""
 
     prepare: list[str] = field(default_factory=list)
-    old_triggers: list[str] = field(default_factory=list)
     renames: list[str] = field(default_factory=list)
     undo: list[str] = field(default_factory=list)
+    keep: list[str] = field(default_factory=list)
     code: list[str] = field(default_factory=list)
     views: list[str] = field(default_factory=list)
 
@@ -151,7 +156,7 @@ async def replacing(
     async def commit(begin: Callable[[], None]) -> str:
         code = [await _code(server, one) for one in swaps]
         await gate.stop()
-        steps = _Steps()
+        steps, triggers = _Steps(), await _triggers(keeper, swaps)
         _add_keys(steps, await _keys(keeper) if old else (), swaps)
         for swap, script in zip(swaps, code, strict=True):
             await _add_old(steps, keeper, swap, definitions.get(swap.name))
@@ -162,16 +167,16 @@ async def replacing(
         rename = [f"RENAME TABLE {', '.join(steps.renames)}"] if steps.renames else []
         unlock = [evict, _kill(f"SELECT {holder_id} ID")]
         parts = (
-            [f"{one};" for one in (*steps.prepare, *unlock, *steps.old_triggers, *rename)],
+            [f"{one};" for one in (*steps.prepare, *unlock, *rename)],
             steps.undo,
-            [automatic(0), *steps.code, automatic(before)],
+            [*steps.keep, automatic(0), *steps.code, automatic(before)],
             grants,
             steps.views,
         )
         text = "".join("\n".join([f"{_SETTINGS};", *part, "\0"]) for part in parts)
         begin()
         result = await exchange(server.shell, _SCRIPT, *CLIENT, feed=feed_of(text))
-        return await _outcome(server, keeper, swaps, result, len(steps.old_triggers))
+        return await _outcome(server, keeper, swaps, result, triggers)
 
     # A damaged table has no engine, and can't be locked.
     tables = [
@@ -190,25 +195,31 @@ async def replacing(
 
 
 async def _add_old(
-    steps: _Steps, session: SqlSession, swap: Swap, definitions: tuple[str, str] | None
+    steps: _Steps, session: SqlSession, swap: Swap, definitions: str | None
 ) -> None:
     """Add what moves the old database away, or creates the database if it is new."""
     name, kept = quoted(swap.name), swap.kept
     steps.prepare.append(f"CREATE DATABASE {kept or name}")
     if definitions is None:
         return
-    everything, triggers = definitions
-    data, table = everything.encode(errors="surrogateescape"), f"{kept}.{DEFINITIONS}"
+    data, table = definitions.encode(errors="surrogateescape"), f"{kept}.{DEFINITIONS}"
     steps.prepare.append(f"CREATE TABLE {table} (part serial, script longblob)")
     steps.prepare += [
         f"INSERT INTO {table} (script) VALUES (x'{data[at : at + _PART].hex()}')"
         for at in range(0, len(data), _PART)
     ]
-    for trigger, _ in await _texts(session, _TRIGGERS, swap.name):
-        steps.old_triggers.append(f"DROP TRIGGER {name}.{quoted(trigger)}")
-    steps.undo += [f"USE {name}", triggers]
+    triggers = await _texts(session, _TRIGGERS, swap.name)
+    steps.keep += [f"DROP TRIGGER {name}.{quoted(one)};" for one, _ in triggers]
+    aside = (f"{name}.{kept[:24]}_{number}" for number in itertools.count())
     for (one,) in await _texts(session, _TABLES, swap.name):
-        steps.renames.append(f"{name}.{quoted(one)} TO {kept}.{quoted(one)}")
+        place = end = f"{kept}.{quoted(one)}"
+        if any(one == table for _, table in triggers):
+            place = next(aside)
+            steps.keep.append(f"RENAME TABLE {place} TO {end};")
+        steps.renames.append(f"{name}.{quoted(one)} TO {place}")
+    for (one,), place in zip(await _texts(session, _VIEWS, swap.name), aside, strict=False):
+        steps.renames.append(f"{name}.{quoted(one)} TO {place}")
+        steps.keep.append(f"DROP VIEW {place};")
     steps.code.append("SET sql_mode = ORACLE;")  # Only this mode knows packages.
     for kind, one in await _texts(session, _CODE, swap.name):
         steps.code.append(f"DROP {kind} IF EXISTS {name}.{quoted(one)};")
@@ -282,7 +293,7 @@ async def _outcome(
     session: SqlSession,
     swaps: Sequence[Swap],
     result: CommandResult,
-    triggers: int,
+    triggers: set[tuple[str, ...]],
 ) -> str:
     """Return what is missing in the new databases. The errors are those of ``Replacement.commit``."""
     first, *parts = result.output.split(_NEXT.rstrip())
@@ -297,8 +308,7 @@ async def _outcome(
         error = failed_command("mariadb", replace(result, errors=f"{first}\n{result.errors}"))
         created = [one.kept or one.name for one in swaps]
         tables = {row[0] for one in created for row in await _texts(session, _TABLES, one)}
-        left = [row for one in swaps for row in await _texts(session, _TRIGGERS, one.name)]
-        if tables - {DEFINITIONS} or len(left) != triggers:
+        if tables - {DEFINITIONS} or await _triggers(session, swaps) != triggers:
             raise PortError(ErrorKind.AMBIGUOUS, str(error))
         await session.rows(*(f"DROP DATABASE IF EXISTS {quoted(one)}" for one in created))
     except DumpError as failure:
@@ -308,16 +318,18 @@ async def _outcome(
     raise DumpError(f"{error}. {_IF_DAMAGED}")
 
 
-async def _definitions(server: DatabaseServer, name: str) -> tuple[str, str]:
-    """Return the script of a database without its rows, and that of only its triggers."""
-    found = []
-    for options in ("--routines --events", "--no-create-info"):
-        script = f'{_DUMP} {options} --default-character-set=utf8mb4 -- "$1"'
-        result = await exchange(server.shell, script, name, feed=feed_of(""))
-        # A view without its table is an error, but no reason to refuse the restore.
-        is_whole = "\n-- Dump completed" in result.output
-        found.append(result.output if is_whole else checked("mariadb-dump", result))
-    return found[0], found[1]
+async def _triggers(session: SqlSession, swaps: Sequence[Swap]) -> set[tuple[str, ...]]:
+    return {
+        (one.name, *row) for one in swaps for row in await _texts(session, _TRIGGERS, one.name)
+    }
+
+
+async def _definitions(server: DatabaseServer, name: str) -> str:
+    """Return the script of a database without its rows."""
+    result = await exchange(server.shell, _DUMP, name, feed=feed_of(""))
+    # A view without its table is an error, but no reason to refuse the restore.
+    is_whole = "\n-- Dump completed" in result.output
+    return result.output if is_whole else checked("mariadb-dump", result)
 
 
 async def _code(server: DatabaseServer, swap: Swap) -> str:
