@@ -377,6 +377,26 @@ def test_tables_with_triggers_keep_the_names_of_their_foreign_keys(
 
 
 @pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+def test_dump_with_expired_events_is_verified_and_replaces(ward: Ward, tmp_path: Path) -> None:
+    restore = own_dump(
+        ward,
+        tmp_path,
+        """
+        SET timestamp = 1000; CREATE EVENT daily ON SCHEDULE EVERY 1 DAY DO DO 1;
+        CREATE EVENT `just once` ON SCHEDULE AT now() + INTERVAL 1 DAY DO DO 1;
+        SET sql_mode = ANSI_QUOTES;
+        CREATE EVENT ended ON SCHEDULE EVERY 1 HOUR ENDS now() + INTERVAL 1 DAY DO DO 1;
+        """,
+    )
+    events = "SELECT name FROM mysql.event ORDER BY 1"
+    assert ward.live.sql(events) == "daily\nended\njust once"
+
+    restore()
+
+    assert ward.live.sql(events) == "daily"
+
+
+@pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
 def test_failed_rename_leaves_the_old_tables_with_their_triggers(ward: Ward) -> None:
     live, show = ward.live, "SHOW FULL TABLES; SHOW TRIGGERS"  # It says when each was created.
     before, stray = live.sql(show, "ward"), live.folder / "data/ward/scans.ibd"

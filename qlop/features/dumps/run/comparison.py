@@ -2,14 +2,15 @@
 
 from collections.abc import Mapping
 
-from qlop.features.dumps.run.database_server import DatabaseServer
+from qlop.features.dumps.run.database_server import DatabaseServer, Load
 from qlop.features.dumps.run.failure import DumpError
 from qlop.model.stored_dump import StoredDatabase
 
 
-async def compare_objects(server: DatabaseServer, database: StoredDatabase, name: str) -> None:
-    """Raise an error if the finished database ``name`` lacks a trigger, routine, view or event."""
-    if database.objects and (missing := sorted({*database.objects} - await server.objects(name))):
+async def compare_objects(server: DatabaseServer, database: StoredDatabase, load: Load) -> None:
+    """Raise an error if the finished database lacks a trigger, routine, view or event."""
+    absent = {*database.objects} - await server.objects(load.name) if database.objects else set()
+    if absent and (missing := sorted(absent - await server.expiring(load))):
         more = f", and {len(missing) - 1} more" if missing[1:] else ""
         raise DumpError(f"{missing[0]} is missing{more}.")
 

@@ -118,6 +118,9 @@ class DatabaseServer(Protocol):
     async def objects(self, database: str) -> frozenset[str]:
         """Return the kind and name of each trigger, routine, view and event of a database."""
 
+    async def expiring(self, load: Load) -> frozenset[str]:
+        """Return the ``objects`` in a dump that the server deletes by itself after their time."""
+
     async def dump_accounts(self, survey: Survey, store: Store) -> None:
         """Store a compressed script that creates the accounts and their privileges."""
 

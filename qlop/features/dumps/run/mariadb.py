@@ -127,6 +127,12 @@ class Mariadb(DatabaseServer):
             return await mariadb_tables.objects(session)
 
     @override
+    async def expiring(self, load: Load) -> frozenset[str]:
+        script = f'{EXPAND} | LC_ALL=C sed -nE "$1"'
+        result = await exchange(self.shell, script, mariadb_scripts.EXPIRING, feed=load.feed)
+        return frozenset(checked("sed", result).splitlines())
+
+    @override
     async def dump_accounts(self, survey: Survey, store: Store) -> None:
         command = ("bash", "-c", _ACCOUNTS)
         await store_output(self.shell, command, store, self.idle_timeout_s)

@@ -25,6 +25,11 @@ TABLES: Final = f"{_VIEWS}d\n/^LOCK TABLES `.*` WRITE;$/d"
 """A program for sed: everything but the views. With locks, a table could not use a sequence."""
 VIEWS: Final = rf"{_VIEWS}!{{/^\/\*M?![0-9]+ SET (@OLD_|NAMES )/!d}}"
 """A program for sed: the views, and the settings of the session."""
+EXPIRING: Final = (
+    r'/^\/\*!50106 CREATE\*\//s/.*50106 EVENT [`"](.+)[`"] ON SCHEDULE (AT|EVERY .* ENDS)'
+    r" '[^']*' ON COMPLETION NOT PRESERVE .*/event `\1`/p"
+)
+"""A program for sed: the events that the server deletes, also at their creation, if they are over."""
 _HEADER: Final = re.compile(r"^/\*M?!\d+(?:\\-| SET @OLD_| SET NAMES ).*\n", re.MULTILINE)
 _AFTER_TABLES: Final = (
     r"/^(ALTER DATABASE |\/\*!50003 SET @saved_"

@@ -112,6 +112,10 @@ class Postgresql(DatabaseServer):
             return await postgresql_tables.objects(session)
 
     @override
+    async def expiring(self, load: Load) -> frozenset[str]:
+        return frozenset()
+
+    @override
     async def dump_accounts(self, survey: Survey, store: Store) -> None:
         command = postgresql_dump.accounts_command(survey)
         await store_output(self.shell, command, store, self.idle_timeout_s)

@@ -269,7 +269,7 @@ class Restorer:
         for database, load in loaded:
             with _noting(problems, f"Database {load.name} has its tables, but is incomplete:"):
                 await server.finish(load)
-                await comparison.compare_objects(server, database, load.name)
+                await comparison.compare_objects(server, database, load)
         if problems:
             raise DumpError(" ".join(problems[:3]))
 
@@ -304,7 +304,7 @@ async def _proven(server: DatabaseServer, one: Swap, *, checksums: bool) -> list
         await comparison.compare_rows(server, one.stored, one.load.name, checksums=checksums)
     with _noting(problems, f"Database {one.name} has its tables, but is incomplete:"):
         await server.finish(one.load)
-        await comparison.compare_objects(server, one.stored, one.load.name)
+        await comparison.compare_objects(server, one.stored, one.load)
     if problems and one.kept:
         fault = problems[0].partition(": ")[2]
         raise DumpError(
