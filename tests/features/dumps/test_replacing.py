@@ -486,3 +486,22 @@ def test_commands_in_the_folder_restore_a_dump_without_qlop(
             assert new.sql("SELECT password('secret')") in new.sql(
                 f"SHOW CREATE USER {USER}@localhost"
             )
+
+
+@pytest.mark.parametrize("dumped", ["postgresql"], indirect=True)
+def test_commands_in_the_folder_create_the_role_that_dumped(dumped: Ward, tmp_path: Path) -> None:
+    source, key = dumped.pair.source.server, tmp_path / "offline.key"
+    source.sql(f'CREATE DATABASE lab; GRANT CONNECT ON DATABASE lab TO "{USER}"')
+    dumped.pair.take(tmp_path, "lab", "ward")
+    key.write_text(OFFLINE_KEY)
+
+    with servers.postgresql(servers.ALL) as new:
+        new.sql(f'DROP ROLE "{USER}"')
+        done = subprocess.run(
+            ["bash", *tmp_path.rglob(by_hand.FILE), key],
+            env=os.environ | dict(new.environment) | {"PGUSER": servers.ADMIN},
+            capture_output=True, text=True, check=False,
+        )  # fmt: skip
+
+        assert (done.returncode, done.stderr, numbers(new)) == (0, "", {1})
+        assert new.sql(f"SELECT rolcanlogin FROM pg_roles WHERE rolname = '{USER}'") == "f"

@@ -47,10 +47,10 @@ WHERE datallowconn AND NOT datistemplate ORDER BY datname
 """
 _ACCOUNTS_SCRIPT: Final = (
     f"set -o pipefail; pg_dumpall --no-password --globals-only --database={MAINTENANCE}"
-    ' | grep --invert-match --fixed-strings -e "ROLE $1;" -e "ROLE $1 WITH"'
+    ' | grep --invert-match --fixed-strings -e "ROLE $1 WITH"'
 )
-"""All roles but the one that dumps. Where dumps are restored, it has more privileges, and would
-lose them."""
+"""All roles, but the one that dumps without its login and attributes. Where dumps are restored, it
+has more privileges, and would lose them."""
 
 
 async def survey(session: SqlSession, version: str) -> Survey:
