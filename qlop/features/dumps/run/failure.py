@@ -8,6 +8,8 @@ from typing import Final
 
 from qlop.ports import CommandResult
 
+LOAD_FAILED: Final = "The restore failed, and no database was changed"
+"""The beginning of the error of a restore that has come as far as keeping clients out."""
 _NOT_FOUND: Final = 127
 """What a shell returns if a program does not exist."""
 _MESSAGE: Final = re.compile(

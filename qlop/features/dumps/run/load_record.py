@@ -3,7 +3,9 @@
 The record is written before the swap. If the end of the swap is unknown, a person decides.
 """
 
+import contextlib
 import os
+from collections import Counter
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
@@ -12,12 +14,14 @@ from pydantic import TypeAdapter, ValidationError
 
 from qlop.features.dumps.plan import ordered_dump
 from qlop.features.dumps.run.dump_state import DumpState
-from qlop.features.dumps.run.failure import DumpError
+from qlop.features.dumps.run.failure import LOAD_FAILED, DumpError
 from qlop.model.dump_status import DumpTask
 from qlop.model.ids import OrderId
 from qlop.model.orders import Restore
 
 _TASK: Final = TypeAdapter(DumpTask)
+_ATTEMPTS: Final = 3
+"""How often a load that fails may disconnect the clients."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +31,7 @@ class LoadRecord:
     path: Path
 
     def read(self) -> DumpTask | None:
-        """Return how the load has ended, None if it has certainly changed no database."""
+        """Return how the load has ended, None if it has changed no database and may be repeated."""
         try:
             return _TASK.validate_json(self.path.read_bytes())
         except FileNotFoundError:
@@ -64,6 +68,7 @@ class OrderedLoads:
     """The last attempt of each DatabaseDump. One that has ended is never repeated."""
     revoked: set[OrderId] = field(default_factory=set)
     """The last plan may not know yet that these orders are revoked."""
+    _failures: Counter[tuple[OrderId, str]] = field(default_factory=Counter)
 
     def record(self, order: Restore, name: str) -> LoadRecord:
         """Return the record of the dump ``name`` of an order."""
@@ -77,6 +82,19 @@ class OrderedLoads:
         if (found := self.record(order, name).read()) is not None:
             self.latest[name] = order.id, found
         return found
+
+    def attempted(self, order: Restore, name: str, problem: str, note: str) -> DumpTask:
+        """Note an attempt, and return its result. Too many that disconnected clients end the load."""
+        end = self.end(order, name)
+        self._failures[order.id, name] += problem.startswith(LOAD_FAILED)
+        if end is None and self._failures[order.id, name] >= _ATTEMPTS:
+            problem = f"qlop stopped after {_ATTEMPTS} attempts, as each disconnects the clients. {problem}"
+            end = DumpTask(doing="", has_ended=True, problem=problem)
+            with contextlib.suppress(DumpError):  # Then it holds until a restart.
+                self.record(order, name).write(end)
+        end = end or DumpTask(doing="", has_ended=not problem, problem=problem, note=note)
+        self.latest[name] = order.id, end
+        return end
 
     def status(self, order: Restore | None, state: DumpState, problem: str) -> DumpTask | None:
         """Return how far the dump of ``order`` is. Without one, how the last one has ended."""

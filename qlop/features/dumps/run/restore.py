@@ -26,7 +26,7 @@ from qlop.features.dumps.run.database_server import (
     version_numbers,
 )
 from qlop.features.dumps.run.encrypted_stream import Write
-from qlop.features.dumps.run.failure import DumpError
+from qlop.features.dumps.run.failure import LOAD_FAILED, DumpError
 from qlop.features.dumps.run.job import Report
 from qlop.model.desired.features.dumps import DatabaseEngine
 from qlop.model.dump_status import DumpTask
@@ -197,7 +197,7 @@ class Restorer:
                 raise DumpError(f"{unknown} The cause: {error}") from None
             record(None)
             await self._remove_loaded()
-            raise DumpError(f"The restore failed, and no database was changed: {error}") from None
+            raise DumpError(f"{LOAD_FAILED}: {error}") from None
         if kept:
             kept.append(
                 "Delete old databases with DROP DATABASE when you no longer need their rows."

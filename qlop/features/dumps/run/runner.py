@@ -294,10 +294,7 @@ class DumpRunner:
         name, began = state.dump.name, self.clock.now()
         end = self._loads.end(order, name)
         if end is None:
-            problem, note = await self._load(state, order, source)
-            end = DumpTask(doing="", has_ended=not problem, problem=problem, note=note)
-            end = self._loads.end(order, name) or end
-            self._loads.latest[name] = order.id, end
+            end = self._loads.attempted(order, name, *await self._load(state, order, source))
         now = self.clock.now()
         if problem := end.problem:
             if end.has_ended:

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from qlop.features.dumps.plan import ordered_dump
+from qlop.features.dumps.run.failure import LOAD_FAILED
 from qlop.features.dumps.run.load_record import OrderedLoads
 from qlop.model.dump_status import DumpTask
 from qlop.model.orders import Revoke
@@ -55,6 +56,18 @@ async def test_swap_with_an_unknown_end_waits_for_a_person(
     assert "qlop does not restore this dump again by itself" in status.problem
     assert "qlop revoke o1" in status.problem
     assert here.orders[1:] == []
+
+
+async def test_load_that_disconnects_clients_fails_only_three_times(tmp_path: Path) -> None:
+    access, failed = replace(ACCESS, locks=tmp_path), f"{LOAD_FAILED}: the disk is full."
+    here = ordered_site(access=access, problems=[*["access denied"] * 4, *[failed] * 9])
+
+    assert [name for name, _ in await here.after(60)] == ["Restore"] * 7
+    [status] = here.runner.statuses()
+    assert status.ordered.has_ended
+    assert "qlop stopped after 3 attempts" in status.problem
+    assert f"{failed} qlop does not restore this dump again by itself" in status.problem
+    assert await ordered_site(access=access).after(30) == []
 
 
 async def test_order_ends_after_the_dump_of_each_server_and_none_is_restored_twice() -> None:
