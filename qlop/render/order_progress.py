@@ -191,7 +191,8 @@ def _working(
     state = "healthy" if checks else want.power.value
     kept = f" Guest {old} is stopped and kept." if old is not None else ""
     held = held_in(guest.verdict) if guest.inflight is None else None
-    rest = f"Other changes are held: {held.message}" if held is not None else ""
+    is_held = held is not None and held.reason is not Hold.IN_FLIGHT
+    rest = f"Other changes are held: {held.message}" if held and is_held else ""
     return OrderProgress(Stage.DONE, f"{where}, and is {state}.{kept}", rest)
 
 
