@@ -76,7 +76,7 @@ def confirm_missing(
         raise CommandError(f"The tasks of qlop could not be read: {why}.", "try again")
     if created and (held := ownership.unread_hold(builder.ownership, "It may be on the list.")):
         raise CommandError(held.message, held.remedy)
-    terminal.show_on_stderr(list_lines(builder, result, created, ignores=ignores_unreadable))
+    terminal.show_on_stderr(list_lines(result, created, ignores=ignores_unreadable))
     if not yes and not terminal.is_confirmed(
         WORD, f"Type {WORD} if the list is correct", flag="--yes"
     ):
@@ -125,9 +125,11 @@ def unconfirmed(result: CycleResult) -> Iterator[DesiredGuest]:
 
 
 def list_lines(
-    builder: PlanBuilder, result: CycleResult, created: list[DesiredGuest], *, ignores: bool
+    result: CycleResult, created: list[DesiredGuest], *, ignores: bool = False
 ) -> list[Line]:
     """Return the guests that do not exist: which stay missing, and which qlop will create."""
+    assert result.source is not None, "callers have checked that the cluster was read"
+    builder = PlanBuilder(result.source)
     archived, unnamed = builder.catalogue.lost, deleted_guests.unnamed(builder)
     unlisted = [
         line(Span(f"{why[0].upper()}{why[1:]}. Look there yourself.", Tone.WARN))
