@@ -239,7 +239,7 @@ async def test_observer_reads_the_data_that_the_manifests_need() -> None:
     assert first == WantedReads(
         cluster=b.CLUSTER, snapshots_of=frozenset({with_snapshots.service}), questions=FIRST
     )
-    asked = Questions(vmid_uses=True, vmids=frozenset({VmId(10001)}), site=True)
+    asked = Questions(vmid_uses=True, vmids=frozenset({VmId(10001)}), site=True, archived=True)
     assert second == replace(first, questions=asked)
 
 
@@ -250,7 +250,7 @@ async def test_data_that_a_plan_needs_is_read_in_the_same_cycle() -> None:
     await setup.cycle_runner.cycle(read_manifests=True, act=True)
     await setup.cycle_runner.cycle(read_manifests=False, act=True)
 
-    listed = Questions(vmid_uses=True, vmids=frozenset({b.WEB_VMID}), site=True)
+    listed = Questions(vmid_uses=True, vmids=frozenset({b.WEB_VMID}), site=True, archived=True)
     assert [one.questions for one in setup.observer.interests] == [FIRST, listed, listed]
 
 

@@ -79,7 +79,7 @@ def test_remedy_leaves_the_recovery_to_ha(*, ha_state: str, is_recovered: bool) 
     remedy = planning.held(planning.plan_of(b.desired(CHANGED), have)).remedy
 
     assert remedy.startswith("No action needed: PVE HA") is is_recovered
-    assert ("by hand" in remedy) is not is_recovered
+    assert ("`qlop restore --node pve1`" in remedy) is not is_recovered
 
 
 @pytest.mark.parametrize(
