@@ -67,7 +67,7 @@ def test_upgrade_changes_no_guest_and_saved_plan_is_applied(
 
         applied = site.qlop("apply")
 
-        assert "8/9 guests" in applied.stdout
+        assert "8/8 guests" in applied.stdout
         assert "lab@10002: The guest was replaced by guest 10006" in applied.stdout
         assert sorted(change.route for change in site.cluster.changes) == writes
         assert guests(site) == before
