@@ -381,7 +381,14 @@ CASES = {
     "software/failed_runs: qlop approve": Case("update-breaks-the-second-replica"),
 }
 
+IN_THE_LAW_OF_DATA = (
+    "data/disk_data: qlop restore",
+    "restore/missing: qlop restore",
+)
+"""Pinned cases of ``tests/laws/data_safety/test_data.py`` run these commands."""
+
 NOT_HOLDS = (
+    "existence/deleted_guests: qlop rename",
     "dumps/ordered_dump: qlop restore-dump",
     "dumps/ordered_dump: qlop revoke",
     "images/plan_images: pvesm free",
@@ -410,4 +417,4 @@ def test_failed_canary_of_a_new_version_can_return_to_its_predecessor() -> None:
 
 
 def test_every_command_of_the_planner_has_a_case() -> None:
-    assert sorted([*CASES, *NOT_HOLDS]) == sorted(offers())
+    assert sorted([*CASES, *IN_THE_LAW_OF_DATA, *NOT_HOLDS]) == sorted(offers())

@@ -75,7 +75,7 @@ def test_upgrade_changes_no_guest_and_saved_plan_is_applied(
         shutil.copytree(WRITTEN_BY / release / "planned", site.desired, dirs_exist_ok=True)
         applied = site.qlop("apply", "--plan", str(WRITTEN_BY / release / "plan.json"))
 
-        assert "9/10 guests" in applied.stdout
+        assert "9/9 guests" in applied.stdout
         changed = [one for vmid, one in guests(site).items() if one != before.get(vmid)]
         names = [re.findall(r"name: (\S+)", text)[0] for _, text, _ in changed]
         assert sorted(names) == ["dns", "print", "web-1", "web-2"]

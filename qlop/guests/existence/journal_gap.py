@@ -128,7 +128,9 @@ def _unsearched(builder: PlanBuilder, first: PlannedAction) -> Held | None:
         return None
     if want.replica in catalogue.lost:
         message = f"Not created: there is a backup of {want.name}, so it has run before."
-        return Held(reason=Hold.MISSING, message=message, remedy=f"`qlop restore {want.name}`")
+        return Held(
+            reason=Hold.MISSING, message=message, remedy="qlop is looking for its newest backup."
+        )
     if not catalogue.unanswered:
         return None
     return Held(
