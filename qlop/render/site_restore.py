@@ -33,10 +33,11 @@ def plan_lines(guests: Sequence[Comeback], now: datetime) -> list[Line]:
     rows = [tuple(Span(text, Tone.DIM) for text in head)]
     for row in guests:
         held = "needs root" if row.hold is Hold.DENIED else "held"
+        way = "backup unknown" if row.way is Way.LOST else _WAYS[row.way].text
         rows.append(
             (
                 Span(row.name, Tone.STRONG),
-                Span(f"{_WAYS[row.way].text}, {held}", Tone.BAD) if row.hold else _WAYS[row.way],
+                Span(f"{way}, {held}", Tone.BAD) if row.hold else _WAYS[row.way],
                 Span(utc_text(row.taken_at) if row.taken_at else "-"),
                 Span(age_text(_minutes(now - row.taken_at)) if row.taken_at else "-"),
                 Span(rounded_size(row.size_bytes) if row.size_bytes else "-"),
