@@ -11,14 +11,18 @@ from tests.laws.support.data_site import EVENTS, DataSite
 
 CASES = settings().max_examples
 
+KINDS = ["vm"] * 4 + ["container"] * 4 + ["stateless"] * 2 + ["follower"]
+LIKELY_EVENTS = ["night", "night", "delete", "replace", "last-remedy", *EVENTS]
+BEGINNING = (("nothing", None), ("night", None))
+
 MANIFESTS = st.builds(
     Manifest,
-    kind=st.sampled_from(["vm"] * 4 + ["container"] * 4 + ["stateless"] * 2 + ["follower"]),
+    kind=st.sampled_from(KINDS),
     has_vmid=st.sampled_from([False, False, True]),
     keep=st.integers(1, 2),
 )
 STEPS = st.tuples(
-    st.sampled_from(["night", "night", "delete", "replace", "last-remedy", *EVENTS]),
+    st.sampled_from(LIKELY_EVENTS),
     st.none() | st.none() | st.integers(1, 22),
 )
 
@@ -27,7 +31,7 @@ def play(manifest: Manifest, steps: list[Step], *, has_jobs: bool = True) -> Dat
     site = DataSite(manifest, has_jobs=has_jobs)
 
     async def story() -> None:
-        for step in (("nothing", None), ("night", None), *steps):
+        for step in (*BEGINNING, *steps):
             await site.step(*step)
         await site.end()
 
