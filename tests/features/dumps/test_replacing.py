@@ -351,6 +351,92 @@ def own_dump(ward: Ward, root: Path, script: str) -> Callable[[], object]:
     return lambda: steps.restore(pair.test, root, replace(dump, test=ward.dump.test), replace=True)
 
 
+OWN_NAME = """
+CREATE FUNCTION total() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM Ward.public.reg';
+CREATE MATERIALIZED VIEW summary AS SELECT total(), current_database();
+CREATE FUNCTION waits() RETURNS bool LANGUAGE plpgsql AS $$ BEGIN
+    WHILE EXISTS (SELECT FROM pg_roles WHERE rolname = 'unrelated' AND rolcreatedb) LOOP
+        PERFORM pg_sleep(0.05);
+    END LOOP;
+    RETURN ward.public.total() >= 0 AND to_regrole('unrelated') IS NULL;
+END $$;
+CREATE TABLE checked (a int CHECK (waits())); INSERT INTO checked VALUES (1);
+"""
+"""The load fails if the role ``unrelated`` exists, and waits while that may create databases."""
+
+
+@pytest.fixture
+def named(ward: Ward, tmp_path: Path) -> Ward:
+    """The load of this dump needs the name of its database. The dump has row 2."""
+    ward.live.sql(OWN_NAME, "ward")
+    dump = Pair(source=ward.pair.test, test=ward.pair.test).take(tmp_path, "ward")
+    asyncio.run(folder_in(tmp_path).note_test(dump, ward.dump.test))
+    return Ward(ward.pair, tmp_path, site.dumps_in(tmp_path)[0])
+
+
+@pytest.mark.parametrize("dumped", ["postgresql"], indirect=True)
+def test_dump_that_needs_its_own_name_is_verified_and_replaces(named: Ward) -> None:
+    live = named.live
+    with clients(live) as confirmed:
+        named.restore()
+
+    assert live.sql("TABLE summary", "ward") == "1|ward"
+    assert {2, *confirmed} <= numbers(live) | numbers(live, *beside(live))
+    with pytest.raises(
+        DumpError, match=r"no database was changed: .* guest without database ward"
+    ):
+        named.restore(name="copy")
+    live.sql("DROP DATABASE ward")
+    assert named.pair.verify(named.root, named.dump) == ""
+
+
+@pytest.mark.parametrize("dumped", ["postgresql"], indirect=True)
+def test_old_database_gets_its_name_back_after_a_failure_or_a_kill(named: Ward) -> None:
+    live, record = named.live, LoadRecord(named.root / "record")
+    live.sql("INSERT INTO reg VALUES (3); CREATE ROLE unrelated", "ward")
+    with pytest.raises(DumpError, match=r"no database was changed: .* check constraint"):
+        named.restore()
+    assert (numbers(live), beside(live)) == ({2, 3}, [])
+
+    def kill(text: str) -> None:
+        if text.startswith("restoring ward"):
+            wait_until(lambda: "PgSleep" in live.sql("SELECT wait_event FROM pg_stat_activity"))
+            os.kill(worker(), signal.SIGKILL)
+
+    live.sql("ALTER ROLE unrelated CREATEDB")
+    asyncio.run(process.run(named.job(named.root, record), kill))
+    with pytest.raises(AssertionError, match=r"qlop restores this database.* qlop_old_"):
+        live.sql("SELECT 1", "ward")
+    live.sql("DROP ROLE unrelated")
+    wait_until(lambda: not any(map(swap.KEPT.fullmatch, beside(live))))
+    assert (numbers(live), record.read()) == ({2, 3}, None)
+
+
+ONLY_IN_PLACE = {
+    "postgresql": """
+        CREATE FUNCTION hidden() RETURNS int LANGUAGE plpgsql
+        AS $$ BEGIN EXECUTE 'TABLE ' || reverse('draw') || '.public.reg'; RETURN 1; END $$;
+        CREATE MATERIALIZED VIEW summary AS SELECT hidden()
+    """,
+    "mariadb": "CREATE TRIGGER odd BEFORE INSERT ON /* the */ ward.queue FOR EACH ROW SET @a = 1",
+}
+
+
+def test_dump_is_verified_only_if_it_can_be_restored(ward: Ward, tmp_path: Path) -> None:
+    script = ONLY_IN_PLACE[ward.live.engine]
+    is_mariadb = ward.live.engine == "mariadb"  # Its client removes comments.
+    ward.live.sql(f"EXECUTE IMMEDIATE '{script}'" if is_mariadb else script, "ward")
+    pair = Pair(source=ward.pair.test, test=ward.pair.test)
+    dump = pair.take(tmp_path, "ward")
+    ward.live.sql("DROP DATABASE ward")
+
+    problem = pair.verify(tmp_path, dump)
+    with contextlib.suppress(DumpError):
+        steps.restore(pair.test, tmp_path, dump)
+
+    assert ("ward" in names(ward.live)) == (problem == "")
+
+
 @pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
 def test_tables_with_triggers_keep_the_names_of_their_foreign_keys(
     ward: Ward, tmp_path: Path

@@ -1,5 +1,6 @@
 """Compare a restored database with what the dumped server had."""
 
+from collections import Counter
 from collections.abc import Mapping
 
 from qlop.features.dumps.run.database_server import DatabaseServer, Load
@@ -20,12 +21,28 @@ async def compare_rows(
 ) -> None:
     """Raise the first difference. Another major version may write values as another text."""
     found = await server.contents(name, like=database.checksums)
-    rows = {table: one.rows for table, one in found.items() if table not in database.unchecked}
-    if problem := difference(database.rows, rows):
+    rows, expected = Counter[str](), dict[str, tuple[int, int]]()
+    whole = {table: one.part_of or table for table, one in found.items()}
+    for table in found.keys() - database.unchecked:
+        rows[whole[table]] += found[table].rows
+    for table, (low, high) in database.rows.items():
+        least, most = expected.get(whole.get(table, table), (0, 0))
+        expected[whole.get(table, table)] = least + low, most + high
+    if problem := difference(expected, rows):
         raise DumpError(problem)
+    gaps = Counter[str]()
     for table, checksum in database.checksums.items() if checksums else ():
-        if found[table].checksum != checksum:
-            raise DumpError(f"table {table} has other values than the dumped server had.")
+        one = found[table]
+        gaps[whole[table]] += (
+            _sum(one.checksum) - _sum(checksum) if one.part_of else one.checksum != checksum
+        )
+    for table in filter(gaps.get, gaps):
+        raise DumpError(f"table {table} has other values than the dumped server had.")
+
+
+def _sum(checksum: str) -> int:
+    """Return the sum of the hashes of the rows in a partition."""
+    return int(checksum.rpartition(":")[2] or 0)
 
 
 def difference(expected: Mapping[str, tuple[int, int]], found: Mapping[str, int]) -> str:

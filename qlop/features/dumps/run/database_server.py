@@ -136,9 +136,6 @@ class DatabaseServer(Protocol):
     async def create_needed_accounts(self, script: str, load: Load) -> Sequence[str]:
         """Create the accounts without which ``load`` fails, with no login, and return their names."""
 
-    async def grant_for_test(self, script: str) -> None:
-        """Give the accounts of a test the privileges that need the loaded databases."""
-
     async def drop_test_accounts(self) -> None:
         """Delete the accounts that a test has created."""
 
@@ -153,6 +150,12 @@ class DatabaseServer(Protocol):
 
     async def load(self, load: Load) -> None:
         """Restore the tables of a dump into an empty database. No other database is changed."""
+
+    async def load_by_name(self, swap: Swap, begin: Callable[[], None]) -> set[str] | None:
+        """Load a dump that needs its original name, and return the disconnected clients.
+
+        Afterwards, each database has the same name as before. None means that ``load`` is to be used.
+        """
 
     async def finish(self, load: Load) -> None:
         """Restore the rest of a database, after all databases are loaded."""

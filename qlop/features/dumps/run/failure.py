@@ -30,6 +30,10 @@ class ChangedError(DumpError):
     """Somebody has changed or locked a table at a bad moment. Another attempt can succeed."""
 
 
+class UnsureError(DumpError):
+    """A restore has failed, and an old database may not have its name."""
+
+
 def failed_command(program: str, result: CommandResult) -> DumpError:
     """Return the error of a command in a guest that did not succeed."""
     said = [line.strip() for line in result.errors.splitlines()]

@@ -3,7 +3,7 @@
 import contextlib
 import re
 import secrets
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Final
@@ -154,12 +154,6 @@ class Mariadb(DatabaseServer):
         return ()
 
     @override
-    async def grant_for_test(self, script: str) -> None:
-        async with self._connected() as session:
-            accounts = await _test_accounts(session)
-        await self._run(mariadb_scripts.privileges_of(script, accounts))
-
-    @override
     async def drop_test_accounts(self) -> None:
         async with self._connected() as session:
             accounts = await _test_accounts(session)
@@ -225,6 +219,10 @@ class Mariadb(DatabaseServer):
             await self._limit_packets(int(packet))
 
     @override
+    async def load_by_name(self, swap: Swap, begin: Callable[[], None]) -> set[str] | None:
+        return None  # The swap creates all that can use the name.
+
+    @override
     async def finish(self, load: Load) -> None:
         if load.is_beside:
             return  # Views can't be moved, so the swap creates them.
@@ -232,14 +230,17 @@ class Mariadb(DatabaseServer):
         async with self._connected(load.name) as session:
             if not await session.rows("SHOW FULL TABLES WHERE Table_type = 'VIEW'"):
                 return
-            if load.name != load.original:
-                part += await _without_definers(session)
+            part += await _without_definers(session)
         check_output(await self._load(load, part, '"$@" --force 2>&1'))
 
     @override
     @asynccontextmanager
     async def replacing(self, swaps: Sequence[Swap], accounts: str) -> AsyncIterator[Replacement]:
-        grants = mariadb_scripts.privileges(await self._missing(accounts)) if accounts else []
+        if all(one.load.purpose is Purpose.TEST for one in swaps):
+            async with self._connected() as session:
+                grants = mariadb_scripts.privileges_of(accounts, await _test_accounts(session))
+        else:
+            grants = mariadb_scripts.privileges(await self._missing(accounts)) if accounts else []
         async with (
             self._connected() as holder,
             self._connected() as keeper,
@@ -251,8 +252,6 @@ class Mariadb(DatabaseServer):
         """Send the ``part`` of a dump to ``client``, which is the end of a pipe of bash."""
         options = (*CLIENT, f"--database={load.name}")
         script = f'{EXPAND} | LC_ALL=C sed -E "$1" | {{ shift; {client}; }}'
-        if load.name == load.original:
-            return await exchange(self.shell, script, part, "mariadb", *options, feed=load.feed)
         async with self._loader(load.name) as (login, password):
 
             async def feed(write: Write) -> None:

@@ -199,7 +199,8 @@ async def _add_old(
 ) -> None:
     """Add what moves the old database away, or creates the database if it is new."""
     name, kept = quoted(swap.name), swap.kept
-    steps.prepare.append(f"CREATE DATABASE {kept or name}")
+    comment = literal("" if kept else swap.stored.comment)  # It marks the database of a test.
+    steps.prepare.append(f"CREATE DATABASE {kept or name} COMMENT {comment}")
     if definitions is None:
         return
     data, table = definitions.encode(errors="surrogateescape"), f"{kept}.{DEFINITIONS}"

@@ -1,7 +1,7 @@
 """Dump and restore databases of PostgreSQL."""
 
 import json
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from typing import Final
@@ -32,11 +32,12 @@ from qlop.features.dumps.run.database_server import (
     store_output,
 )
 from qlop.features.dumps.run.dumped import DumpedDatabase, Survey
-from qlop.features.dumps.run.failure import DumpError
+from qlop.features.dumps.run.encrypted_stream import Write
+from qlop.features.dumps.run.failure import DumpError, UnsureError
 from qlop.features.dumps.run.postgresql_dump import connection
 from qlop.features.dumps.run.postgresql_scripts import literal, quoted
 from qlop.features.dumps.run.sql_session import Contents, SqlSession, unhex
-from qlop.ports import GuestShell
+from qlop.ports import GuestShell, PortError
 
 OLDEST: Final = 13
 _SETTINGS: Final = (
@@ -66,6 +67,11 @@ SELECT encode(convert_to(rolname, 'UTF8'), 'hex') FROM pg_roles
 WHERE oid = 10 AND rolsuper AND current_setting('is_superuser') = 'on'
 """
 """The first role of the server, usually postgres. A dump does not say who owns an extension."""
+_LOAD_BY_NAME: Final = f"""
+trap '' HUP PIPE; {EXPAND} | "${{@:3}}"; status=$?
+psql -Xqw --dbname="$1" --command="$2" &>/dev/null; exit $status
+"""
+"""The guest runs the statement after the load, also if qlop is killed."""
 _PROVIDERS: Final = {"i": "icu", "b": "builtin"}
 
 
@@ -150,10 +156,6 @@ class Postgresql(DatabaseServer):
         return roles
 
     @override
-    async def grant_for_test(self, script: str) -> None:
-        """Do nothing: the dump of a database has its privileges."""
-
-    @override
     async def drop_test_accounts(self) -> None:
         async with self._connected(self.maintenance) as session:
             if TEST_ROLE in await _names(session, "rolname", "pg_roles"):
@@ -183,18 +185,72 @@ class Postgresql(DatabaseServer):
 
     @override
     async def load(self, load: Load) -> None:
+        command = await self._prepare(load, connection(load.name))
+        result = await exchange(self.shell, f'{EXPAND} | "$@"', *command, feed=load.feed)
+        try:
+            checked("pg_restore", result)
+        except DumpError as error:
+            if "cross-database references" not in result.errors:
+                raise
+            raise DumpError(
+                f"{error}. The load needs the name of its database. Remove that name from the"
+                f" function, or use a guest without database {load.original}."
+            ) from None
+
+    @override
+    async def load_by_name(self, swap: Swap, begin: Callable[[], None]) -> set[str] | None:
+        load, clients = swap.load, set[str]()
+        search = f'pattern=$1; shift; {_DEFINITIONS} | {{ grep -aciE -- "$pattern" || true; }}'
+        pattern = postgresql_scripts.own_name(load.original)
+        uses = checked("pg_restore", await exchange(self.shell, search, pattern, feed=load.feed))
+        if uses.strip() == "0" or (swap.is_copy and load.original in await self.comments()):
+            return None
+        begin()
+        lent = replace(swap, name=load.original, kept="" if swap.is_copy else swap.kept)
+        target = f"{connection(lent.name)} options='-c {postgresql_swap.CLOSING}='"
+        command, outside = await self._prepare(load, target), self._outside([lent])
+        async with self._connected(outside) as session:
+            query = f"SELECT oid FROM pg_database WHERE datname = '{load.name}'"
+            oid = await session.value(postgresql_swap.closing(lent), query)
+        back = postgresql_swap.giving_back(lent, oid)
+
+        async def feed(write: Write) -> None:  # pg_restore connects only after its first input.
+            async with self.replacing([lent], "") as replacement:
+                await replacement.commit(lambda: None)
+            clients.update(replacement.gate.clients)
+            await load.feed(write)
+
+        try:
+            result = await exchange(self.shell, _LOAD_BY_NAME, outside, back, *command, feed=feed)
+        finally:
+            try:
+                async with self._connected(outside) as session:
+                    await session.rows(back)
+            except (DumpError, PortError) as error:
+                old = f" If database {lent.kept} exists, it has the old data." * bool(lent.kept)
+                raise UnsureError(
+                    f"The restore was interrupted. Database {lent.name} may be incomplete and"
+                    f" refuse clients.{old} Restore again with --replace. The cause: {error}"
+                ) from None
+        checked("pg_restore", result)
+        return clients
+
+    def _outside(self, swaps: Sequence[Swap]) -> str:
+        """Return a database that keeps its name during ``swaps``."""
+        is_replaced = any(one.name == self.maintenance for one in swaps)
+        return "template1" if is_replaced else self.maintenance
+
+    async def _prepare(self, load: Load, target: str) -> list[str]:
+        """Give the database its settings, and return the command that loads into ``target``."""
         # A materialized view may read a setting of its database.
         await self._run(load.name, postgresql_scripts.settings(await self._about(load)))
         async with self._connected(self.maintenance) as session:
             owner = [f"--role={unhex(name)}" for (name,) in await session.rows(_SUPERUSER)]
-        command = [
-            "pg_restore", "--no-password", "--exit-on-error", f"--dbname={connection(load.name)}",
-            *owner,
+        return [
+            "pg_restore", "--no-password", "--exit-on-error", f"--dbname={target}", *owner,
             *(["--no-subscriptions"] if load.purpose is Purpose.TEST else []),
             *([] if await self._uses_tablespaces(load) else ["--no-tablespaces"]),
         ]  # fmt: skip
-        result = await exchange(self.shell, f'{EXPAND} | "$@"', *command, feed=load.feed)
-        checked("pg_restore", result)
 
     async def _uses_tablespaces(self, load: Load) -> bool:
         """Return whether tables go to their tablespaces. This needs all of them on the server."""
@@ -220,8 +276,7 @@ class Postgresql(DatabaseServer):
     @override
     @asynccontextmanager
     async def replacing(self, swaps: Sequence[Swap], accounts: str) -> AsyncIterator[Replacement]:
-        is_replaced = any(one.name == self.maintenance for one in swaps)
-        server = replace(self, maintenance="template1") if is_replaced else self
+        server = replace(self, maintenance=self._outside(swaps))
         async with (
             self._connected(server.maintenance) as holder,
             self._connected(server.maintenance) as keeper,

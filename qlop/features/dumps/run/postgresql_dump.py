@@ -125,6 +125,7 @@ async def _attempt(  # noqa: PLR0917
     command = (
         "pg_dump", "--no-password", "--format=custom", "--compress=0", f"--snapshot={snapshot}",
         f"--lock-wait-timeout={_DUMP_LOCK_WAIT}", f"--dbname={connection(database)}",
+        *(["--load-via-partition-root"] if await postgresql_tables.hash_partitions(session) else []),
     )  # fmt: skip
     has_locks = asyncio.Event()
 

@@ -103,6 +103,13 @@ def database(script: str, purpose: Purpose) -> list[str]:
     return chosen
 
 
+def own_name(name: str) -> str:
+    """Return a pattern for grep: the lines in which SQL may use the name of its database."""
+    plain = re.sub(r"[^A-Za-z0-9_]+", ".+", name)
+    qualified = rf"""(^|\W){plain}"?\s*\.\s*("[^"]+"|[^[:space:].,=()]+)\s*\."""
+    return f"{qualified}|'{plain}'|current_(database|catalog)"
+
+
 def quoted(name: str) -> str:
     """Return a name for SQL."""
     return '"' + name.replace('"', '""') + '"'

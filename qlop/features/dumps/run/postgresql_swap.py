@@ -2,10 +2,13 @@
 
 The transaction begins before the load, and renames the old databases. Its locks keep all clients
 out. If it does not end with COMMIT, the server has the old databases under their old names.
+
+A load that needs the name of its database has that name before this transaction, and gives it back.
 """
 
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
+from typing import Final
 
 from qlop.features.dumps.run.database_server import DatabaseServer, Replacement, Swap
 from qlop.features.dumps.run.failure import DumpError
@@ -13,6 +16,9 @@ from qlop.features.dumps.run.postgresql_scripts import literal, quoted
 from qlop.features.dumps.run.sql_session import SqlSession
 from qlop.features.dumps.run.swap import SILENCE_S, Gate
 from qlop.ports import ErrorKind, PortError
+
+CLOSING: Final = "local_preload_libraries"
+"""If this setting names no library, each login fails with its text, also that of a superuser."""
 
 
 @asynccontextmanager
@@ -49,6 +55,27 @@ async def replacing(
     ]
     async with gate.closed(locks):
         yield Replacement(server=server, gate=gate, commit=commit)
+
+
+def closing(swap: Swap) -> str:
+    """Return the statement that keeps all clients out of the loaded database, under any name."""
+    text = "qlop restores this database" + f". The old one is {swap.kept}" * bool(swap.kept)
+    return f"ALTER DATABASE {swap.load.name} SET {CLOSING} = {literal(text)}"
+
+
+def giving_back(swap: Swap, oid: str) -> str:
+    """Return a statement that undoes ``closing`` and the swap of database ``oid``. It can be repeated."""
+    old = f"{_rename(swap.kept, swap.name)};" if swap.kept else ""
+    return "DO " + literal(f"""BEGIN
+    PERFORM pg_advisory_xact_lock({oid});
+    IF EXISTS (SELECT FROM pg_database WHERE oid = {oid} AND datname = {literal(swap.name)}) THEN
+        PERFORM pg_terminate_backend(pid) FROM pg_stat_activity
+        WHERE datid = {oid} OR datname = {literal(swap.kept)};
+        {_rename(swap.name, swap.load.name)}; {old}
+        ALTER DATABASE {swap.load.name} RESET {CLOSING};
+        PERFORM FROM pg_database WHERE oid = {oid} AND datname = '{swap.load.name}';
+        IF NOT FOUND THEN RAISE 'Another restore has replaced the database.'; END IF;
+    END IF; END""")
 
 
 def _rename(old: str, new: str) -> str:

@@ -37,6 +37,12 @@ SELECT {NAME}, encode(convert_to((
 ), 'UTF8'), 'hex')
 FROM {OF_USERS} AND relkind = 'r' ORDER BY 1
 """
+_HASHED: Final = f"""
+SELECT {NAME}, encode(convert_to(pg_partition_root(c.oid)::text, 'UTF8'), 'hex')
+FROM {OF_USERS} AND relkind = 'r' AND relispartition AND EXISTS (
+    SELECT FROM pg_partition_ancestors(c.oid) JOIN pg_partitioned_table ON partrelid = relid
+    WHERE partstrat = 'h'
+)"""
 _OBJECTS: Final = """
 SELECT kind, encode(convert_to(format('%I.%I', nspname, name) || detail, 'UTF8'), 'hex') FROM (
     SELECT 'view', tableoid, oid, relnamespace, relname, '' FROM pg_class WHERE relkind IN ('v', 'm')
@@ -92,6 +98,11 @@ async def tables(session: SqlSession) -> Tables:
     return {unhex(name): json.loads(unhex(columns)) for name, columns in found}
 
 
+async def hash_partitions(session: SqlSession) -> Mapping[str, str]:
+    """Return the table of each partition by hash. The hash of an enum differs between databases."""
+    return {unhex(name): unhex(root) for name, root in await session.rows(_HASHED)}
+
+
 async def objects(session: SqlSession) -> frozenset[str]:
     """Return the kind and name of each view, routine and trigger of a database."""
     return frozenset(f"{kind} {unhex(name)}" for kind, name in await session.rows(_OBJECTS))
@@ -103,14 +114,14 @@ async def measure(session: SqlSession, wanted: Tables, *, like: Mapping[str, str
     Each checksum is of the same kind as the one in ``like``.
     """
     is_new = int(await session.value("SHOW server_version_num")) >= _FIRST_WITH_ROW_HASH
-    found = {}
+    found, roots = {}, await hash_partitions(session)
     for table, columns in {**wanted, **_LARGE_OBJECTS}.items():
         if is_new and like.get(table, _BY_COLUMN).startswith(_BY_COLUMN):
             kind, hashed = _BY_COLUMN, _by_column(columns)
         else:
             kind, hashed = "", _by_row(columns, as_text=not is_new)
         ((rows, total),) = await session.rows(f"SELECT count(*), sum({hashed}) FROM ONLY {table}")
-        found[table] = Content(rows=int(rows), checksum=kind + total)
+        found[table] = Content(rows=int(rows), checksum=kind + total, part_of=roots.get(table, ""))
     return found
 
 

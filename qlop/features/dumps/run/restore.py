@@ -1,6 +1,6 @@
 """Restore databases from a dump: into a test guest to verify it, or for use.
 
-For use, each database is loaded under a name that no client knows, and compared. Only then all of
+In both cases, each database is loaded under a name that no client knows, and compared. Only then all of
 them get their real names. A database that had such a name is kept, and qlop never deletes it.
 """
 
@@ -9,6 +9,7 @@ import contextlib
 import itertools
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
+from dataclasses import replace as changed
 from datetime import datetime
 from functools import partial
 from typing import Final
@@ -26,7 +27,7 @@ from qlop.features.dumps.run.database_server import (
     version_numbers,
 )
 from qlop.features.dumps.run.encrypted_stream import Write
-from qlop.features.dumps.run.failure import LOAD_FAILED, DumpError
+from qlop.features.dumps.run.failure import LOAD_FAILED, DumpError, UnsureError
 from qlop.features.dumps.run.job import Report
 from qlop.model.desired.features.dumps import DatabaseEngine
 from qlop.model.dump_status import DumpTask
@@ -177,21 +178,13 @@ class Restorer:
             record(DumpTask(doing="", has_ended=True, problem=unknown))
             begun.append(True)
 
-        problems: list[str] = []
         try:
-            for one in swaps:
-                await self.server.create(
-                    one.load.name, properties=one.stored.properties, comment=""
-                )
-            async with self.server.replacing(swaps, accounts) as replacement:
-                for one in swaps:
-                    report(f"restoring {one.stored.name} as {one.name} in {self.guest}")
-                    problems += await _proven(replacement.server, one, checksums=checksums)
-                report(f"putting the databases in their places in {self.guest}")
-                if missing := await replacement.commit(begin):
-                    problems.append(
-                        f"The tables were restored, but the rest is incomplete: {missing}"
-                    )
+            problems, clients = await self._load(
+                swaps, accounts, report, begin, checksums=checksums
+            )
+        except UnsureError as error:
+            record(DumpTask(doing="", has_ended=True, problem=str(error)))
+            raise
         except (DumpError, PortError) as error:
             if begun and isinstance(error, PortError):
                 raise DumpError(f"{unknown} The cause: {error}") from None
@@ -202,9 +195,40 @@ class Restorer:
             kept.append(
                 "Delete old databases with DROP DATABASE when you no longer need their rows."
             )
-        if clients := ", ".join(sorted(replacement.gate.clients)):
-            kept.append(f"These clients were disconnected: {clients}.")
+        if clients:
+            kept.append(f"These clients were disconnected: {', '.join(sorted(clients))}.")
         return DumpTask(doing="", problem=" ".join(problems[:3]), note=" ".join(kept))
+
+    async def _load(
+        self,
+        swaps: Sequence[Swap],
+        accounts: str,
+        report: Report = _ignore,
+        begin: Callable[[], None] = lambda: None,
+        *,
+        checksums: bool = True,
+    ) -> tuple[list[str], set[str]]:
+        """Take the steps that a test and a restore share. Return faults and disconnected clients."""
+
+        def loading(one: Swap) -> None:
+            report(f"restoring {one.stored.name} as {one.name} in {self.guest}")
+
+        problems: list[str] = []
+        early = []
+        for one in swaps:
+            mark = TEST_COMMENT if one.load.purpose is Purpose.TEST else ""
+            await self.server.create(one.load.name, properties=one.stored.properties, comment=mark)
+            early.append(await self.server.load_by_name(one, partial(loading, one)))
+        async with self.server.replacing(swaps, accounts) as replacement:
+            for one, clients in zip(swaps, early, strict=True):
+                if clients is None:
+                    loading(one)
+                    await replacement.server.load(one.load)
+                problems += await _proven(replacement.server, one, checksums=checksums)
+            report(f"putting the databases in their places in {self.guest}")
+            if missing := await replacement.commit(begin):
+                problems.append(f"The tables were restored, but the rest is incomplete: {missing}")
+        return problems, replacement.gate.clients.union(*filter(None, early))
 
     async def _remove_loaded(self) -> None:
         with contextlib.suppress(DumpError, PortError):  # The next restore or test removes them.
@@ -229,7 +253,8 @@ class Restorer:
         numbered = (f"{TEST_DATABASE}_{number}" for number in itertools.count(1))
         free = (name for name in numbered if name not in taken)
         wanted = [
-            (one, next(free) if one.name in existing else one.name) for one in self.dump.databases
+            (changed(one, comment=TEST_COMMENT), next(free) if one.name in existing else one.name)
+            for one in self.dump.databases
         ]
         try:
             await self._load_for_test(wanted)
@@ -251,25 +276,18 @@ class Restorer:
         return comments.keys() - left
 
     async def _load_for_test(self, wanted: Wanted) -> None:
-        """Restore the accounts, all tables, and then what needs other databases or accounts."""
-        server, script = self.server, await self._accounts()
-        await server.create_accounts(script, Purpose.TEST)
-        loaded: list[tuple[StoredDatabase, Load]] = []
-        problems: list[str] = []
-        for database, name in wanted:
-            feed = partial(self._read, database.file)
-            load = Load(original=database.name, name=name, feed=feed, purpose=Purpose.TEST)
-            await server.create(name, properties=database.properties, comment=TEST_COMMENT)
-            await server.load(load)
-            loaded.append((database, load))
-            with _noting(problems, f"Database {name} was restored, but differs from the dump:"):
-                await comparison.compare_rows(server, database, name, checksums=True)
-        with _noting(problems, "The tables were restored, but privileges are missing:"):
-            await server.grant_for_test(script)
-        for database, load in loaded:
-            with _noting(problems, f"Database {load.name} has its tables, but is incomplete:"):
-                await server.finish(load)
-                await comparison.compare_objects(server, database, load)
+        """Restore the accounts and databases like ``restore``, and check the result of the swap."""
+        script = await self._accounts()
+        await self.server.create_accounts(script, Purpose.TEST)
+        swaps = [
+            changed(one, load=changed(one.load, purpose=Purpose.TEST))
+            for one in await self._swaps(wanted, (), None, replace=False)
+        ]
+        problems, _ = await self._load(swaps, script)
+        for one in () if problems else swaps:
+            with _noting(problems, f"Database {one.name} has its tables, but is incomplete:"):
+                placed = changed(one.load, name=one.name)
+                await comparison.compare_objects(self.server, one.stored, placed)
         if problems:
             raise DumpError(" ".join(problems[:3]))
 
@@ -297,8 +315,7 @@ def major_version(engine: DatabaseEngine, version: str) -> tuple[int, ...]:
 
 
 async def _proven(server: DatabaseServer, one: Swap, *, checksums: bool) -> list[str]:
-    """Load a database, and return its faults. A database with a fault replaces no other."""
-    await server.load(one.load)
+    """Finish a loaded database, and return its faults. One with a fault replaces no other."""
     problems: list[str] = []
     with _noting(problems, f"Database {one.name} was restored, but differs from the dump:"):
         await comparison.compare_rows(server, one.stored, one.load.name, checksums=checksums)

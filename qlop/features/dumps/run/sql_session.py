@@ -19,6 +19,8 @@ class Content:
 
     rows: int
     checksum: str
+    part_of: str = ""
+    """The table that spreads its rows by a hash. Another server may choose other partitions."""
 
 
 Contents = Mapping[str, Content]

@@ -94,6 +94,30 @@ def test_dump_with_another_value_is_not_verified(pair: Pair, tmp_path: Path) -> 
     )
 
 
+HASHED = """
+CREATE TYPE ward AS ENUM ('a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j', 'k', 'l');
+CREATE TABLE beds (ward ward, state text) PARTITION BY HASH (ward);
+CREATE TABLE beds_0 PARTITION OF beds FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+CREATE TABLE beds_1 PARTITION OF beds FOR VALUES WITH (MODULUS 2, REMAINDER 1) PARTITION BY LIST (state);
+CREATE TABLE beds_used PARTITION OF beds_1 FOR VALUES IN ('used');
+CREATE TABLE beds_other PARTITION OF beds_1 DEFAULT;
+INSERT INTO beds SELECT unnest(enum_range(NULL::ward)), 'vacant';
+CREATE TABLE rounds (wards ward[]) PARTITION BY HASH (wards);
+CREATE TABLE rounds_0 PARTITION OF rounds FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+CREATE TABLE rounds_1 PARTITION OF rounds FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+INSERT INTO rounds SELECT ARRAY[ward] FROM beds;
+"""
+
+
+def test_partitions_by_hash_are_compared_together(pair: Pair, lab: Server, tmp_path: Path) -> None:
+    lab.sql(HASHED, "lab")
+    assert pair.verify(tmp_path, pair.take(tmp_path, "lab")) == ""
+
+    (other := tmp_path / "other").mkdir()
+    with steps.program(pair.source, "pg_dump", '$real "$@" | sed 0,/vacant/s//broken/'):
+        assert "public.beds has other values" in pair.verify(other, pair.take(other, "lab"))
+
+
 KINDS = """
 CREATE TABLE kinds AS SELECT true a, 1::int2 b, 2 c, 3::int8 d, 4::real e, 5::float8 f, 6.0 g,
 'x'::bytea h, md5('')::uuid i, date '2026-12-19' j, time '02:15' k, timestamp '2026-12-19' l,
