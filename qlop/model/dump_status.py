@@ -31,6 +31,8 @@ class DumpStatus:
     """Missing space for the next dump."""
     ordered: "DumpTask | None" = None
     """How far the dump is that was ordered with a backup of the guest."""
+    unread: str = ""
+    """Why it is unknown which dumps exist now."""
 
     @property
     def verified_at(self) -> datetime | None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
+from pathlib import Path
 from typing import Annotated
 from zoneinfo import ZoneInfo
 
@@ -87,11 +88,10 @@ def restore_dump(
     if yes and replace and database is None:
         raise typer.BadParameter("--yes --replace needs --database: name what may be replaced")
     socket = options.socket_of(config, overrides)
-    dumps, zone = dump_tasks.dumps_of(name, socket)
+    chosen, zone = chosen_dump(name, socket, at)
     into = order_options.state_if_possible(
         OrderOptions(config=config, overrides=overrides)
     ).one_guest(into)
-    chosen = _chosen(dumps, None if at is None else _time(at, zone), zone)
     names = [database] if database is not None else texts_in(chosen.get("databases"))
     request = RestoreRequest(
         dump=name,
@@ -102,9 +102,6 @@ def restore_dump(
         accounts=accounts,
     )
     _show(request, zone, chosen)
-    if at is None and chosen is not dumps[-1]:
-        newest = local_text(_began_at(dumps[-1]), zone.key)
-        _warn(f'A newer dump exists, but it is not verified. To use it: --at "{newest}"')
     if not yes:
         _confirm(request, confirm)
     note = dump_tasks.do(request, socket)
@@ -112,8 +109,32 @@ def restore_dump(
     text += " of this dump, which has flaws" if chosen.get("flaws") else ""
     terminal.say(Span("restored", Tone.GOOD), text)
     if note:
-        _warn(note)
+        dump_tasks.warn(note)
     return options.CONVERGED
+
+
+def chosen_dump(name: str, socket: Path, at: str | None) -> tuple[Mapping[str, Plain], ZoneInfo]:
+    """Return the dump to restore, and the time zone of the site. A small dump needs ``at``."""
+    dumps, zone = dump_tasks.dumps_of(name, socket)
+    chosen = _chosen(dumps, None if at is None else _time(at, zone), zone)
+
+    def option(dump: Mapping[str, Plain]) -> str:
+        return f'--at "{local_text(_began_at(dump), zone.key)}"'
+
+    if at is None and chosen is not dumps[-1]:
+        dump_tasks.warn(
+            f"A newer dump exists, but it is not verified. To use it: {option(dumps[-1])}"
+        )
+    if at is None and chosen.get("small"):
+        usual = [one for one in dumps if one.get("restorable") and not one.get("small")]
+        raise CommandError(
+            f"The dump is unusually small: {chosen['small']} Nothing was changed.",
+            f"To use it, add {option(chosen)}"
+            + "".join(
+                f". For the last one of the usual size: {option(one)}" for one in usual[-1:]
+            ),
+        )
+    return chosen, zone
 
 
 def _time(text: str, zone: ZoneInfo) -> datetime:
@@ -152,13 +173,11 @@ def _show(request: RestoreRequest, zone: ZoneInfo, dump: Mapping[str, Plain]) ->
     for old, new in request.databases:
         terminal.show_on_stderr([line(f"  {old}" if old == new else f"  {old} as {new}")])
     if not dump.get("verified"):
-        _warn("This dump is not verified. It may be incomplete.")
+        dump_tasks.warn("This dump is not verified. It may be incomplete.")
+    if dump.get("small"):
+        dump_tasks.warn(f"This dump is unusually small: {dump['small']}")
     for flaw in texts_in(dump.get("flaws")):
-        _warn(flaw)
-
-
-def _warn(text: str) -> None:
-    terminal.show_on_stderr([line(Span(text, Tone.WARN))])
+        dump_tasks.warn(flaw)
 
 
 def _confirm(request: RestoreRequest, given: str | None) -> None:

@@ -11,7 +11,8 @@ from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.cli.support.terminal import CommandError
 from qlop.features.dumps.run import requests
 from qlop.model.dump_status import DumpRequest
-from qlop.text.json_value import Plain
+from qlop.text.json_value import Plain, documents_in, texts_in
+from qlop.text.line import Span, Tone, line
 
 POLL_S: Final = 0.5
 NO_DAEMON: Final = "No daemon is running. Dumps need the daemon."
@@ -55,6 +56,21 @@ def reply(answer: DaemonReply | Refusal | None) -> Mapping[str, Plain]:
             raise CommandError(NO_DAEMON, NO_DAEMON_REMEDY)
 
 
+def listed(server: Mapping[str, Plain]) -> list[Mapping[str, Plain]] | str:
+    """Return the dumps of a server, or why they are unknown. Unusable folders are named."""
+    dumps, remarks = documents_in(server.get("dumps")), texts_in(server.get("remarks"))
+    if server.get("unread") or (remarks and not dumps):
+        return str(server.get("unread") or "; ".join(remarks))
+    for remark in remarks:
+        warn(f"A dump can't be used: {remark}.")
+    return [*dumps]
+
+
+def warn(text: str) -> None:
+    """Show a warning."""
+    terminal.show_on_stderr([line(Span(text, Tone.WARN))])
+
+
 def dumps_of(name: str, socket: Path) -> tuple[list[Mapping[str, Plain]], ZoneInfo]:
     """Return the dumps called ``name``, oldest first, and the time zone of the site.
 
@@ -63,10 +79,12 @@ def dumps_of(name: str, socket: Path) -> tuple[list[Mapping[str, Plain]], ZoneIn
     """
     answer = daemon_client.ask(socket, "dumps", name)
     if isinstance(answer, DaemonReply) and isinstance(answer.document, list):
-        match answer.document:
-            case [{"dumps": [_, *_] as found, "zone": str() as zone}]:
-                return [one for one in found if isinstance(one, dict)], ZoneInfo(zone)
-            case _:
-                raise CommandError(f"There are no dumps of {name}.")
+        server = next(iter(documents_in(answer.document)), {})
+        found = listed(server)
+        if isinstance(found, str):
+            raise CommandError(f"The dumps of {name} can't be read: {found}")
+        if not found:
+            raise CommandError(f"There are no dumps of {name}.")
+        return found, ZoneInfo(str(server["zone"]))
     reply(answer)
     raise CommandError("The daemon has another version.")

@@ -1,21 +1,25 @@
 """Read which dumps of each database server can be restored, with or without a daemon."""
 
 import asyncio
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from pathlib import Path
 
 from qlop.cli.support import daemon_client, terminal
 from qlop.cli.support.daemon_client import DaemonReply
+from qlop.cli.support.recovery import dump_tasks
 from qlop.features.dumps.plan.former_folders import former_folders
 from qlop.features.dumps.run import process
 from qlop.features.dumps.run.job import Job
 from qlop.features.dumps.run.runner import DumpAccess
+from qlop.features.dumps.show.dumps import dump_document
 from qlop.model.desired.features.dumps import DesiredDump
 from qlop.model.ids import GuestName
+from qlop.model.local_time import local_text
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.site_restore import OfferedDump
 from qlop.settings.settings import Settings
-from qlop.text.json_value import documents_in, texts_in
+from qlop.text.json_value import Plain, documents_in, texts_in
 
 
 def read(
@@ -28,37 +32,45 @@ def read(
     """
     found: dict[GuestName, dict[str, list[OfferedDump]]] = {}
     for dump in source.desired.dumps:
-        dumps = _restorable(settings, socket, source, dump)
+        dumps = _listed(settings, socket, source, dump)
         if isinstance(dumps, str):
             message = f"The dumps of {dump.name} can't be read: {dumps}"
             if are_needed:
                 raise terminal.CommandError(message, "correct this, or go on without --dumps")
             terminal.show_note(message)
         else:
-            found.setdefault(dump.guest, {})[dump.name] = dumps
+            found.setdefault(dump.guest, {})[dump.name] = _offered(dump, dumps)
     return found
 
 
-def _restorable(
+def _offered(dump: DesiredDump, listed: Sequence[Mapping[str, Plain]]) -> list[OfferedDump]:
+    """Return the dumps that may replace databases, and name the others."""
+    offered = []
+    for one in listed:
+        at = datetime.fromisoformat(str(one["began_at"]))
+        if one["restorable"] and not one.get("small"):
+            doubt = "".join(texts_in(one.get("flaws"))[:1])
+            offered.append(OfferedDump(name=dump.name, at=at, doubt=doubt))
+            continue
+        reason = one.get("damage") or one.get("small") or "It is not verified."
+        when = local_text(at, dump.schedule.zone)
+        text = f"--dumps leaves out the dump {dump.name} from {when}: {reason}"
+        command = f'qlop restore-dump {dump.name} --into {dump.guest} --at "{when}" --replace'
+        dump_tasks.warn(f"{text} To use it later: `{command}`" if one["restorable"] else text)
+    return offered
+
+
+def _listed(
     settings: Settings, socket: Path, source: PlanInput, dump: DesiredDump
-) -> list[OfferedDump] | str:
+) -> list[Mapping[str, Plain]] | str:
     if settings.guest_ssh is None or settings.dumps is None:
         return "The settings guest_ssh and dumps are missing."
     answer = daemon_client.ask(socket, "dumps", dump.name)
     if isinstance(answer, DaemonReply):
         server = next(iter(documents_in(answer.document)), {})
-        listed = documents_in(server.get("dumps"))
-        if not listed:
-            return str(server.get("problem") or "The daemon has found none yet.")
-        return [
-            OfferedDump(
-                name=dump.name,
-                at=datetime.fromisoformat(str(one["began_at"])),
-                doubt="".join(texts_in(one.get("flaws"))[:1]),
-            )
-            for one in listed
-            if one["restorable"]
-        ]
+        return dump_tasks.listed(server) or str(
+            server.get("problem") or "The daemon has found none yet."
+        )
     if answer is not None:
         return answer.message
     locks = settings.journal.parent
@@ -74,8 +86,5 @@ def _restorable(
     result = asyncio.run(process.run(job, lambda _: None))
     if result.archive is None:
         return result.problem
-    return [
-        OfferedDump(name=dump.name, at=one.began_at, doubt="".join(one.flaws[:1]))
-        for one in result.archive.dumps
-        if one.is_restorable
-    ]
+    dumps: list[Plain] = [dump_document(one) for one in result.archive.dumps]
+    return dump_tasks.listed({"dumps": dumps, "remarks": [*result.archive.problems]})

@@ -39,6 +39,11 @@ class DumpState:
         return self.unread or self.problem or (dumps[-1].problem if dumps else "")
 
     @property
+    def why_unknown(self) -> str:
+        """Return why it is unknown which dumps exist, empty if the last read has succeeded."""
+        return self.unread or ("" if self.archive else "The daemon has not read the folder yet.")
+
+    @property
     def is_idle(self) -> bool:
         """Return whether no work is in progress."""
         return self.work is None or self.work.done()

@@ -182,6 +182,7 @@ class DumpRunner:
                 remarks=state.archive.problems if state.archive is not None else (),
                 missing_bytes=missing_bytes(state.archive) if state.archive is not None else 0,
                 ordered=self._loads.status(self._pending(state), state, self._missing_settings()),
+                unread=self._missing_settings() or state.why_unknown,
             )
             for state in self._wanted()
         )

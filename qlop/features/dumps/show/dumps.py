@@ -33,7 +33,10 @@ def dumps_lines(dumps: Sequence[DumpStatus], now: datetime) -> list[Line]:
         lines += [line("  ", Span(flaw, Tone.BAD)) for flaw in flaws if flaw not in problem.text]
         limits = _limits(status.dumps[-1]) if status.dumps else []
         lines += [line("  ", Span(f"Newest dump: {one}", Tone.WARN)) for one in limits]
-        lines += table([_row(one, status.zone) for one in reversed(status.dumps)], indent="  ")
+        rows = [_row(one, status.zone) for one in reversed(status.dumps)]
+        if status.unread:
+            rows = [(*row[:-1], Span(f"at the last read: {row[-1].text}")) for row in rows]
+        lines += table(rows, indent="  ")
         lines.append(line())
     return lines[:-1] or [
         line("No dumps: the manifests have no DatabaseDump, or the daemon only observes.")
@@ -41,6 +44,8 @@ def dumps_lines(dumps: Sequence[DumpStatus], now: datetime) -> list[Line]:
 
 
 def _age(status: DumpStatus, now: datetime) -> Span:
+    if status.unread:
+        return Span("unknown", Tone.WARN)
     if status.verified_at is None:
         return Span("no verified dump", Tone.BAD)
     age = now - status.verified_at
@@ -52,6 +57,8 @@ def _age(status: DumpStatus, now: datetime) -> Span:
 
 
 def _problem(status: DumpStatus) -> Span:
+    if status.unread:
+        return Span(status.unread, Tone.BAD)
     if status.doing:
         return Span(status.doing, Tone.CHANGE)
     if status.problem:
@@ -119,12 +126,14 @@ def dumps_document(dumps: Sequence[DumpStatus]) -> list[Plain]:
     """Return all dumps of each server for JSON, the oldest first."""
     return [
         summary_document(status)
-        | {"remarks": [*status.remarks], "dumps": [_dump_document(one) for one in status.dumps]}
+        | {"remarks": [*status.remarks], "dumps": [dump_document(one) for one in status.dumps]}
+        | {"unread": status.unread}
         for status in dumps
     ]
 
 
-def _dump_document(dump: StoredDump) -> Document:
+def dump_document(dump: StoredDump) -> Document:
+    """Return one dump for JSON."""
     return {
         "began_at": json_value(dump.began_at),
         "ended_at": json_value(dump.ended_at),
