@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import os
 import re
+import shutil
 import signal
 import subprocess
 import threading
@@ -412,29 +413,122 @@ def test_old_database_gets_its_name_back_after_a_failure_or_a_kill(named: Ward) 
     assert (numbers(live), record.read()) == ({2, 3}, None)
 
 
-ONLY_IN_PLACE = {
-    "postgresql": """
+@pytest.mark.parametrize("dumped", ["postgresql"], indirect=True)
+def test_dump_that_a_restore_cannot_load_is_not_verified(ward: Ward, tmp_path: Path) -> None:
+    ward.live.sql(
+        """
         CREATE FUNCTION hidden() RETURNS int LANGUAGE plpgsql
         AS $$ BEGIN EXECUTE 'TABLE ' || reverse('draw') || '.public.reg'; RETURN 1; END $$;
         CREATE MATERIALIZED VIEW summary AS SELECT hidden()
-    """,
-    "mariadb": "CREATE TRIGGER odd BEFORE INSERT ON /* the */ ward.queue FOR EACH ROW SET @a = 1",
-}
-
-
-def test_dump_is_verified_only_if_it_can_be_restored(ward: Ward, tmp_path: Path) -> None:
-    script = ONLY_IN_PLACE[ward.live.engine]
-    is_mariadb = ward.live.engine == "mariadb"  # Its client removes comments.
-    ward.live.sql(f"EXECUTE IMMEDIATE '{script}'" if is_mariadb else script, "ward")
+        """,
+        "ward",
+    )
     pair = Pair(source=ward.pair.test, test=ward.pair.test)
     dump = pair.take(tmp_path, "ward")
     ward.live.sql("DROP DATABASE ward")
 
-    problem = pair.verify(tmp_path, dump)
-    with contextlib.suppress(DumpError):
-        steps.restore(pair.test, tmp_path, dump)
+    assert "The load needs the name of its database" in pair.verify(tmp_path, dump)
 
-    assert ("ward" in names(ward.live)) == (problem == "")
+
+def other_disk(server: Server) -> Path:
+    folder = server.folder / "big"
+    folder.mkdir()
+    shutil.chown(folder, server.folder.owner())
+    return folder
+
+
+@pytest.mark.parametrize("dumped", ["postgresql"], indirect=True)
+def test_load_has_the_owner_and_tablespace_and_fires_no_trigger(
+    ward: Ward, tmp_path: Path
+) -> None:
+    live = ward.live
+    live.sql(
+        f"CREATE TABLESPACE big LOCATION '{other_disk(live)}'; CREATE ROLE report;"
+        "ALTER DATABASE ward SET TABLESPACE big; ALTER DATABASE ward OWNER TO report"
+    )
+    restore = own_dump(
+        ward,
+        tmp_path,
+        """
+        REVOKE ALL ON SCHEMA public FROM PUBLIC; SET ROLE report; CREATE TABLE log (tag text);
+        CREATE FUNCTION n() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM public.log';
+        CREATE MATERIALIZED VIEW m AS SELECT n(); RESET ROLE;
+        CREATE FUNCTION logged() RETURNS event_trigger LANGUAGE plpgsql
+        AS 'BEGIN INSERT INTO public.log VALUES (tg_tag); END';
+        CREATE EVENT TRIGGER logged ON ddl_command_end EXECUTE FUNCTION logged();
+        """,
+    )
+
+    restore()
+
+    assert live.sql("SELECT pg_relation_filepath('reg')", "ward").startswith("pg_tblspc/")
+
+
+@pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+def test_comments_and_foreign_sequences_reach_a_read_only_server(
+    ward: Ward, tmp_path: Path
+) -> None:
+    live, show = ward.live, "SHOW CREATE TABLE queue"
+    live.sql(
+        """
+        CREATE DATABASE bills; CREATE SEQUENCE bills.s; CREATE SEQUENCE own;
+        ALTER TABLE queue ADD n int DEFAULT (nextval(bills.s) + nextval(own)) COMMENT 'é, b';
+        EXECUTE IMMEDIATE 'CREATE TRIGGER /* a */ ward.odd -- for each row, after insert on ward.x
+        BEFORE INSERT # b
+        ON /* c */ ward.queue FOR EACH ROW SET NEW.a = 7';
+        """,
+        "ward",
+    )
+    pair, before = Pair(source=ward.pair.test, test=ward.pair.test), live.sql(show, "ward")
+    dump = pair.take(tmp_path, "ward", "bills")
+    live.sql("DROP DATABASE ward; DROP DATABASE bills; SET GLOBAL read_only = 1")
+    try:
+        steps.restore(pair.test, tmp_path, dump)
+    finally:
+        live.sql("SET GLOBAL read_only = 0")
+
+    assert live.sql(show, "ward") == before
+    assert live.sql("INSERT queue () VALUES (); SELECT * FROM queue", "ward") == "7\t2"
+
+
+@pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+def test_files_on_another_disk_stay_with_their_database(ward: Ward, tmp_path: Path) -> None:
+    """Otherwise the server does not find them after its next start."""
+    live = ward.live
+    place = f"DATA DIRECTORY '{other_disk(live)}'"
+    live.sql(
+        f"""
+        CREATE TABLE scan (no int REFERENCES reg (no), b int,
+            CONSTRAINT of_reg FOREIGN KEY (b) REFERENCES reg (no)) {place};
+        CREATE TABLE part (no int) PARTITION BY HASH (no) (PARTITION a, PARTITION b {place});
+        INSERT scan VALUES (2, 2)
+        """,
+        "ward",
+    )
+    dump = Pair(source=ward.pair.test, test=ward.pair.test).take(tmp_path, "ward")
+    live.sql("INSERT reg VALUES (3); INSERT scan VALUES (3, 3)", "ward")
+
+    note = Ward(ward.pair, tmp_path, replace(dump, test=ward.dump.test)).restore()
+
+    files = "SELECT name FROM information_schema.INNODB_SYS_TABLES WHERE flag & 64"
+    links = (live.folder / "data").rglob("*.isl")
+    assert {*live.sql(files).split()} == {f"{one.parent.name}/{one.stem}" for one in links}
+    [old] = re.findall(r"`scan` is kept as (\S+),", note)
+    assert (numbers(live, table="scan"), numbers(live, table=old)) == ({2}, {2, 3})
+    assert "in the server's data directory" in note
+    live.sql(f"DROP DATABASE {beside(live)[0]}")
+
+
+@pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+def test_remains_of_a_failed_restore_do_not_stop_the_next(ward: Ward) -> None:
+    ward.live.sql("CREATE DATABASE qlop_new_20260101_000000_a")
+    (stray := ward.live.folder / "data/qlop_new_20260101_000000_a/stray").touch()
+    try:
+        ward.restore(replace(ward.dump, damage="A file was unreadable at the last restore."))
+    finally:
+        stray.unlink()
+
+    assert numbers(ward.live) == {1}
 
 
 @pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)

@@ -89,6 +89,8 @@ class Replacement:
 
     After a ``DumpError`` nothing was swapped. After a ``PortError`` this is unknown.
     """
+    notes: Sequence[str] = ()
+    """What the user has to know after ``commit``."""
 
 
 class DatabaseServer(Protocol):

@@ -280,6 +280,7 @@ class Mariadb(DatabaseServer):
                 f"CREATE OR REPLACE USER {LOADER} IDENTIFIED BY '{password}'",
                 # Views read other databases. Objects of other definers need the last two.
                 f"GRANT SELECT, SHOW VIEW, EXECUTE, SUPER, SET USER ON *.* TO {LOADER}",
+                f"GRANT READ_ONLY ADMIN ON *.* TO {LOADER}",
                 f"GRANT ALL ON {only}.* TO {LOADER}",
             )
             try:

@@ -37,6 +37,14 @@ _AFTER_TABLES: Final = (
 )
 _OUTER_KEY: Final = r"  CONSTRAINT [^\n]* REFERENCES `([^`]|``)+`\.`"
 """The start of a foreign key to another database."""
+_SEQUENCE: Final = r"(next|last|set)val\((`[^`]+`\.?)+[^()]*\)"
+_FAILING: Final = "exp(1000 + rand())"
+"""This default refuses new rows until all sequences are in their places."""
+_GAP: Final = r"(\s|\/\*([^*]|\*+[^*/])*\*+\/|(--|#)[^\n]*\n)*"
+"""Space and comments."""
+_DIRECTORY: Final = r" (DATA|INDEX) DIRECTORY ?= ?'\/[^']*'"
+"""RENAME TABLE does not move such files to another database. After a restart, the table is lost."""
+HAD_DIRECTORY: Final = "-- qlop: a table had its own directory"
 
 _NAME: Final = r"`(?:[^`]|``)*+`"
 _ACCOUNT: Final = rf"{_NAME}(?:@{_NAME})?"
@@ -50,11 +58,13 @@ writes single quotes."""
 def renaming(original: str, name: str) -> str:
     """Return a program for sed that makes a dump of ``original`` a harmless copy called ``name``.
 
-    Events are disabled, and foreign keys to other databases are left out.
+    Events are disabled. Tables lose their directories, sequences, and keys to other databases.
     The bodies of triggers and routines stay as they are.
     """
-    old, new = _pattern(quoted(original)), re.sub(r"[\\/&]", r"\\\g<0>", quoted(name))
-    typed = rf'({old}|"?{_pattern(original)}"?)\s*\.\s*'
+    old, new = _old_and_new(original, name)
+    typed = rf'({old}|"?{_pattern(original)}"?){_GAP}\.'
+    trigger = f"50003 TRIGGER{_GAP}(IF{_GAP}NOT{_GAP}EXISTS{_GAP})?"
+    event = f"(BEFORE|AFTER)({_GAP}(INSERT|UPDATE|DELETE|OR))+"
     return rf"""
 /^(INSERT INTO `|\()/b
 s/^ALTER DATABASE {old} /ALTER DATABASE {new} /
@@ -62,7 +72,8 @@ s/^ALTER DATABASE {old} /ALTER DATABASE {new} /
     :table
     /;$/!{{N; b table
     }}
-    s/((next|last|set)val\(){old}\./\1{new}./g
+    s/{_SEQUENCE}/{_FAILING}/g
+    s/{_DIRECTORY}//g
     s/,\n{_OUTER_KEY}[^\n]*[^,\n]//g
 }}
 /^\/\*!50106 CREATE\*\//s/ PRESERVE ENABLE / PRESERVE DISABLE /
@@ -71,25 +82,38 @@ s/^ALTER DATABASE {old} /ALTER DATABASE {new} /
     s/((from|join) \(*|(next|last|set)val\(){old}\./\1{new}./g
 }}
 /^\/\*!50003 CREATE\*\//{{
-    :header
-    /EACH\s+ROW/I!{{N; b header
+    :trigger
+    /;;$/!{{N; b trigger
     }}
-    s/(50003 TRIGGER\s+(IF\s+NOT\s+EXISTS\s+)?){typed}/\1/I
-    s/((INSERT|UPDATE|DELETE)\s+ON\s+){typed}/\1/I
+    s/({trigger}){typed}/\1/I
+    s/({trigger}((`[^`]*`)+|("[^"]*")+|\S+){_GAP}{event}{_GAP}ON{_GAP}){typed}/\1 /I
 }}"""
 
 
-def without_tables(*, with_keys: bool) -> str:
-    """Return a program for sed that leaves out the tables, but can add their keys to other databases."""
-    keys = rf"""
-        /^CREATE TABLE `/{{s/^CREATE (.*) \($/ALTER \1 ADD/; h}}
-        /^{_OUTER_KEY}/{{s/,?$/;/; G; s/(.*)\n(.*)/\2\1/; p}}"""
+def without_tables(original: str, name: str) -> str:
+    """Return a program for sed that leaves out the tables, but gives them their sequences.
+
+    Under the original name, they also get their keys to other databases.
+    """
+    old, new = _old_and_new(original, name)
+    alter = r"s/,?$/;/; G; s/(.*)\n(.*)/\2\1/; p"
+    keys = f"/^{_OUTER_KEY}/{{s/^/ADD/; {alter}}}" if name == original else ""
     return rf"""
 /^DELIMITER ;;$/,/^DELIMITER ;$/!{{
-    /^-- (Table|Sequence) structure for /,{_AFTER_TABLES}{{{keys if with_keys else ""}
+    /^-- (Table|Sequence) structure for /,{_AFTER_TABLES}{{
+        /^CREATE TABLE `/{{s/^CREATE (.*) \($/ALTER \1 /; h}}
+        /^  `.*{_SEQUENCE}/{{s/val\({old}\./val({new}./g; s/^/MODIFY/; {alter}}}
+        {keys}
+        s/^(\) | *\(?(SUB)?PARTITION ).*{_DIRECTORY}.*/{HAD_DIRECTORY}/p
         {_AFTER_TABLES}!d
     }}
 }}"""
+
+
+def with_directory(script: str) -> list[str]:
+    """Return the tables of a dump that have their own directory, quoted."""
+    tables = re.findall(rf"(?ms)^CREATE TABLE ({_NAME})(.*?);$", script)
+    return [name for name, definition in tables if re.search(_DIRECTORY, definition)]
 
 
 def code_and_views(script: str) -> tuple[str, str]:
@@ -201,6 +225,10 @@ def _accounts_in(script: str) -> list[str]:
 def _grantee(line: str) -> str:
     found = _GRANT.match(line)
     return found[2] if found else ""
+
+
+def _old_and_new(original: str, name: str) -> tuple[str, str]:
+    return _pattern(quoted(original)), re.sub(r"[\\/&]", r"\\\g<0>", quoted(name))
 
 
 def _pattern(text: str) -> str:

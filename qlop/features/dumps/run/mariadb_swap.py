@@ -68,10 +68,6 @@ _CODE: Final = """
 SELECT hex(concat(type)), hex(name) FROM mysql.proc WHERE db = {0}
 UNION ALL SELECT hex('EVENT'), hex(name) FROM mysql.event WHERE db = {0}
 """
-_DEFAULTS: Final = """
-SELECT hex(TABLE_NAME), hex(COLUMN_NAME), hex(COLUMN_DEFAULT) FROM information_schema.COLUMNS
-WHERE TABLE_SCHEMA = {0} AND instr(COLUMN_DEFAULT, {0})
-"""
 _KEYS: Final = """
 SELECT hex(k.TABLE_SCHEMA), hex(k.TABLE_NAME), hex(k.CONSTRAINT_NAME), hex(REFERENCED_TABLE_SCHEMA),
 hex(k.REFERENCED_TABLE_NAME), hex(concat('ON DELETE ', DELETE_RULE, ' ON UPDATE ', UPDATE_RULE)),
@@ -99,6 +95,9 @@ class _Steps:
     keep: list[str] = field(default_factory=list)
     code: list[str] = field(default_factory=list)
     views: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    staying: dict[tuple[str, str], str] = field(default_factory=dict)
+    """The new name of each old table that can't leave its database."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,15 +150,16 @@ async def replacing(
     )
     evict = _kill(f"SELECT ID {clients}")
     who = f"SELECT hex(concat(USER, '@', regexp_replace(HOST, ':[0-9]+$', ''))) {clients}"
-    gate = Gate(holder, keeper, [who, evict])
+    gate, steps = Gate(holder, keeper, [who, evict]), _Steps()
 
     async def commit(begin: Callable[[], None]) -> str:
         code = [await _code(server, one) for one in swaps]
         await gate.stop()
-        steps, triggers = _Steps(), await _triggers(keeper, swaps)
+        triggers = await _triggers(keeper, swaps)
+        for swap in swaps:
+            await _add_old(steps, keeper, swap, definitions.get(swap.name))
         _add_keys(steps, await _keys(keeper) if old else (), swaps)
         for swap, script in zip(swaps, code, strict=True):
-            await _add_old(steps, keeper, swap, definitions.get(swap.name))
             await _add_new(steps, keeper, swap, script)
         # Otherwise the routines would lose their privileges when they are created again.
         automatic = "SET GLOBAL automatic_sp_privileges = {};".format
@@ -191,7 +191,7 @@ async def replacing(
             await stack.enter_async_context(gate.closed([_SETTINGS, silence, *locks]))
         except DumpError as error:
             raise DumpError(f"{error}. {_IF_DAMAGED}") from None
-        yield Replacement(server=server, gate=gate, commit=commit)
+        yield Replacement(server=server, gate=gate, commit=commit, notes=steps.notes)
 
 
 async def _add_old(
@@ -212,9 +212,15 @@ async def _add_old(
     triggers = await _texts(session, _TRIGGERS, swap.name)
     steps.keep += [f"DROP TRIGGER {name}.{quoted(one)};" for one, _ in triggers]
     aside = (f"{name}.{kept[:24]}_{number}" for number in itertools.count())
+    staying = mariadb_scripts.with_directory(definitions)
     for (one,) in await _texts(session, _TABLES, swap.name):
         place = end = f"{kept}.{quoted(one)}"
-        if any(one == table for _, table in triggers):
+        if quoted(one) in staying:
+            place = steps.staying[swap.name, one] = next(aside)
+            steps.notes.append(
+                f"The old table {quoted(one)} is kept as {place}, because it has its own directory."
+            )
+        elif any(one == table for _, table in triggers):
             place = next(aside)
             steps.keep.append(f"RENAME TABLE {place} TO {end};")
         steps.renames.append(f"{name}.{quoted(one)} TO {place}")
@@ -246,13 +252,10 @@ async def _add_new(steps: _Steps, session: SqlSession, swap: Swap, script: str) 
                 steps.prepare.append(f"CREATE TRIGGER {guard} BEFORE {event} ON {place} {_REFUSE}")
                 guards.append(f"DROP TRIGGER {guard};")
         steps.renames.append(f"{place} TO {name}.{quoted(table)}")
-    defaults = await _texts(session, _DEFAULTS, loaded)  # They name the database of a sequence.
-    for table, columns in itertools.groupby(defaults, key=lambda row: row[0]):
-        changes = ", ".join(
-            f"ALTER {quoted(column)} SET DEFAULT ({value.replace(quoted(loaded), name)})"
-            for _, column, value in columns
+    if mariadb_scripts.HAD_DIRECTORY in script:
+        steps.notes.append(
+            f"The tables of {swap.name} with DATA DIRECTORY are now in the server's data directory."
         )
-        steps.code.append(f"ALTER TABLE {name}.{quoted(table)} {changes};")
     code, views = mariadb_scripts.code_and_views(script)
     options = mariadb_scripts.database_options(swap.stored.properties, swap.stored.comment)
     steps.code += [f"ALTER DATABASE {name} {options};", f"USE {name}", code, *guards]
@@ -277,7 +280,10 @@ def _add_keys(steps: _Steps, keys: Sequence[_Key], swaps: Sequence[Swap]) -> Non
     final = {one.load.name: one.name for one in swaps}
     taken = {(one.schema, one.name.lower()) for one in keys}
     for number, key in enumerate(keys):
-        if key.schema != key.target and {key.schema, key.target} & kept.keys():
+        if place := steps.staying.get((key.schema, key.table)):
+            own = re.sub(f"^{re.escape(key.table)}(?=_ibfk_)", place.rpartition(".")[2], key.name)
+            steps.keep.append(f"ALTER TABLE {place} DROP FOREIGN KEY {quoted(own)};")
+        elif key.schema != key.target and {key.schema, key.target} & kept.keys():
             alter = f"ALTER TABLE {quoted(kept.get(key.schema, key.schema))}.{quoted(key.table)}"
             steps.code.append(f"{alter} DROP FOREIGN KEY {quoted(key.name)};")
             steps.code += [] if key.schema in kept else [f"{alter} {key.added()};"]
@@ -335,7 +341,7 @@ async def _definitions(server: DatabaseServer, name: str) -> str:
 
 async def _code(server: DatabaseServer, swap: Swap) -> str:
     """Return the dump of a database without its tables."""
-    program = mariadb_scripts.without_tables(with_keys=not swap.is_copy)
+    program = mariadb_scripts.without_tables(swap.load.original, swap.name)
     program += mariadb_scripts.renaming(swap.load.original, swap.name) if swap.is_copy else ""
     script = f'{EXPAND} | LC_ALL=C sed -E "$1"'
     return checked("sed", await exchange(server.shell, script, program, feed=swap.load.feed))

@@ -185,7 +185,7 @@ class Postgresql(DatabaseServer):
 
     @override
     async def load(self, load: Load) -> None:
-        command = await self._prepare(load, connection(load.name))
+        command = await self._prepare(load, load.name)
         result = await exchange(self.shell, f'{EXPAND} | "$@"', *command, feed=load.feed)
         try:
             checked("pg_restore", result)
@@ -207,8 +207,8 @@ class Postgresql(DatabaseServer):
             return None
         begin()
         lent = replace(swap, name=load.original, kept="" if swap.is_copy else swap.kept)
-        target = f"{connection(lent.name)} options='-c {postgresql_swap.CLOSING}='"
-        command, outside = await self._prepare(load, target), self._outside([lent])
+        command = await self._prepare(load, lent.name)
+        outside = self._outside([lent])
         async with self._connected(outside) as session:
             query = f"SELECT oid FROM pg_database WHERE datname = '{load.name}'"
             oid = await session.value(postgresql_swap.closing(lent), query)
@@ -240,12 +240,19 @@ class Postgresql(DatabaseServer):
         is_replaced = any(one.name == self.maintenance for one in swaps)
         return "template1" if is_replaced else self.maintenance
 
-    async def _prepare(self, load: Load, target: str) -> list[str]:
-        """Give the database its settings, and return the command that loads into ``target``."""
+    async def _prepare(self, load: Load, name: str) -> list[str]:
+        """Give the database its settings, and return the command that loads it as ``name``."""
         # A materialized view may read a setting of its database.
-        await self._run(load.name, postgresql_scripts.settings(await self._about(load)))
+        about = await self._about(load)
+        await self._run(load.name, postgresql_scripts.settings(about))
         async with self._connected(self.maintenance) as session:
-            owner = [f"--role={unhex(name)}" for (name,) in await session.rows(_SUPERUSER)]
+            owner = [f"--role={unhex(role)}" for (role,) in await session.rows(_SUPERUSER)]
+            space = postgresql_scripts.tablespace_of(about) if load.purpose is Purpose.USE else ""
+            if space in await _names(session, "spcname", "pg_tablespace"):
+                await session.rows(f"ALTER DATABASE {quoted(load.name)} SET TABLESPACE {space}")
+        # Otherwise the refresh of a materialized view would fire event triggers.
+        quiet = " -c session_replication_role=replica" if owner else ""
+        target = f"{connection(name)} options='-c {postgresql_swap.CLOSING}={quiet}'"
         return [
             "pg_restore", "--no-password", "--exit-on-error", f"--dbname={target}", *owner,
             *(["--no-subscriptions"] if load.purpose is Purpose.TEST else []),

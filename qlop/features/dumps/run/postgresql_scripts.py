@@ -20,10 +20,10 @@ _DATABASE: Final = re.compile(
     rf"((?:ALTER|ALTER ROLE {_NAME} IN|COMMENT ON|(?:GRANT|REVOKE) [A-Z, ]+ ON) DATABASE ){_NAME}"
 )
 _SETTING: Final = re.compile(
-    r'ALTER DATABASE :"DBNAME" SET (?!"?(role|session_authorization|default_tablespace'
+    r'ALTER DATABASE :"DBNAME" (OWNER TO|SET) (?!"?(role|session_authorization|default_tablespace'
     r'|default_transaction_\w+|\w+_timeout|\w+_preload_libraries)"? )'
 )
-"""A setting of a database that the load may need. The others would hinder it."""
+"""The owner of a database, or a setting that the load may need. The others would hinder it."""
 _SESSION: Final = (
     "SET client_encoding",
     "SET standard_conforming",
@@ -86,6 +86,12 @@ def settings(script: str) -> list[str]:
     """Return the statements of ``database`` that come before the load."""
     statements = database(script, Purpose.TEST)
     return [one for one in statements if one.startswith(_SESSION[:2]) or _SETTING.match(one)]
+
+
+def tablespace_of(script: str) -> str:
+    """Return the tablespace of the database that ``script`` creates, empty for the default one."""
+    found = re.search(rf"(?m)^CREATE DATABASE .* TABLESPACE = ({_NAME});$", script)
+    return found[1] if found else ""
 
 
 def database(script: str, purpose: Purpose) -> list[str]:

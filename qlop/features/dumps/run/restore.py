@@ -179,9 +179,7 @@ class Restorer:
             begun.append(True)
 
         try:
-            problems, clients = await self._load(
-                swaps, accounts, report, begin, checksums=checksums
-            )
+            problems, notes = await self._load(swaps, accounts, report, begin, checksums=checksums)
         except UnsureError as error:
             record(DumpTask(doing="", has_ended=True, problem=str(error)))
             raise
@@ -195,9 +193,7 @@ class Restorer:
             kept.append(
                 "Delete old databases with DROP DATABASE when you no longer need their rows."
             )
-        if clients:
-            kept.append(f"These clients were disconnected: {', '.join(sorted(clients))}.")
-        return DumpTask(doing="", problem=" ".join(problems[:3]), note=" ".join(kept))
+        return DumpTask(doing="", problem=" ".join(problems[:3]), note=" ".join(kept + notes))
 
     async def _load(
         self,
@@ -207,8 +203,8 @@ class Restorer:
         begin: Callable[[], None] = lambda: None,
         *,
         checksums: bool = True,
-    ) -> tuple[list[str], set[str]]:
-        """Take the steps that a test and a restore share. Return faults and disconnected clients."""
+    ) -> tuple[list[str], list[str]]:
+        """Take the steps that a test and a restore share. Return faults and notes."""
 
         def loading(one: Swap) -> None:
             report(f"restoring {one.stored.name} as {one.name} in {self.guest}")
@@ -228,7 +224,10 @@ class Restorer:
             report(f"putting the databases in their places in {self.guest}")
             if missing := await replacement.commit(begin):
                 problems.append(f"The tables were restored, but the rest is incomplete: {missing}")
-        return problems, replacement.gate.clients.union(*filter(None, early))
+        notes = [*replacement.notes]
+        if clients := replacement.gate.clients.union(*filter(None, early)):
+            notes.append(f"These clients were disconnected: {', '.join(sorted(clients))}.")
+        return problems, notes
 
     async def _remove_loaded(self) -> None:
         with contextlib.suppress(DumpError, PortError):  # The next restore or test removes them.
@@ -239,7 +238,7 @@ class Restorer:
     ) -> None:
         if not replace:
             raise DumpError(f"Database {name} already exists in guest {self.guest}.")
-        if not self.dump.is_restorable:
+        if not self.dump.was_restored:
             raise DumpError(
                 f"Database {name} exists, and the dump is not verified, so it may not replace"
                 " it. Restore it under another name."
@@ -268,9 +267,13 @@ class Restorer:
         """Delete what a test or an unfinished load has left. Return the other databases."""
         comments = await self.server.comments()
         tested = [name for name, comment in comments.items() if comment == TEST_COMMENT]
-        left = {*tested, *filter(swap.LOADED.fullmatch, comments)}
-        for name in left:
+        left = {*tested}
+        for name in tested:
             await self.server.drop(name)
+        for name in filter(swap.LOADED.fullmatch, comments.keys() - left):
+            with contextlib.suppress(DumpError):  # It takes room, but hinders no restore.
+                await self.server.drop(name)
+                left.add(name)
         if tested or accounts:
             await self.server.drop_test_accounts()
         return comments.keys() - left
