@@ -11,6 +11,7 @@ import subprocess
 import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -430,6 +431,53 @@ def test_dump_that_a_restore_cannot_load_is_not_verified(ward: Ward, tmp_path: P
     assert "The load needs the name of its database" in pair.verify(tmp_path, dump)
 
 
+@pytest.mark.parametrize("dumped", ["postgresql"], indirect=True)
+def test_subscription_does_not_feed_the_old_database(ward: Ward, tmp_path: Path) -> None:
+    live = ward.live
+    live.sql(
+        f"CREATE SUBSCRIPTION feed CONNECTION 'host={live.folder} dbname=none' PUBLICATION p"
+        " WITH (connect = off); ALTER SUBSCRIPTION feed ENABLE",
+        "ward",
+    )
+    dump = Pair(source=ward.pair.test, test=ward.pair.test).take(tmp_path, "ward")
+    fed = Ward(ward.pair, tmp_path, replace(dump, test=ward.dump.test))
+
+    with pytest.raises(DumpError, match="no database was changed") as refusal:
+        fed.restore()
+    live.sql(str(refusal.value).rpartition(": ")[2], "ward")
+
+    assert "Subscription feed of database ward is disabled" in fed.restore()
+    ward.pair.test.using(lambda server: server.drop("ward"))  # As after a failed load.
+
+
+@pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+def test_reader_from_another_database_is_named_before_the_load(ward: Ward) -> None:
+    reports = []
+    with subprocess.Popen(
+        ["mariadb", "-Nnu", "admin"], env=os.environ | dict(ward.live.environment), text=True,
+        stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+    ) as client:  # fmt: skip
+        print("BEGIN; SELECT connection_id() FROM ward.reg;", file=client.stdin, flush=True)
+        number = client.stdout.readline().strip()
+        with pytest.raises(DumpError, match=rf"admin@localhost \(KILL {number}\)\.$"):
+            ward.restore(report=reports.append)
+
+    assert (reports, numbers(ward.live)) == ([], {2})
+
+
+@pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+def test_view_that_is_missing_after_the_swap_is_named(ward: Ward, tmp_path: Path) -> None:
+    restore = own_dump(
+        ward,
+        tmp_path,
+        "CREATE DATABASE bills; CREATE TABLE bills.b (a int); CREATE VIEW v AS SELECT a FROM bills.b",
+    )
+    ward.live.sql("DROP DATABASE bills")
+
+    with pytest.raises(DumpError, match="view `v` is missing"):
+        restore()
+
+
 def other_disk(server: Server) -> Path:
     folder = server.folder / "big"
     folder.mkdir()
@@ -677,11 +725,16 @@ def test_commands_in_the_folder_create_the_role_that_dumped(dumped: Ward, tmp_pa
 
     with servers.postgresql(servers.ALL) as new:
         new.sql(f'DROP ROLE "{USER}"')
-        done = subprocess.run(
-            ["bash", *tmp_path.rglob(by_hand.FILE), key],
+        run = partial(
+            subprocess.run, ["bash", *tmp_path.rglob(by_hand.FILE), key],
             env=os.environ | dict(new.environment) | {"PGUSER": servers.ADMIN},
             capture_output=True, text=True, check=False,
         )  # fmt: skip
 
+        done = run()
         assert (done.returncode, done.stderr, numbers(new)) == (0, "", {1})
         assert new.sql(f"SELECT rolcanlogin FROM pg_roles WHERE rolname = '{USER}'") == "f"
+
+        new.sql("DROP DATABASE lab; ALTER ROLE report NOLOGIN")
+        assert "already exists" in run().stderr
+        assert new.sql("SELECT rolcanlogin FROM pg_roles WHERE rolname = 'report'") == "f"

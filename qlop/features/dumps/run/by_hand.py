@@ -27,8 +27,9 @@ admin() { runuser -u postgres -- "$@"; }
 if [ "$(psql -XAtw -c 'SHOW is_superuser' postgres 2>/dev/null)" = on ]; then admin() { "$@"; }; fi
 # If the folder of a tablespace is missing, create it, or add --no-tablespaces here.
 load() { admin pg_restore --exit-on-error --dbname=postgres "$@"; }
-
-accounts | admin psql -Xq --dbname=postgres 2>&1 | sed '/already exists/d'"""
+existing=$(admin psql -XAt -c 'SELECT datname FROM pg_database' postgres)
+absent() { if grep -qxF -- "$1" <<< "$existing"; then echo "Database $1 already exists." >&2; exit 1; fi; }
+"""
 _MARIADB: Final = f"""\
 sql() {{ mariadb {shlex.join(mariadb_scripts.CLIENT)} "$@"; }}
 tables() {{ decrypt "$1" | LC_ALL=C sed -E {shlex.quote(mariadb_scripts.TABLES)} | sql "$2"; }}
@@ -49,6 +50,10 @@ def commands(dump: StoredDump) -> str:
 
 def _postgresql(dump: StoredDump) -> Iterator[str]:
     yield _POSTGRESQL
+    yield from (
+        f"absent {shlex.quote(one.name)}" for one in dump.databases if one.name != "postgres"
+    )
+    yield "accounts | admin psql -Xq --dbname=postgres 2>&1 | sed '/already exists/d'"
     for one in dump.databases:
         create = "" if one.name == "postgres" else " --create"  # Each server has this database.
         yield f"decrypt {shlex.quote(one.file.name)} | load{create}"

@@ -12,7 +12,7 @@ from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.mariadb_tables import quoted
 
 NEEDED: Final = ("SELECT", "SHOW VIEW", "TRIGGER", "EVENT")
-_GRANT: Final = re.compile(r"GRANT ([A-Z_, ]+) ON (?:\*|`((?:[^`]|``)+)`)\.\* TO ")
+_GRANT: Final = re.compile(r"GRANT ([A-Z_, ]+) ON (?:\*|`((?:[^`]|``)+)`)\.\* TO (\S+)")
 _WILDCARDS: Final = {"%": ".*", "_": "."}
 
 
@@ -26,13 +26,7 @@ def check(grants: Sequence[str], account: str, databases: Sequence[str], *, are_
     # Routines and accounts are in the database mysql. No database has the empty name.
     wanted = [*((one, NEEDED) for one in databases), ("mysql", NEEDED[:1])]
     for database, needed in [("", NEEDED[:1])] * are_all + wanted:
-        granted = {
-            privilege
-            for match in found
-            if match[2] is None or _matches(match[2].replace("``", "`"), database)
-            for privilege in match[1].split(", ")
-        }
-        missing = ", ".join(one for one in needed if not granted & {one, "ALL PRIVILEGES"})
+        missing = ", ".join(one for one in needed if not _is_granted(found, one, database))
         if missing:
             user, _, host = account.rpartition("@")
             where = f"database {database}" if database else "all databases"
@@ -40,6 +34,19 @@ def check(grants: Sequence[str], account: str, databases: Sequence[str], *, are_
                 f"Account {account} lacks {missing} on {where}, so a dump would be incomplete."
                 f" Run: GRANT {missing} ON *.* TO {quoted(user)}@{quoted(host)};"
             )
+
+
+def _is_granted(lines: Sequence[re.Match[str]], privilege: str, database: str) -> bool:
+    """Return whether it is certain. Of a grantee's lines for a database, the server uses only one."""
+    has: dict[str, bool] = {}
+    for line in lines:
+        is_named = bool({privilege, "ALL PRIVILEGES"} & {*line[1].split(", ")})
+        if line[2] is None and is_named:
+            return True
+        if line[2] is not None and _matches(line[2].replace("``", "`"), database):
+            grantee = line[3] if "`@`" in line[3] or line[3] == "PUBLIC" else "its merged roles"
+            has[grantee] = is_named and has.get(grantee, True)
+    return any(has.values())
 
 
 def _matches(pattern: str, database: str) -> bool:

@@ -78,7 +78,10 @@ AND r.CONSTRAINT_NAME = k.CONSTRAINT_NAME
 ORDER BY 1, 2, 3, ORDINAL_POSITION
 """
 """The columns of all foreign keys."""
-_IF_DAMAGED: Final = "If a table of the old database is damaged, drop that table first."
+_IN_TRANSACTION: Final = """
+SELECT hex(concat(USER, '@', HOST, ' (KILL ', ID, ')')) FROM information_schema.PROCESSLIST
+JOIN information_schema.INNODB_TRX ON trx_mysql_thread_id = ID
+"""
 _REFUSE: Final = (
     "FOR EACH ROW SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT ="
     " 'qlop restores this database. If this lasts, run qlop restore-dump --replace again.'"
@@ -180,17 +183,19 @@ async def replacing(
 
     # A damaged table has no engine, and can't be locked.
     tables = [
-        f"{quoted(name)}.{quoted(table)} READ"
+        f"{quoted(name)}.{quoted(table)}"
         for name in old
         for (table,) in await _texts(keeper, f"{_TABLES} AND ENGINE IS NOT NULL", name)
     ]
-    locks = [f"LOCK TABLES {', '.join(tables)}"] if tables else []
+    read, write = (f"LOCK TABLES {f' {how}, '.join(tables)} {how}" for how in ("READ", "WRITE"))
+    # A reader from another database would stop the swap. Only a lock for writing finds it.
+    locks = [read, f"{write} WAIT 3", read] if tables else []
     async with AsyncExitStack() as stack:
         try:
             silence = f"SET wait_timeout = {SILENCE_S}"
             await stack.enter_async_context(gate.closed([_SETTINGS, silence, *locks]))
         except DumpError as error:
-            raise DumpError(f"{error}. {_IF_DAMAGED}") from None
+            raise await _with_remedy(server, error) from None
         yield Replacement(server=server, gate=gate, commit=commit, notes=steps.notes)
 
 
@@ -322,7 +327,21 @@ async def _outcome(
         if parts:
             return str(failure)
         raise PortError(ErrorKind.AMBIGUOUS, str(failure)) from None
-    raise DumpError(f"{error}. {_IF_DAMAGED}")
+    raise await _with_remedy(server, error)
+
+
+async def _with_remedy(server: DatabaseServer, error: DumpError) -> DumpError:
+    """Return an error of a lock or a rename, with what a person can do."""
+    if "ERROR 1205 " not in str(error):
+        return DumpError(
+            f"{error}. If a table of the old database is damaged, drop that table first."
+        )
+    found = await exchange(server.shell, "mariadb -BN", feed=feed_of(_IN_TRANSACTION))
+    clients = ", ".join(map(unhex, found.output.split())) or "see SHOW PROCESSLIST"
+    return DumpError(
+        "A client of another database uses the old tables. Stop it, and restore again."
+        f" Clients with an open transaction: {clients}."
+    )
 
 
 async def _triggers(session: SqlSession, swaps: Sequence[Swap]) -> set[tuple[str, ...]]:

@@ -181,6 +181,11 @@ class Postgresql(DatabaseServer):
     @override
     async def drop(self, database: str) -> None:
         async with self._connected(self.maintenance) as session:
+            for one in await postgresql_swap.subscriptions(session, database):
+                # Its slot at the publisher is that of the database in use.
+                detach = f"ALTER SUBSCRIPTION {one} SET (slot_name = NONE)"
+                async with self._connected(database) as inside:
+                    await inside.rows(detach, f"DROP SUBSCRIPTION {one}")
             await session.rows(f"DROP DATABASE {quoted(database)} WITH (FORCE)")
 
     @override

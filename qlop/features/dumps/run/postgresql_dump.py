@@ -41,6 +41,16 @@ SELECT {NAME}, row_security_active(c.oid), quote_ident(current_user)
 FROM {OF_USERS} AND relkind IN ('r', 'p', 'S') AND (row_security_active(c.oid)
 OR NOT has_table_privilege(c.oid, 'SELECT') OR NOT has_schema_privilege(n.oid, 'USAGE')) LIMIT 1
 """
+_HIDDEN: Final = """
+SELECT encode(convert_to(what, 'UTF8'), 'hex'), quote_ident(current_user) FROM (
+    SELECT 'subscription ' || subname FROM pg_subscription JOIN pg_database d ON d.oid = subdbid
+    WHERE datname = current_database()
+    UNION SELECT 'options of a user mapping for server ' || srvname FROM pg_user_mappings
+    WHERE umoptions IS NULL {}
+) o (what) WHERE current_setting('is_superuser') = 'off' ORDER BY 1
+"""
+"""pg_dump leaves these out, and succeeds."""
+_WITH_OPTIONS: Final = "AND umid IN (SELECT oid FROM pg_user_mapping WHERE umoptions IS NOT NULL)"
 _DATABASES: Final = """
 SELECT encode(convert_to(datname, 'UTF8'), 'hex') FROM pg_database
 WHERE datallowconn AND NOT datistemplate ORDER BY datname
@@ -151,7 +161,16 @@ async def _attempt(  # noqa: PLR0917
 
     found, _ = await together(measuring(), dumping())
     await _check_same_tables(session, unchecked)  # No lock keeps a schema from being renamed.
+    is_exact = (
+        await session.value("SELECT has_table_privilege('pg_user_mapping', 'SELECT')") == "t"
+    )
     return DumpedDatabase(
+        flaws=tuple(
+            [
+                f"The dump of database {database} lacks the {unhex(what)}. Run: ALTER ROLE {role} SUPERUSER;"
+                for what, role in await session.rows(_HIDDEN.format(_WITH_OPTIONS * is_exact))
+            ]
+        ),
         rows={table: (one.rows, one.rows) for table, one in found.items()},
         checksums={table: one.checksum for table, one in found.items()},
         properties=properties,

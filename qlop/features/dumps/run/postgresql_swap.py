@@ -13,7 +13,7 @@ from typing import Final
 from qlop.features.dumps.run.database_server import DatabaseServer, Replacement, Swap
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.postgresql_scripts import literal, quoted
-from qlop.features.dumps.run.sql_session import SqlSession
+from qlop.features.dumps.run.sql_session import SqlSession, unhex
 from qlop.features.dumps.run.swap import SILENCE_S, Gate
 from qlop.ports import ErrorKind, PortError
 
@@ -27,6 +27,13 @@ async def replacing(
 ) -> AsyncIterator[Replacement]:
     """Keep clients out of the old databases. The sessions are connected to none of them."""
     old = [one for one in swaps if one.kept]
+    notes: list[str] = []
+    for one in old:
+        for name in await subscriptions(keeper, one.name, "subenabled"):
+            raise DumpError(
+                f"Subscription {name} would go on writing to the old database. Run this in"
+                f" database {one.name}, and restore again: ALTER SUBSCRIPTION {name} DISABLE;"
+            )
     names = ", ".join(literal(one.name) for one in old) or "NULL"
     ids = f"(SELECT oid FROM pg_database WHERE datname IN ({names}))"
     evict = f"""
@@ -39,6 +46,12 @@ async def replacing(
 
     async def commit(begin: Callable[[], None]) -> str:
         await gate.stop()
+        for one in swaps:
+            notes.extend(
+                f"Subscription {name} of database {one.name} is disabled, and lacks the changes"
+                " since the dump. Create it again."
+                for name in await subscriptions(keeper, one.load.name)
+            )
         await holder.rows(*(_rename(one.load.name, one.name) for one in swaps))
         begin()
         try:
@@ -54,7 +67,16 @@ async def replacing(
         *(_rename(one.name, one.kept) for one in old),
     ]
     async with gate.closed(locks):
-        yield Replacement(server=server, gate=gate, commit=commit)
+        yield Replacement(server=server, gate=gate, commit=commit, notes=notes)
+
+
+async def subscriptions(session: SqlSession, database: str, condition: str = "true") -> list[str]:
+    """Return the subscriptions of a database, quoted."""
+    found = await session.rows(
+        "SELECT encode(convert_to(quote_ident(subname), 'UTF8'), 'hex') FROM pg_subscription JOIN"
+        f" pg_database d ON d.oid = subdbid WHERE datname = {literal(database)} AND {condition}"
+    )
+    return [unhex(name) for (name,) in found]
 
 
 def closing(swap: Swap) -> str:

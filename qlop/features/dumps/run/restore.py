@@ -224,6 +224,11 @@ class Restorer:
             report(f"putting the databases in their places in {self.guest}")
             if missing := await replacement.commit(begin):
                 problems.append(f"The tables were restored, but the rest is incomplete: {missing}")
+        for one in swaps:
+            if missing or (one.load.purpose is Purpose.TEST and not problems):
+                with _noting(problems, f"Database {one.name} has its tables, but is incomplete:"):
+                    placed = changed(one.load, name=one.name)
+                    await comparison.compare_objects(self.server, one.stored, placed)
         notes = [*replacement.notes]
         if clients := replacement.gate.clients.union(*filter(None, early)):
             notes.append(f"These clients were disconnected: {', '.join(sorted(clients))}.")
@@ -279,7 +284,7 @@ class Restorer:
         return comments.keys() - left
 
     async def _load_for_test(self, wanted: Wanted) -> None:
-        """Restore the accounts and databases like ``restore``, and check the result of the swap."""
+        """Restore the accounts and databases like ``restore``."""
         script = await self._accounts()
         await self.server.create_accounts(script, Purpose.TEST)
         swaps = [
@@ -287,10 +292,6 @@ class Restorer:
             for one in await self._swaps(wanted, (), None, replace=False)
         ]
         problems, _ = await self._load(swaps, script)
-        for one in () if problems else swaps:
-            with _noting(problems, f"Database {one.name} has its tables, but is incomplete:"):
-                placed = changed(one.load, name=one.name)
-                await comparison.compare_objects(self.server, one.stored, placed)
         if problems:
             raise DumpError(" ".join(problems[:3]))
 

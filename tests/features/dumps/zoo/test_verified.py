@@ -307,6 +307,25 @@ def test_missing_privilege_stops_the_dump_and_the_remedy_works(
     assert pair.take(tmp_path).row_count == 1000
 
 
+@POSTGRESQL
+def test_objects_that_only_a_superuser_dumps_are_flaws(pair: Pair, tmp_path: Path) -> None:
+    sql(
+        pair,
+        "CREATE FOREIGN DATA WRAPPER w; CREATE SERVER far FOREIGN DATA WRAPPER w;"
+        "CREATE SERVER near FOREIGN DATA WRAPPER w; CREATE USER MAPPING FOR admin SERVER near;"
+        "CREATE USER MAPPING FOR admin SERVER far OPTIONS (password 'p');"
+        "CREATE SUBSCRIPTION feed CONNECTION '' PUBLICATION p WITH (connect = off, slot_name = NONE)",
+    )
+    try:
+        mapping, subscription = pair.take(tmp_path, "lab").flaws
+        assert ("server far" in mapping, "subscription feed" in subscription) == (True, True)
+        sql(pair, mapping.partition("Run: ")[2])
+        (other := tmp_path / "other").mkdir()
+        assert pair.take(other, "lab").flaws == ()
+    finally:
+        sql(pair, f'DROP SUBSCRIPTION feed; ALTER ROLE "{USER}" NOSUPERUSER')
+
+
 @MARIADB
 def test_privileges_of_a_role_on_one_database_are_enough(pair: Pair, tmp_path: Path) -> None:
     account = f"'{USER}'@localhost"
@@ -320,6 +339,9 @@ def test_privileges_of_a_role_on_one_database_are_enough(pair: Pair, tmp_path: P
         with pytest.raises(DumpError, match="lacks TRIGGER on database other"):
             pair.take(tmp_path)
         assert pair.take(tmp_path, "lab").databases[0].objects == ("trigger `t`",)
+        sql(pair, "GRANT SELECT ON lab.* TO dumps")  # The server uses only the most specific line.
+        with pytest.raises(DumpError, match="lacks TRIGGER on database lab"):
+            pair.take(tmp_path, "lab")
     finally:
         sql(
             pair,
