@@ -478,6 +478,25 @@ def test_view_that_is_missing_after_the_swap_is_named(ward: Ward, tmp_path: Path
         restore()
 
 
+def test_order_restores_a_membership_of_old_accounts_or_names_it(
+    ward: Ward, tmp_path: Path
+) -> None:
+    live, is_mariadb = ward.live, ward.live.engine == "mariadb"
+    user = "report@localhost" if is_mariadb else "report"
+    default = f"SET DEFAULT ROLE {{}} FOR {user};" * is_mariadb
+    show = (
+        f"SHOW GRANTS FOR {user}" if is_mariadb else "SELECT pg_has_role('report', 'rd', 'USAGE')"
+    )
+    live.sql(f"CREATE ROLE rd; CREATE USER {user}; GRANT rd TO {user}; {default.format('rd')}")
+    dump = Pair(source=ward.pair.test, test=ward.pair.test).take(tmp_path, "ward")
+    before = live.sql(f"{show}; {default.format('NONE')} REVOKE rd FROM {user}")
+
+    ordered = Ward(ward.pair, tmp_path, replace(dump, test=ward.dump.test))
+    remedy = ordered.restore(ordered_at=dump.ended_at).partition("run: ")[2]
+
+    assert live.sql(f"{remedy} {show}; DROP ROLE rd") == before
+
+
 def other_disk(server: Server) -> Path:
     folder = server.folder / "big"
     folder.mkdir()

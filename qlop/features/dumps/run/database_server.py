@@ -39,6 +39,8 @@ _COMPRESSED: Final = (
 Without ``stdbuf``, which not every guest has, pg_dump wakes zstd for each 4 KiB.
 """
 EXPAND: Final = "zstd -d --quiet --stdout"
+LEFT_OUT: Final = "-- left out: "
+"""In a script of accounts, this is before a statement that only a person can run."""
 TEST_ROLE: Final = "qlop_restore_test"
 """Accounts that a test has created are members of this role, which has no privileges."""
 

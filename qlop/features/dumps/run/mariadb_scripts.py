@@ -9,7 +9,7 @@ from collections.abc import Collection
 from dataclasses import replace
 from typing import Final
 
-from qlop.features.dumps.run.database_server import TEST_ROLE
+from qlop.features.dumps.run.database_server import LEFT_OUT, TEST_ROLE
 from qlop.features.dumps.run.failure import failed_command
 from qlop.features.dumps.run.mariadb_dump import PACKET
 from qlop.features.dumps.run.mariadb_tables import literal, quoted
@@ -50,6 +50,10 @@ _NAME: Final = r"`(?:[^`]|``)*+`"
 _ACCOUNT: Final = rf"{_NAME}(?:@{_NAME})?"
 _USER: Final = re.compile(rf"CREATE USER IF NOT EXISTS ({_ACCOUNT})")
 _GRANT: Final = re.compile(rf"GRANT ((?:{_NAME}|[^`])+?) TO ({_ACCOUNT}|PUBLIC)")
+_MEMBERSHIP: Final = re.compile(
+    rf"(?:/\*M!\d+ )?((?:GRANT {_NAME} TO |SET DEFAULT ROLE ').*?)(?: \*/)?;"
+)
+"""Only the administrator of an existing role can grant it."""
 _UNWANTED: Final = ("/*M!100005 GRANT ", "GRANT PROXY ON ``@", "GRANT PROXY ON ''@")
 """The first is repeated by a later line. The others are from MariaDB's installer, for root: 10.11.18
 writes single quotes."""
@@ -162,7 +166,10 @@ def missing_accounts(script: str, present: str) -> str:
             is_wanted = is_new_role or (privileges([line]) and not found[1].endswith(" *.*"))
         else:
             is_wanted = not (is_known and "DEFAULT ROLE" in line)
-        lines += [line] if is_wanted else []
+        if is_wanted:
+            lines.append(line)
+        elif (member := _MEMBERSHIP.fullmatch(line)) and line not in present:
+            lines.append(f"{LEFT_OUT}{member[1]};")
     return "\n".join(lines)
 
 

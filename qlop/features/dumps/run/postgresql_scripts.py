@@ -65,13 +65,13 @@ def accounts(script: str, server: Server, purpose: Purpose) -> list[str]:
 
 
 def missing_accounts(script: str, roles: frozenset[str]) -> str:
-    """Return the statements of ``script`` about roles that are not among ``roles``."""
+    """Return the memberships in ``script``, and all about roles that are not among ``roles``."""
     return "\n".join(
         statement
         for statement in _statements(script)
         if statement.startswith(_SESSION)
         or ((found := _ROLE.match(statement)) and found[1] not in roles)
-        or ((found := _MEMBER.match(statement)) and found[1] not in roles)
+        or _MEMBER.match(statement)
     )
 
 

@@ -7,6 +7,7 @@ them get their real names. A database that had such a name is kept, and qlop nev
 import asyncio
 import contextlib
 import itertools
+import re
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from dataclasses import replace as changed
@@ -18,6 +19,7 @@ from qlop.features.dumps.run import comparison, swap
 from qlop.features.dumps.run.archive import DumpFolder
 from qlop.features.dumps.run.database_server import (
     EXPAND,
+    LEFT_OUT,
     DatabaseServer,
     Load,
     Purpose,
@@ -125,6 +127,8 @@ class Restorer:
             report(f"restoring the accounts in {self.guest}")
             script = script if accounts else await self.server.missing_accounts(script)
             await self.server.create_accounts(script, Purpose.USE)
+            if left := " ".join(re.findall(f"(?m)^{LEFT_OUT}(.*)", script)):
+                notes.append(f"Existing accounts lack roles of the dump. To add them, run: {left}")
         else:
             needed = [await self.server.create_needed_accounts(script, one.load) for one in swaps]
             if roles := ", ".join(itertools.chain(*needed)):

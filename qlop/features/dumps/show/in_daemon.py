@@ -31,6 +31,8 @@ def problems(status: Status, delay: timedelta) -> Problems:
 
 
 def _list(view: View, name: str | None = None) -> Answer:
+    if view.source is None:
+        raise NoAnswerError(503, "The daemon has made no plan yet. See `qlop status`.\n")
     found = [one for one in view.dumps if name in {None, one.name}]
     if name is not None and not found:
         hint = subject_names.hint(name, tuple(one.name for one in view.dumps))

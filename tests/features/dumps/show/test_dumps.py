@@ -4,10 +4,14 @@ import json
 from dataclasses import replace
 from datetime import timedelta
 
+import pytest
+
 from qlop.features.dumps.show import dumps, in_daemon
 from qlop.text import line
+from qlop.text.route import NoAnswerError
 from tests.features.dumps.test_archive import FLAWED, dump
 from tests.render import golden, worlds
+from tests.web.views import VIEW
 
 
 def test_dumps_are_listed_with_what_is_wrong() -> None:
@@ -67,3 +71,8 @@ def test_small_dump_is_a_problem() -> None:
     assert problem.title == "The dump lis is small."
     assert "Database lis has 0 rows. Check the data." in text
     assert "small, verified in apm" in text
+
+
+def test_daemon_without_a_plan_does_not_say_that_no_dump_exists() -> None:
+    with pytest.raises(NoAnswerError, match="no plan yet"):
+        in_daemon.ROUTES["GET /dumps"](replace(VIEW, source=None, dumps=()))
