@@ -10,12 +10,12 @@ from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.creation import create_guest
+from qlop.guests.data import replicas
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import last_seen, own_backups
-from qlop.guests.ownership.catalogue import REPAIR, summary
+from qlop.guests.ownership.catalogue import summary
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import previous, unread_hold
-from qlop.guests.restore import replicas
 from qlop.model.backup_status import OfferedRestore
 from qlop.model.command_error import CommandError
 from qlop.model.desired.source_name import may_return_to
@@ -135,12 +135,13 @@ def choose(
         vanished_guest(seen, want)
     else:
         guest_in_use.existing(seen, want)
-    own = own_backups.OwnBackups(PlanBuilder(seen.source), want)
+    builder = PlanBuilder(seen.source)
+    own, repair = own_backups.OwnBackups(builder, want), builder.catalogue.repair(want)
     choice, who = own.choice(at), f"{want.name} ({own.line[-1].vmid})"
     found, unseen = choice.found, choice.unseen
     if found is None and unseen:
         raise CommandError(
-            f"qlop can't see all backups of {who}: {summary(unseen)}. Nothing was changed.", REPAIR
+            f"qlop can't see all backups of {who}: {summary(unseen)}. Nothing was changed.", repair
         )
     if found is None:
         raise _no_backup(own, want.name, who, choice.notes, at)
@@ -152,10 +153,10 @@ def choose(
         raise CommandError(
             f"qlop can't tell which backup of {who} is the newest: {summary(blocking)}."
             " Nothing was changed.",
-            f"{REPAIR} To take the readable backup from {utc_text(taken_at)}, add `{way}`.",
+            f"{repair} To take the readable backup from {utc_text(taken_at)}, add `{way}`.",
         )
     notes = (*([f"Ignored: {summary(unseen)}."] if unseen else []), *choice.notes)
-    lacking = DiskData(PlanBuilder(seen.source), want).restore_warnings(found.backup.volume)
+    lacking = DiskData(builder, want).restore_warnings(found.backup.volume)
     return Chosen(backup=found.backup, warnings=(*notes, *_warnings(seen, want, found), *lacking))
 
 
@@ -275,6 +276,8 @@ def undo_restore(head: Head, seen: CycleResult, want: DesiredGuest) -> UndoResto
             " A guest that gave its persistent disks away does not count.",
             f"see: qlop history {want.name}",
         )
+    if held := DiskData(PlanBuilder(seen.source), want).undo_hold(older):
+        raise CommandError(held.message, held.remedy)
     return UndoRestore(
         **head,
         service=want.service,

@@ -217,6 +217,8 @@ class Recreate(ReplicaOrder):
     missing_since: datetime
     empty: tuple[str, ...] | None = field(default=None, repr=False)
     """The disks with data that come back empty. None in orders of older versions."""
+    lost_with: NodeName | None = field(default=None, repr=False)
+    """The node of the ``qlop restore --node`` that gave the order."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -241,6 +243,8 @@ class Restore(ReplicaOrder):
     """The dump that replaces the databases of the restored guest. The order is revoked then."""
     more_dumps: tuple[tuple[str, datetime], ...] | None = field(default=None, repr=False)
     """The same for the other DatabaseDumps of the guest. The order is revoked after the last."""
+    lost_with: NodeName | None = field(default=None, repr=False)
+    """The node of the ``qlop restore --node`` that gave the order."""
 
     @property
     def dumps(self) -> dict[str, datetime]:

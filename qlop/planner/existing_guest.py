@@ -24,7 +24,7 @@ from qlop.guests.ownership.ownership import generations
 from qlop.guests.placement import choose_node, find_template
 from qlop.guests.preconditions import availability
 from qlop.guests.replacement import handover, predecessor, replace_guest
-from qlop.guests.restore import swap, undo
+from qlop.guests.restore import missing, swap, undo
 from qlop.guests.rollback import replication_base, rollback_snapshot, trial
 from qlop.model.action.action import RegenerateCloudInit, ShutdownGuest
 from qlop.model.action.action_id import action_id
@@ -46,6 +46,7 @@ def plan_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -
     proposal = first_boot.with_cd(builder, want, needs(builder, want, guest))
     proposal = ordered_backups.first(builder, want, guest, proposal)
     builder.add_actions(want.name, guest.vmid, want.replica, proposal)
+    missing.offer_earlier(builder, want)
 
 
 def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Proposal:

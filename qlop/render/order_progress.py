@@ -173,7 +173,7 @@ def _working(
         return _unfinished(guest)
     is_restored = order not in status.orders and guest.power is not None and guest.vmid != old
     if not is_restored or (want.power is Power.RUNNING and guest.power is not Power.RUNNING):
-        return _failure(order, want.name, source) or _unfinished(guest)
+        return _failure(order, want.name, source, guest) or _unfinished(guest)
     where = f"{want.name} is guest {guest.vmid} on {guest.node}"
     health = guest.health if want.power is Power.RUNNING else None
     if health is not None and guest.is_unhealthy and guest.name in status.unhealthy:
@@ -203,15 +203,19 @@ def _is_being_changed(guest: SubjectStatus) -> bool:
     return any(Verb(subject_and_verb(one)[1]) not in ROUTINE for one in (*planned, *running))
 
 
-def _failure(order: Followed, name: str, source: PlanInput) -> OrderProgress | None:
+def _failure(
+    order: Followed, name: str, source: PlanInput, guest: SubjectStatus | None = None
+) -> OrderProgress | None:
     """Return the failure of an action on a guest since the order, None if none has failed."""
+    held = held_in(guest.verdict) if guest is not None else None
+    remedy = (held and held.remedy) or "qlop may try again."
     for action, failure in source.history.failures.items():
         subject, verb = subject_and_verb(action)
         if subject == name and failure.at >= order.at:
             return OrderProgress(
                 Stage.FAILED,
                 f"The {verb} of {name} has failed: {failure.message}",
-                f"qlop may try again. To end the order: `qlop revoke {order.id}`.",
+                f"{remedy} To end the order: `qlop revoke {order.id}`.",
             )
     return None
 

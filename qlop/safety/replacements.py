@@ -23,10 +23,11 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark, parse_mark, strip_mark
 from qlop.model.ids import ReplicaId, VmId
 from qlop.model.plan.plan import OtherGuest, Plan, PlanInput, PlannedAction
+from qlop.safety.disk_data import is_approved_loss
 from qlop.safety.finding import refused
 from qlop.safety.lines import last_turn
 from qlop.safety.managed_guests import ManagedGuest, managed_guests
-from qlop.safety.restores import is_ordered_swap
+from qlop.safety.restores import is_just_restored, is_ordered_swap
 
 Managed = dict[VmId, ManagedGuest]
 
@@ -55,7 +56,7 @@ def check_replacements(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             case act.StartGuest() | act.ResumeGuest():
                 yield from _check_start(source, managed, planned, shut_down, moved)
             case act.ConfigureGuest() as action:
-                yield from _check_new_disks(managed, planned, action)
+                yield from _check_new_disks(source, managed, planned, action)
                 yield from _check_successor(managed, planned)
             case act.ResizeDisk() | act.AssignPool():
                 yield from _check_successor(managed, planned)
@@ -197,12 +198,15 @@ def _without_replacement(mark: OwnerMark) -> OwnerMark:
 
 
 def _check_new_disks(
-    managed: Managed, planned: PlannedAction, action: ConfigureGuest
+    source: PlanInput, managed: Managed, planned: PlannedAction, action: ConfigureGuest
 ) -> Iterator[Finding]:
     """Check that no empty disk is created in place of a persistent one."""
     if action.vmid not in managed:
         return
     own = managed[action.vmid]
+    is_in_use = [turn.vmid for turn in own.mark.line[-1:]] == [action.vmid]
+    if is_in_use and (is_approved_loss(source, planned) or is_just_restored(source, planned)):
+        return
     for other in _other_guests(managed, _replica(own), action.vmid):
         new = (action.set.keys() & set(other.mark.moved_disks)) - own.config.disks.keys()
         is_next = all(

@@ -1,6 +1,6 @@
 """Check restores from backups against the orders and the journal."""
 
-from qlop.model.action.action import MarkForReplacement, RestoreGuest
+from qlop.model.action.action import MarkForReplacement, RestoreGuest, Verb
 from qlop.model.active_orders import in_force
 from qlop.model.desired.source_name import guest_name
 from qlop.model.guest.guest import GuestKind, Power
@@ -24,6 +24,15 @@ def is_ordered(source: PlanInput, planned: PlannedAction) -> bool:
     return (
         gone is not None and gone.since == order.missing_since and gone.guest.vmid == action.vmid
     )
+
+
+def is_just_restored(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether an action is for a missing guest that an order in force has brought back."""
+    replica = (planned.service, planned.index)
+    order = in_force(source.orders, source.now).restores.get(replica)
+    made = source.history.reservations.get(replica)
+    is_made = made is not None and (made.vmid, made.by) == (planned.action.vmid, Verb.RESTORE)
+    return is_made and isinstance(order, Restore) and order.replaces is None
 
 
 def is_ordered_swap(source: PlanInput, planned: PlannedAction) -> bool:

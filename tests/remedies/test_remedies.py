@@ -383,9 +383,12 @@ CASES = {
 
 IN_THE_LAW_OF_DATA = (
     "data/disk_data: qlop restore",
-    "restore/missing: qlop restore",
+    "existence/own_backups: qlop restore",
+    "ownership/catalogue: qlop claim",
+    "preconditions/suspend: qlop restore",
+    "restore/missing: qlop revoke",
 )
-"""Pinned cases of ``tests/laws/data_safety/test_data.py`` run these commands."""
+"""Pinned cases of ``tests/laws/data_safety/test_data.py`` and ``tests/laws/recovery`` run these commands."""
 
 NOT_HOLDS = (
     "existence/deleted_guests: qlop rename",

@@ -43,7 +43,9 @@ def check(plan: SitePlan) -> None:
     if not plan.vanished and all(row.way is not Way.EXISTS for row in plan.guests):
         _check_journal(plan)
         if doubts := [row.note for row in plan.guests if row.hold and row.way is Way.LOST]:
-            raise CommandError("qlop can't read the backups. Nothing was changed.", doubts[0])
+            raise CommandError(
+                "qlop can't tell whose the backups are. Nothing was changed.", doubts[0]
+            )
         others = sorted(
             {one.cluster for one in deleted_guests.unnamed(plan.builder) if one.cluster}
         )

@@ -79,6 +79,7 @@ def _of(
                 volume=row.backup,
                 storage=row.storage,
                 missing_since=gone.since,
+                lost_with=plan.wishes.node,
             )
             if dumps:
                 (name, at), *more = dumps.items()
@@ -92,6 +93,7 @@ def _of(
             name=want.name,
             missing_since=gone.since,
             empty=DiskData(plan.builder, want).emptied(gone.guest),
+            lost_with=plan.wishes.node,
         )
     elif row.way in _MISSING:
         yield from _keep_missing(plan, want, row, sign)

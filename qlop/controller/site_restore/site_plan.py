@@ -11,6 +11,7 @@ from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import node_check
 from qlop.guests.creation import creation_actions, restored_disks
+from qlop.guests.data import replicas
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import (
     deleted_guests,
@@ -20,9 +21,9 @@ from qlop.guests.existence import (
     own_backups,
 )
 from qlop.guests.gates.restore_order import by_priority
-from qlop.guests.ownership.catalogue import REPAIR, summary
+from qlop.guests.ownership.catalogue import summary
 from qlop.guests.placement import choose_node, find_template
-from qlop.guests.restore import missing, replicas
+from qlop.guests.restore import missing
 from qlop.model.action.action import RestoreGuest
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import CloneSource, DesiredGuest, ExistingSource
@@ -32,7 +33,7 @@ from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import BackupContent, ObservedBackup
-from qlop.model.orders import NO_END, Restore, Suspend
+from qlop.model.orders import NO_END, Recreate, Restore, Suspend
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Comeback, Way
 from qlop.model.plan.verdict import Held, Hold, held_in
@@ -126,8 +127,11 @@ class SitePlan:
             return gone.guest.node == self.wishes.node or gone.guest.is_only_named
         if want.replica not in self.builder.ownership.owned and self.has_gap:
             return True  # It has no backup, and the journal does not know its node.
-        is_restored = isinstance(order, Restore) and order.missing_since is not None
-        return is_restored or want.replica in self.builder.orders.recreations
+        given = (order, self.builder.orders.recreations.get(want.replica))
+        return any(
+            isinstance(one, Restore | Recreate) and one.lost_with == self.wishes.node
+            for one in given
+        )
 
     def _comeback(self, want: DesiredGuest) -> Comeback:
         builder, row = self.builder, Comeback(name=want.name, way=Way.EXISTS)
@@ -152,7 +156,8 @@ class SitePlan:
         ):
             return self._restore(want, gone, same[0].backup, (), given)
         if choice.unseen and (choice.found is None or not self.wishes.ignores_unreadable):
-            return replace(row, way=Way.LOST, hold=Hold.MISSING, note=_unseen_text(want, choice))
+            note = _unseen_text(want, choice, builder.catalogue.repair(want))
+            return replace(row, way=Way.LOST, hold=Hold.MISSING, note=note)
         if choice.found is None or gone is None:
             return replace(row, way=Way.LOST, note=self._none_text(want, choice))
         ignored = [f"Ignored: {summary(choice.unseen)}."] if choice.unseen else []
@@ -160,14 +165,16 @@ class SitePlan:
 
     def _none_text(self, want: DesiredGuest, choice: own_backups.Choice) -> str:
         parts = [f"No backup was found{' from this time or before' if self.wishes.at else ''}."]
-        parts += choice.notes
-        if hint := deleted_guests.rename_hint(self.builder, want):
+        parts += (*choice.notes, deleted_guests.other_cluster_hint(self.builder, want))
+        gone = self.vanished.get(want.replica)
+        remains = replicas.remains_text(self.builder, gone.guest) if gone else ""
+        if hint := remains or deleted_guests.rename_hint(self.builder, want):
             parts.append(hint)
         elif self.wishes.at and want.replica in self.builder.catalogue.lost:
             parts.append(f"It has later backups: `qlop backups {want.name}`.")
         elif not isinstance(want.source, ExistingSource):
             parts.append(f"To create it without data, add `--empty {want.name}`.")
-        return " ".join(parts)
+        return " ".join(filter(None, parts))
 
     def _why_left(self, want: DesiredGuest, gone: VanishedGuest | None) -> str:
         if want.name in self.wishes.skip:
@@ -242,7 +249,7 @@ class SitePlan:
             )
         storage = StorageId(row.storage) if row.storage else None
         targets = restored_disks.layout(content, storage, want.disks).targets
-        lacking = DiskData(self.builder, want).missing_in(content)
+        lacking = DiskData(self.builder, want).missing_in(row.backup)
         notes = {
             copies: copies,
             f"The data of {', '.join(lacking)} is not in the backup.": lacking,
@@ -319,10 +326,10 @@ class SitePlan:
         return node_check.file_refusal(want, node, builder.capacity)
 
 
-def _unseen_text(want: DesiredGuest, choice: own_backups.Choice) -> str:
+def _unseen_text(want: DesiredGuest, choice: own_backups.Choice, repair: str) -> str:
     """Return why a guest is not restored while qlop can't see all of its backups."""
     why = f"qlop can't tell which backup is the newest: {summary(choice.unseen)}."
-    repair = f"{REPAIR} Then run this command again."
+    repair += " Then run this command again."
     if choice.found is None:
         return f"{want.name} may have a backup: {summary(choice.unseen)}. {repair}"
     at = utc_text(choice.found.backup.taken_at)

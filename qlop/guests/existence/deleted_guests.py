@@ -10,7 +10,7 @@ from datetime import datetime
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import last_seen
-from qlop.guests.ownership.catalogue import Ours, Unreadable
+from qlop.guests.ownership.catalogue import Ours, SomebodyElses, Unreadable, by_hand
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import ClusterName, ReplicaId, VmId
@@ -70,6 +70,17 @@ def rename_hint(builder: PlanBuilder, want: DesiredGuest) -> str:
         f"The backups of {', '.join(old)} match no manifest. If {want.service} was renamed:"
         f" `qlop rename {old[0] if len(old) == 1 else 'OLD'} {want.service}`."
     )
+
+
+def other_cluster_hint(builder: PlanBuilder, want: DesiredGuest) -> str:
+    """Return which other cluster has a backup of such a guest. This one may have had that name."""
+    for backup, owner in reversed(builder.catalogue.entries):
+        if isinstance(owner, SomebodyElses) and owner.cluster and owner.config:
+            mark = owner.config.mark
+            if mark is not None and (mark.service, mark.index) == want.replica:
+                found = f"Cluster {owner.cluster} has a backup of a guest with this name."
+                return f"{found} {by_hand(want, backup)}"
+    return ""
 
 
 def without_manifest(builder: PlanBuilder) -> Mapping[ReplicaId, StoredVolume]:

@@ -14,8 +14,8 @@ from dataclasses import replace
 from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.existence import deleted_guests, last_seen, unrecorded_creation
-from qlop.guests.ownership.catalogue import REPAIR, summary
+from qlop.guests.existence import deleted_guests, last_seen, missing_guest, unrecorded_creation
+from qlop.guests.ownership.catalogue import ADD_STORAGE, summary
 from qlop.model.action.action import Creation, MarkForReplacement, RestoreGuest
 from qlop.model.action.traits import traits_of
 from qlop.model.desired.source_name import is_restored
@@ -71,9 +71,27 @@ def hold(builder: PlanBuilder) -> None:
     doubts = _doubts(builder, waiting, has_gap=bool(evidence))
     rest = {subject: first for subject, first in waiting.items() if subject not in doubts}
     gap = _held(evidence) if evidence and not _is_confirmed(builder, rest) else None
+    gap = gap or (_storage_hold(builder) if waiting and not evidence else None)
     for subject, first in waiting.items():
         if held := doubts.get(subject) or gap or _unsearched(builder, first):
             builder.hold_from(subject, first.id, held)
+
+
+def _storage_hold(builder: PlanBuilder) -> Held | None:
+    """Return the hold of all creations while a new journal can't see a backup storage.
+
+    The first creation would end the search for earlier guests.
+    """
+    history, catalogue = builder.source.history, builder.catalogue
+    is_new = not history.replicas and not history.is_gap_confirmed
+    for want in builder.wanted.values() if is_new else ():
+        if want.has_data and (absent := catalogue.absent(want)):
+            return Held(
+                reason=Hold.NO_STORAGE,
+                message=f"qlop must first check that {want.name} has no backup: {absent[0]}.",
+                remedy=ADD_STORAGE,
+            )
+    return None
 
 
 def may_be_old(builder: PlanBuilder) -> bool:
@@ -107,8 +125,8 @@ def _doubts(
             found[subject] = Held(
                 reason=Hold.JOURNAL_INCOMPLETE,
                 message=f"Not created: {want.name} may have run before, and may have {why}.",
-                remedy=f"{REPAIR} qlop tries again every minute. If this is no backup of"
-                f" {want.name}: `qlop confirm-missing --ignore-unreadable`.",
+                remedy=f"{builder.catalogue.repair(want)} qlop tries again every minute. If this is"
+                f" no backup of {want.name}: `qlop confirm-missing --ignore-unreadable`.",
             )
     return found
 
@@ -118,6 +136,7 @@ def doubt(builder: PlanBuilder, want: DesiredGuest) -> str:
     if want.replica in builder.catalogue.lost:
         return ""
     texts = [text for _, text in builder.catalogue.doubts(want)]
+    texts += [f"a backup, but {why}" for why in builder.catalogue.absent(want)]
     return summary(texts) if texts else ""
 
 
@@ -255,7 +274,8 @@ def _is_confirmed(builder: PlanBuilder, waiting: dict[GuestName, PlannedAction])
         for first in waiting.values()
         if isinstance(first.action, Creation)
     } - builder.ownership.owned.keys()
-    if not created <= order.replicas:
+    rest = (builder.wanted.get(replica) for replica in created - order.replicas)
+    if not all(want and missing_guest.recreation(builder, want) for want in rest):
         return False
     builder.gap_confirmed_by = order.by
     return True

@@ -5,6 +5,7 @@ use the VMID that a restore needs, and let the retention delete the good backups
 """
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.data import replicas
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import last_seen, own_backups
 from qlop.guests.ownership import catalogue, ownership
@@ -13,7 +14,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import Observed, ObservedBackup
 from qlop.model.orders import Recreate
 from qlop.model.plan.questions import Questions
@@ -115,18 +116,19 @@ def _held(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held
         )
     found = None if isinstance(listed, Unknown) else own_backups.best(listed)
     message = f"{who} no longer exists. {_deletion_text(builder, gone)} {consequence}"
+    remains = replicas.remains_text(builder, guest)
     doubt = found.doubt if found is not None else ""
     if isinstance(listed, Unknown) or doubt not in {"", catalogue.NOT_READ}:
         return Held(
             reason=Hold.MISSING,
-            message=f"{message} {_doubt_text(listed, found)}",
+            message=f"{message} {_doubt_text(listed, found)} {remains}".rstrip(),
             remedy="Check the storage of the backups. qlop reads it again. To see all backups:"
             f" `qlop backups {want.name}`.",
         )
     newest = found.backup if found is not None else None
     return Held(
         reason=Hold.MISSING,
-        message=f"{message} {_backup_text(builder, data, newest)}",
+        message=f"{message} {_backup_text(data, newest)} {remains}".rstrip(),
         remedy=f"{_restore_text(observed, want, guest, newest)} {'' if doubt else recreate}".rstrip(),
     )
 
@@ -146,11 +148,10 @@ def _doubt_text(listed: object, found: own_backups.Judged[ObservedBackup] | None
     return f"Its backups could not be listed: {listed.reason}."
 
 
-def _backup_text(builder: PlanBuilder, data: DiskData, newest: ObservedBackup | None) -> str:
+def _backup_text(data: DiskData, newest: ObservedBackup | None) -> str:
     if newest is None:
         return "No storage has a backup of it."
-    content = builder.source.observed.backup_contents.get(newest.volume)
-    lacking = ", ".join(data.missing_in(content.value)) if isinstance(content, Known) else ""
+    lacking = ", ".join(data.missing_in(newest.volume))
     rest = f" It lacks {lacking}, which a restore leaves empty." if lacking else ""
     return f"Newest backup: {utc_text(newest.taken_at)} on storage {newest.storage}.{rest}"
 

@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from typing import Generic, Self, TypeVar
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import last_seen
 from qlop.guests.ownership.catalogue import NOT_READ, Ours, SomebodyElses, Unreadable, doubt_text
 from qlop.guests.ownership.marks import config_of
@@ -95,6 +96,10 @@ class OwnBackups:
         """
         own = self._builder.catalogue.ours.get(self._replica, ())
         self._others |= {backup.vmid for backup, _ in own} - self.vmids
+        if self._gone is not None:  # The journal may be from before an undo.
+            last = self.line[-1]
+            later = {backup.vmid for backup, one in own if one.mark.generation > last.generation}
+            self._others |= later - {last.vmid}
         self.vmids |= self._others
         return self
 
@@ -131,13 +136,7 @@ class OwnBackups:
                 gaps.append(listed.reason if isinstance(listed, Unknown) else NOT_LISTED)
             else:
                 gaps += observed.backup_gaps.get(vmid, ())
-        service = self._builder.source.desired.services.get(self._want.service)
-        name = service.backup.storage if service is not None and service.backup else None
-        # PVE does not list a disabled storage at all.
-        if name is not None and not any(
-            store.storage == name and store.active for store in observed.storages.values()
-        ):
-            gaps.append(f"storage {name} is not available on any node")
+        gaps += self._builder.catalogue.absent(self._want)
         return tuple(dict.fromkeys(gaps))
 
     def _listed(self, at: datetime | None) -> list[Judged[ObservedBackup]]:
@@ -176,7 +175,7 @@ class OwnBackups:
         return Choice(
             found=found,
             unseen=tuple(dict.fromkeys((*gaps, *doubts, *elsewhere))),
-            notes=tuple(self._notes(found, passed, listed)),
+            notes=(*self._notes(found, passed, listed), *self._with_more_disks(found, listed)),
         )
 
     def before(self, volume: str) -> ObservedBackup | None:
@@ -199,14 +198,14 @@ class OwnBackups:
             self._gone,
         )
         is_unsure = found is None or bool(gone and (history.gap or gone.is_only_named))
-        if is_unsure or (gone is not None and history.is_gap_confirmed):
-            self._builder.ask(Questions(vmid_uses=True, archived=True))
-        if not is_unsure:
+        if not is_unsure and gone is None:
             return ()
+        # Nothing shows that a journal is from before the last guest, except for the backups.
+        self._builder.ask(Questions(vmid_uses=True, archived=True))
         doubts = catalogue.doubts(self._want, found.backup.taken_at if found else None)
         return (
             *catalogue.unanswered,
-            *catalogue.unlisted,
+            *(catalogue.unlisted if is_unsure else ()),
             *(
                 text
                 for backup, text in doubts
@@ -235,6 +234,31 @@ class OwnBackups:
         if other := next((one for one in listed if one.vmid in earlier and not one.refusal), None):
             at = utc_text(other.backup.taken_at)
             yield f"Guest {other.vmid} was {self._want.name} too. Its newest backup is from {at}."
+
+    def _with_more_disks(
+        self, found: Judged[ObservedBackup] | None, listed: list[Judged[ObservedBackup]]
+    ) -> Iterator[str]:
+        """Yield the protected backups that have the disks which ``found`` lacks."""
+        data = DiskData(self._builder, self._want)
+        lacking = set(data.missing_in(found.backup.volume) if found else ())
+        for one in listed:
+            if not lacking or not one.backup.is_protected:
+                continue
+            self._builder.ask(Questions(backup_contents=frozenset({one.backup.volume})))
+            at = one.backup.taken_at
+            if one.doubt:
+                yield f"The protected backup from {utc_text(at)} may have more disks, but {one.doubt}."
+            elif one.counts and (slots := lacking & data.saved_in(one.backup.volume)):
+                lacking -= slots
+                yield (
+                    f"The backup from {utc_text(at)} has {', '.join(sorted(slots))}. To take it"
+                    f" instead: {self.command(one.backup)}."
+                )
+
+    def command(self, backup: ObservedBackup) -> str:
+        """Return the command that restores a backup."""
+        swap = " --swap" if self._gone is None else ""
+        return f"`qlop restore {self._want.name}{swap} --at {backup.taken_at.isoformat()}`"
 
     def preferred(
         self, backups: Iterable[Judged[Backup]], at: datetime | None = None

@@ -12,6 +12,7 @@ from qlop.guests.ownership.lookalike import Lookalike
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
+from qlop.model.subject import SubjectKind
 
 NAMED_MAX = 5
 """How many guests a message names. The others follow when a person has decided about these."""
@@ -44,6 +45,10 @@ def hold(builder: PlanBuilder, want: DesiredGuest, *, generation: int = 0) -> He
         f"{_text(match.guest)} may be {want.name} ({', '.join(match.reasons[:REASONS_MAX])})"
         for match in found
     )
+    service = builder.source.desired.services.get(want.service)
+    if service and service.backup and builder.source.observed.objects.get(SubjectKind.BACKUP_JOB):
+        is_saved = any(match.guest.vmid in builder.jobs_by_guest for match in found)
+        named += "" if is_saved else ". qlop does not back it up until you decide"
     return Held(
         reason=Hold.IDENTITY_MISMATCH if is_mismatch else Hold.POSSIBLE_DUPLICATE,
         message=f"Not created: {named}.",

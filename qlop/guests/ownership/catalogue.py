@@ -25,6 +25,7 @@ from qlop.model.plan.plan import PlanInput
 
 NOT_READ = "it has not been read yet"
 REPAIR = "Repair the storage, or add the encryption key of a Proxmox Backup Server."
+ADD_STORAGE = "Add or enable the storage in PVE, or correct backup.storage in the manifest."
 NOT_SEARCHED = "the backups of deleted guests have not been read yet"
 
 
@@ -76,17 +77,19 @@ class Catalogue:
         """Return whose a listed backup is."""
         content = self._source.observed.backup_contents.get(volume)
         config = Known(content.value.config) if isinstance(content, Known) else content
+        if (vmid, notes) in self._own_series:
+            notes = ""  # A job may still write the name from before a rename of the cluster.
         return self._owner(config, vmid, notes)
 
     def _owner(self, found: Reading[GuestConfig] | None, vmid: VmId, notes: str) -> Owner:
         noted, config = cluster_in(notes), found.value if isinstance(found, Known) else None
-        if noted is not None and noted not in self._clusters:
+        mark = config.mark if config is not None else None
+        if mark is None and noted is not None and noted not in self._clusters:
             return SomebodyElses(cluster=noted, config=config)
         if isinstance(found, Unknown):
             return Unreadable(reason=f"it can't be read: {found.reason}")
         if config is None:
             return Unreadable(reason=NOT_READ)
-        mark = config.mark
         if mark is None or mark.vmid != vmid:  # A copy by hand has the mark of its original.
             return SomebodyElses(config=config)
         if mark.cluster not in self._clusters:
@@ -107,6 +110,10 @@ class Catalogue:
             if not (isinstance(config, Known) and self._is_no_loss(backup.vmid, config.value)):
                 found.append((backup, owner))
         return found
+
+    @cached_property
+    def _own_series(self) -> frozenset[tuple[VmId, str]]:
+        return frozenset((one.vmid, one.notes) for own in self.ours.values() for one, _ in own)
 
     def _is_no_loss(self, vmid: VmId, saved: GuestConfig) -> bool:
         if saved.mark is not None and purpose_of(saved.mark.service):
@@ -152,6 +159,25 @@ class Catalogue:
         names = uses.unlisted if uses is not None else ()
         return tuple(f"storage {name} can't list all its backups" for name in names)
 
+    def absent(self, want: DesiredGuest) -> tuple[str, ...]:
+        """Return a message if no node has the storage for the backups of a guest.
+
+        PVE does not list a disabled storage at all, so no read fails for it.
+        """
+        service = self._source.desired.services.get(want.service)
+        name = service.backup.storage if service is not None and service.backup else None
+        stores = self._source.observed.storages.values()
+        if name is None or any(store.storage == name and store.active for store in stores):
+            return ()
+        return (f"storage {name} is not available on any node",)
+
+    def repair(self, want: DesiredGuest) -> str:
+        """Return what a person can do about the doubts of a guest."""
+        newest = next((one for one, _ in self.doubts(want) if one in self._unmarked), None)
+        if newest is not None:
+            return f"{REPAIR} " * bool(self.unreadable) + by_hand(want, newest)
+        return ADD_STORAGE if self.absent(want) else REPAIR
+
     def doubts(
         self, want: DesiredGuest, after: datetime | None = None
     ) -> Iterator[tuple[StoredVolume, str]]:
@@ -160,11 +186,16 @@ class Catalogue:
         ``after`` is the time of its best backup, if it has one.
         """
         names = {want.name, name_in(want.options)} - {""}
+
+        def is_newer(backup: StoredVolume) -> bool:
+            return after is None or (backup.taken_at is not None and backup.taken_at > after)
+
         for backup, why in self.unreadable:
-            is_newer = after is None or (backup.taken_at is not None and backup.taken_at > after)
-            if is_newer and self._may_be(backup, want, names, has_backup=after is not None):
+            if is_newer(backup) and self._may_be(
+                backup, want, names, has_backup=after is not None
+            ):
                 yield backup, doubt_text(backup.volume, backup.taken_at, why.reason)
-        for backup in self._unmarked if after is None else ():
+        for backup in filter(is_newer, self._unmarked):
             if guest_name_in(backup.notes) in names:
                 why_not = "it has the name of this guest, but no owner mark"
                 yield backup, doubt_text(backup.volume, backup.taken_at, why_not)
@@ -201,6 +232,14 @@ class Catalogue:
                 replica = owner.replica if isinstance(owner, Ours) else None
                 found.setdefault(backup.vmid, {})[replica] = backup.notes
         return found
+
+
+def by_hand(want: DesiredGuest, backup: StoredVolume) -> str:
+    """Return how a person uses a backup that is not provably a guest's."""
+    return (
+        f"If that is {want.name}, restore {backup.volume} in PVE, and clear the notes of the"
+        f" restored guest. Then run `qlop claim {want.name} VMID`."
+    )
 
 
 def doubt_text(volume: str, taken_at: datetime | None, reason: str) -> str:

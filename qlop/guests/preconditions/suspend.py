@@ -1,15 +1,17 @@
 """Do not change suspended guests, and change nothing during a freeze."""
 
 from collections.abc import Iterable
+from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.action.action import nodes_of
+from qlop.model.action.action import ProtectBackup, nodes_of
 from qlop.model.active_orders import Orders
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Freeze, Suspend
+from qlop.model.order_head import Head
+from qlop.model.orders import Freeze, Revoke, Suspend
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.plan.verdict import Held, Hold
 
@@ -24,10 +26,22 @@ def hold_suspended(builder: PlanBuilder) -> None:
     freeze = max(orders.freezes, key=lambda order: order.until, default=None)
     for subject, chain in list(builder.actions.items()):
         if held := hold_of(builder, chain):
-            builder.hold(subject, held)
+            builder.hold(subject, _with_risk(held, chain[0]))
     if freeze is not None:
         for name in list(builder.object_actions):
             builder.set_object_verdict(name, _held(freeze))
+
+
+def _with_risk(held: Held, first: PlannedAction) -> Held:
+    """Return a hold with the backup that it leaves to the retention. PVE's jobs keep running."""
+    action = first.action
+    if not isinstance(action, ProtectBackup) or not action.protected:
+        return held
+    return replace(
+        held,
+        message=f"{held.message} A backup job may delete {action.volume}, although {first.reason}.",
+        remedy="Protect this backup in PVE.",
+    )
 
 
 def hold_of(builder: PlanBuilder, chain: Iterable[PlannedAction]) -> Held | None:
@@ -67,6 +81,12 @@ def left_missing(orders: Orders, want: DesiredGuest) -> Held | None:
     return next((_held(one) for one in found if one.scope.name == want.name), None)
 
 
+def revocations(orders: Orders, want: DesiredGuest, head: Head) -> list[Revoke]:
+    """Return the order that ends ``left_missing``, because a person brings the guest back."""
+    found = (one for one in orders.suspensions if one.is_for_restore)
+    return [Revoke(**head, order=one.id) for one in found if one.scope.name == want.name][:1]
+
+
 def _suspension_of(orders: Orders, chain: Iterable[PlannedAction]) -> Suspend | None:
     """Return the order that forbids these actions on a guest, None if there is none."""
     for planned in chain:
@@ -85,6 +105,14 @@ def _held(order: Freeze | Suspend) -> Held:
             reason=Hold.FROZEN,
             message=f"{order.by} froze all changes until {until}{why}.",
             remedy="No action needed. To end the freeze now: `qlop revoke freeze`.",
+        )
+    if order.is_for_restore:
+        return Held(
+            reason=Hold.SUSPENDED,
+            message=f"{order.by} left {order.scope.text()} missing{why}.",
+            remedy="To look for its backups again: `qlop restore --all`. To give up its data:"
+            f" `qlop restore --all --empty {order.scope.name}`. To end only this hold:"
+            f" `qlop revoke {order.id}`.",
         )
     return Held(
         reason=Hold.SUSPENDED,

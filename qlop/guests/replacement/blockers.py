@@ -181,7 +181,8 @@ def missing_disk_hold(
         " one, but neither has it. The move was probably interrupted, and the"
         f" volume is still on its storage.{rest}",
         remedy=f"Run `{tool} --vmid {guest.vmid}` on {guest.node}: it lists the volume as"
-        f" unused. Attach it as {slots}. qlop then continues.",
+        f" unused. Attach it as {slots}. qlop then continues. If the volume is gone, add an"
+        f" empty {slots} to guest {guest.vmid} in PVE. Then see `qlop backups {want.name}`.",
     )
 
 
@@ -229,6 +230,12 @@ def _disks_hold(
             f" uses ({', '.join(slots)}). Reason: {reason}.",
             "Delete its snapshots, and remove snapshots.keep from the manifest"
             " until the guest has been replaced.",
+        )
+    if pending := ", ".join(sorted(have.pending.intersection(slots))):
+        # The pending value would stay with the old guest, and name a volume that it no longer has.
+        return _held(
+            f"The guest has to be replaced, but {pending} has a pending change. Reason: {reason}.",
+            "Reboot the guest first, or revert that change in PVE.",
         )
     for slot in slots:
         why = _move_refusal(builder, guest, have.disks[slot])

@@ -42,6 +42,8 @@ def missing_disk_hold(
     old = previous(builder.ownership, want.replica)
     if old is None or mark_of(guest).moved_disks:
         return None
+    if any(turn.vmid == guest.vmid for turn in mark_of(guest).line[-1:]):
+        return None  # Its turn began with all disks. ``DiskData`` knows those that it lost later.
     if any(turn.vmid != guest.vmid for turn in mark_of(old).line[-1:]):
         return None
     return blockers.missing_disk_hold(want, guest, old)

@@ -36,11 +36,18 @@ def _plan_guest(builder: PlanBuilder, want: DesiredGuest) -> bool:
         return False
     proposal = _restore(builder, want, order, gone.guest)
     builder.add_actions(want.name, None, want.replica, proposal)
-    held = held_in(builder.verdicts[want.name].verdict)
-    offer = after_failure(builder, want, order)
-    if held is not None and held.reason is Hold.BACKOFF and offer:
-        builder.reword_hold(want.name, replace(held, remedy=f"{offer} {held.remedy}"))
+    offer_earlier(builder, want)
     return True
+
+
+def offer_earlier(builder: PlanBuilder, want: DesiredGuest) -> None:
+    """Add the next best backup to the hold of a guest whose restore or swap has failed."""
+    order = builder.orders.restores.get(want.replica)
+    if not isinstance(order, Restore):
+        return
+    held, offer = held_in(builder.verdicts[want.name].verdict), after_failure(builder, want, order)
+    if held is not None and held.reason in {Hold.BACKOFF, Hold.HALF_MADE} and offer:
+        builder.reword_hold(want.name, replace(held, remedy=f"{offer} {held.remedy}"))
 
 
 def after_failure(builder: PlanBuilder, want: DesiredGuest, order: Restore) -> str:
@@ -54,11 +61,11 @@ def after_failure(builder: PlanBuilder, want: DesiredGuest, order: Restore) -> s
     own = own_backups.OwnBackups(builder, want)
     before = own.before(order.volume)
     if before is None:
-        return ""
+        give_up = f"The restore has failed. To give it up: `qlop revoke {order.id}`."
+        return give_up if order.replaces else ""
     return (
         f"The restore has failed. If the backup is damaged, take the one from"
-        f" {utc_text(before.taken_at)}: `qlop restore {want.name} --at"
-        f" {before.taken_at.isoformat()}`."
+        f" {utc_text(before.taken_at)}: {own.command(before)}."
     )
 
 

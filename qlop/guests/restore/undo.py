@@ -63,6 +63,9 @@ def plan_undo(
             remedy=f"`qlop revoke {order.id}`",
         )
     held = availability.hold(builder, want.name, previous) or blockers.ha_hold(builder, guest)
+    if lacking := DiskData(builder, want).undo_hold(previous):
+        revoke = f"To stay with guest {guest.vmid}: `qlop revoke {order.id}`."
+        held = held or replace(lacking, remedy=f"{lacking.remedy} {revoke}")
     if held is not None:
         return Proposal(held=held)
     reason = f"{order.by} ordered to return to guest {previous.vmid}"

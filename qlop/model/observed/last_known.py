@@ -27,7 +27,13 @@ class KnownDisks:
     saved: tuple[str, ...] | None = None
     """Those that new backups contain. None if qlop has not seen the guest yet."""
     cuts: tuple[tuple[str, datetime], ...] = ()
-    """Since when new backups lack the data of a disk, until its last backup is protected."""
+    """Since when new backups lack the data of a disk, until its last backup is protected.
+
+    A disk that was exchanged is named by its volume."""
+    kept: tuple[tuple[str, str], ...] = ()
+    """The protected backup of each former cut. If it turns out damaged, the cut applies again."""
+    volumes: tuple[tuple[str, str], ...] = ()
+    """The volume in each slot of ``saved``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -148,6 +148,7 @@ class ObservedBackup:
     verification: Verification
     notes: str = field(default="", compare=False)
     """The first line of its notes."""
+    is_protected: bool = field(default=False, compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -24,7 +24,7 @@ WAIT_S = 30.0
 """After this time, the remaining backups are left to the next observation."""
 
 FAILURES_MAX = 8
-"""After so many unreadable backups in a row, the rest of a series counts as unreadable too."""
+"""After so many unreadable backups in a row, the last one of a series decides about the rest."""
 
 Series = Sequence[StoredVolume]
 """The backups with the same storage, VMID and notes, the newest first."""
@@ -76,7 +76,7 @@ class BackupSearcher:
             if is_ended
             for backup in self._needed(series, observed.guests.get(series[0].vmid), cluster)
         )
-        read = tuple((backup, self._configs[backup.volume]) for backup in needed)
+        read = tuple((backup, self._configs[backup.volume]) for backup in dict.fromkeys(needed))
         volumes = {backup.volume for backup, _ in read}
         self._failed_at = {one: at for one, at in self._failed_at.items() if one in volumes}
         found = BackupSearch(read=read, is_finished=all(ended))
@@ -91,14 +91,18 @@ class BackupSearcher:
         ``guest`` has the VMID of the series now. From its first backup on, all are its own.
         """
         notes, failures = series[0].notes, 0
-        if guest is not None and guest.name and guest_name_in(notes) == guest.name:
+        is_unmarked = guest and isinstance(guest.config, Known) and not guest.config.value.mark
+        if guest and guest.name and guest_name_in(notes) == guest.name and not is_unmarked:
             return
-        for backup in series if guest is None else reversed(series):
+        ordered = series if guest is None else series[::-1]
+        for backup in ordered:
             yield backup
             found = self._configs[backup.volume]
             failures = 0 if isinstance(found, Known) else failures + 1
             if failures == FAILURES_MAX:
-                return
+                yield ordered[-1]
+                if not isinstance(self._configs[ordered[-1].volume], Known):
+                    return
             if isinstance(found, Known) and _ends_series(found.value, backup, guest, cluster):
                 return
 

@@ -15,6 +15,7 @@ from qlop.pve.parsers.parse_backup_archives import SUBTYPES, is_unfinished, veri
 from qlop.pve.parsers.payload import (
     FormatError,
     Row,
+    flag,
     instant,
     integer,
     objects_of,
@@ -176,4 +177,5 @@ def _backup(
         taken_at=begun,
         verification=verification_of(row, verifies=verifies),
         notes=text(row, "notes").partition("\n")[0].strip(),
+        is_protected=flag(row, "protected"),
     )

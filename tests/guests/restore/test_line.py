@@ -112,7 +112,7 @@ def test_hold_has_the_commands_for_ha_and_replication() -> None:
     ("changes", "notes", "refusal"),
     [
         ({}, "", ""),
-        ({}, "mail [qlop/v1 other]", "it is of cluster other"),
+        ({}, "web [qlop/v1 former-name]", ""),
         ({"cluster": "other"}, "", "it is of cluster other"),
         ({"line": parse_line(LINE)}, "", own_backups.NOT_IN_USE),
         ({"next_build": BACKUP}, "", own_backups.NOT_IN_USE),

@@ -72,7 +72,7 @@ class BlindApi:
         self.existing: frozenset[str] | None = None
         """The guests, volumes and snapshots at the first failure, None before it."""
         self._api, self._world, self._fault = api, world, fault
-        self._calls: Counter[str] = Counter()
+        self.calls: Counter[str] = Counter()
         self._in_phase: set[str] = set()
 
     def begin_phase(self) -> None:
@@ -84,8 +84,8 @@ class BlindApi:
         if call.is_mutation and not is_probe(call):
             return await self._change(call)
         text = _text(call)
-        self._calls[text] += 1
-        nth, fault = self._calls[text], self._fault
+        self.calls[text] += 1
+        nth, fault = self.calls[text], self._fault
         if text not in self._in_phase:
             self._in_phase.add(text)
             self.reads.append(Read(text, nth, _kind(call), call))
@@ -107,8 +107,8 @@ class BlindApi:
 
     async def _change(self, call: PveCall) -> Json:
         effect, text = _effect(call, self._world), f"{call.method.value} {call.path}"
-        if not self._calls[text]:  # The renewals of the lease begin no phases.
-            self._calls[text] = 1
+        if not self.calls[text]:  # The renewals of the lease begin no phases.
+            self.calls[text] = 1
             self.begin_phase()
         answer = await self._api.call(call)
         if effect is not None:

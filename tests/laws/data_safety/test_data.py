@@ -73,6 +73,11 @@ def test_data_survives_any_sequence(manifest: Manifest, steps: list[Step], has_j
             "swap",
         ),
         (Manifest(kind="container"), "reuse lose-site", "site restore"),
+        (Manifest(), "replace night remove-disk last-remedy", "restore"),
+        (Manifest(), "lose-journal delete last-remedy", "confirm-missing"),
+        (Manifest(), "leave-out night swap delete", "restore"),
+        (Manifest(), "remove-disk damage last-remedy", "revoke"),
+        (Manifest(), "replace remove-disk", "emptied"),
         (Manifest(), "swap wipe-notes lose-journal night", "doubt"),
     ],
 )

@@ -117,7 +117,8 @@ class DataSite(OperatedSite):
             await self._sim.run(min_s=60, until=self._is_stuck)
         self._check()
         self._is_settled = True
-        assert not [one for one in seen.status.findings if one.code.startswith("audit")]
+        refused = [one.message for one in seen.status.findings if one.code.startswith("audit")]
+        assert not refused, refused
         guest = self.guest()
         if self._has_jobs and guest is not None and guest.is_running and self._is_managed():
             assert self._is_in_job(guest), f"{guest.vmid} is not backed up"
@@ -215,23 +216,35 @@ class DataSite(OperatedSite):
         self.log.append(f"  {held.message} {held.remedy}")
         own = f"not-ours {self._user.vmid}" if self.guest() and self._user else ""
         found = [shlex.split(one) for one in COMMAND.findall(held.remedy) if one != own]
+        if remains := re.search(r"(?:qm|pct) destroy (\d+) --purge", held.remedy):
+            await self._do(f"guest {remains[1]} delete purge by anna@pve")
         if held.remedy.startswith("Restore the manifest."):
             self._edit(is_new_source=not self.manifest.is_new_source)
         elif stranger := re.search(r"Delete or renumber (?:that guest|guest)", held.remedy):
             vmid = re.search(r"VMID (\d+) is (?:now )?used", f"{held.message} {stranger.string}")
             assert vmid is not None
             await self._do(f"guest {vmid[1]} delete by anna@pve")
+        elif empty := re.search(r"add an empty (\w+) to guest (\d+)", held.remedy):
+            await self._add_empty_disk(empty[1], int(empty[2]))
         elif found:
             await self._wait(1)
             verb, *words = found[choice % len(found)]
             self.log.append(f"  qlop {verb} {' '.join(words)}")
             self.reached[verb] += 1
             await self._command(verb, words, held)
-        else:
+        elif not remains:
             return False
         self._is_settled = False
         await self._settle()
         return True
+
+    async def _add_empty_disk(self, slot: str, vmid: int) -> None:
+        left = (one for one in self._world.volumes.values() if one.vmid == vmid)
+        disks = {name_in(one.software) for one in left if one.content != "backup"}
+        assert self.data.in_use[slot] not in disks, f"qlop has lost track of {slot}"
+        self.data.accepted.add(slot)
+        disk = "local-lvm:1,mp=/srv,backup=1" if slot == "mp0" else "nas:1"
+        await self._sim.edit_by_hand(vmid, **{slot: disk})
 
     async def _command(self, verb: str, words: list[str], held: Held) -> None:
         if verb == "restore":

@@ -14,6 +14,7 @@ from qlop.cli.support.terminal import CommandError
 from qlop.guests.adoption import claim as claims
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership import ownership
+from qlop.guests.preconditions import suspend
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import GuestName, VmId
@@ -75,7 +76,10 @@ def claim(name: Name, vmid: Vmid, *, given: OrderOptions) -> int:
         index=want.index,
         name=want.name,
     )
-    order_options.give([order], given, as_json=False)
+    ends = suspend.revocations(
+        builder.orders, want, order_options.head(given, default=CLAIMED_FOR)
+    )
+    order_options.give([order, *ends], given, as_json=False)
     verb = ("claiming", "claimed")
     waiting = adopt.await_marks(settings, {guest.vmid: want.name}, order, cache, verb)
     return options.HELD if waiting else options.CONVERGED

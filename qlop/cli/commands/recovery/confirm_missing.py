@@ -17,7 +17,7 @@ from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.existence import deleted_guests, journal_gap, possible_duplicate
+from qlop.guests.existence import deleted_guests, journal_gap, missing_guest, possible_duplicate
 from qlop.guests.existence.deleted_guests import DeletedGuest
 from qlop.guests.ownership import ownership
 from qlop.model.desired.state import DesiredGuest
@@ -147,7 +147,9 @@ def list_lines(
             if backup is None
             else f"has a backup (VMID {backup.vmid}): stays missing until you restore it"
         )
-        if doubt := journal_gap.doubt(builder, want):
+        if order := missing_guest.recreation(builder, want):
+            text = f"{order.by} has given it up: qlop will create it, empty"
+        elif doubt := journal_gap.doubt(builder, want):
             is_held = _doubt(builder, want, ignores=ignores)
             result_text = (
                 "Not created without --ignore-unreadable" if is_held else "Created, empty"

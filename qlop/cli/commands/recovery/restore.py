@@ -118,9 +118,13 @@ def restore(
     else:
         to_swap = _swap_text(name, backup if at is not None else None, storage)
         order = _copy(head, seen, want, backup, to_swap)
-    if held := suspend.hold_of_guest(PlanBuilder(seen.source).orders, want, ()):
+    orders = PlanBuilder(seen.source).orders
+    ends = suspend.revocations(orders, want, order_options.head(given, default=ORDERED_FOR))
+    if not ends and (held := suspend.hold_of_guest(orders, want, ())):
         terminal.show_note(f"The restore has to wait. {held.message} {held.remedy}")
-    return follow_order.give([replace(order, name=guest)], given, wait=wait, as_json=as_json)
+    return follow_order.give(
+        [replace(order, name=guest), *ends], given, wait=wait, as_json=as_json
+    )
 
 
 def _copy(

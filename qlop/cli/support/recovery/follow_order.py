@@ -17,12 +17,14 @@ from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.progress import step_bar
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
+from qlop.controller.site_restore.unprotected import unprotected
 from qlop.model.action.action import BackUpGuest, verb_of
 from qlop.model.guest.restore_test_copy import Purpose, service_of_copy
-from qlop.model.ids import OrderId
-from qlop.model.orders import BackUp, DeleteCopy, MakeCopy
+from qlop.model.ids import ObjectId, OrderId
+from qlop.model.observed import backup_job
+from qlop.model.orders import BackUp, DeleteCopy, MakeCopy, Recreate, Restore, Revoke, UndoRestore
 from qlop.model.plan.plan import Plan, PlannedAction
-from qlop.render import order_progress
+from qlop.render import order_progress, site_restore
 from qlop.render.order import order_document
 from qlop.render.order_progress import Followed, OrderProgress, Stage
 from qlop.text.line import Span, Tone, line
@@ -52,7 +54,7 @@ def should_wait(*, wait: bool | None, as_json: bool) -> bool:
 
 
 def give(
-    orders: Sequence[Followed], given: OrderOptions, *, wait: bool | None, as_json: bool
+    orders: Sequence[Followed | Revoke], given: OrderOptions, *, wait: bool | None, as_json: bool
 ) -> int:
     """Give orders, wait for their results if that is wanted, and return the exit code."""
     if not should_wait(wait=wait, as_json=as_json):
@@ -127,13 +129,23 @@ def _await_daemon(results: _Results, given: OrderOptions) -> None:
 
 
 async def _carry_out(results: _Results, given: OrderOptions) -> None:
-    """Run cycles that change only the guests of the orders, until all have ended."""
+    """Run cycles that change only the guests of the orders, until all have ended.
+
+    A backup job must follow the guest in use, or it would delete the good backups of the old one.
+    """
+    restores = (one for one in results.orders if isinstance(one, Restore | UndoRestore | Recreate))
+    jobs = {backup_job.job_of(order.service).object_id for order in restores}
     settings, errors = options.settings_of(given.config, given.overrides), list[Exception]()
     terminal.show_note("This command carries out the order, and changes no other guest.")
     async with for_commands.read_write(settings, lambda _: None) as parts:
 
         def allow(plan: Plan) -> Plan:
-            actions = (one for one in plan.on_guests if _is_for(one, results.orders))
+            actions = (
+                one
+                for one in plan.actions
+                if one.action.subject in jobs
+                or (isinstance(one, PlannedAction) and _is_for(one, results.orders))
+            )
             return replace(plan, actions=tuple(actions))
 
         def on_cycle(result: CycleResult, _: float) -> None:
@@ -144,7 +156,11 @@ async def _carry_out(results: _Results, given: OrderOptions) -> None:
                         Stage.UNSURE, "", "Other changes must come first: run `qlop apply`."
                     )
                 results.note(order, found)
-            if not results.open:
+            if not results.open and not _is_changed(jobs, result):
+                rest = (
+                    one for one in unprotected(result, has_daemon=False) if one.subject in jobs
+                )
+                terminal.show_on_stderr(site_restore.unprotected_lines(rest))
                 parts.stop()
 
         def on_error(error: Exception) -> None:
@@ -157,6 +173,14 @@ async def _carry_out(results: _Results, given: OrderOptions) -> None:
         raise errors[0]
     if results.open:
         raise CommandError("The order was not finished.", "run `qlop apply` to continue it")
+
+
+def _is_changed(jobs: set[ObjectId], result: CycleResult) -> bool:
+    """Return whether qlop is changing one of these backup jobs, or is about to."""
+    if result.plan is None or result.source is None or result.status.stalled:
+        return False
+    planned = (one.action.subject for one in result.plan.actions)
+    return not jobs.isdisjoint((*planned, *result.source.history.objects_in_flight))
 
 
 def _is_for(planned: PlannedAction, orders: Sequence[Followed]) -> bool:

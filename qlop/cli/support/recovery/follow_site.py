@@ -59,8 +59,8 @@ class _Follower:
         self._shown: dict[GuestName, str] = {}
         self._unsure_since: dict[GuestName, datetime] = {}
 
-    def give(self, history: History) -> None:
-        """Give the orders, if the journal knows the missing guests.
+    def give(self, history: History) -> bool:
+        """Give the orders if the journal knows the missing guests, and return whether it does.
 
         Raises:
             CommandError: if it has not learned of them for too long.
@@ -72,8 +72,9 @@ class _Follower:
         elif time.monotonic() - self._began_s > site_progress.PATIENCE.total_seconds():
             raise CommandError(
                 "The journal has not recorded that these guests are missing. Nothing was ordered.",
-                "restart the daemon, so that it reads the backups again. Then try again",
+                "if a daemon runs, restart it, so that it reads the backups again. Then try again",
             )
+        return self.is_given
 
     def is_over(self, found: SiteProgress) -> bool:
         """Show what is new, and return whether the waiting is over."""
@@ -155,8 +156,8 @@ async def _carry_out(
 
         def on_cycle(result: CycleResult, _: float) -> None:
             if not follower.is_given:
-                follower.give(parts.cycle_runner.history())
-                parts.triggers.request_cycle()
+                if follower.give(parts.cycle_runner.history()):
+                    parts.triggers.request_cycle()
             elif not wait:
                 parts.stop()
             elif result.source is not None and result.plan is not None:

@@ -174,7 +174,7 @@ def next_step(
         return NextStep(options=rest) if rest else refusal
     if have is None and vmids.isdisjoint(builder.jobs_by_guest):
         return NextStep(options=_with_policy(options, keep_all))  # A new job deletes nothing.
-    if not wanted.keep.keeps_everything and _has_backups_at_risk(builder, service):
+    if not wanted.keep.keeps_everything and _has_backups_at_risk(builder, service, vmids):
         return NextStep(options=_differing(_with_policy(options, keep_all), old))
     differing, affected = _differing(options, old), job_retention.affected(builder, vmids, wanted)
     if affected == []:
@@ -189,8 +189,16 @@ def next_step(
     return NextStep(options=differing, affected=affected, until_then=approved.effect("backup"))
 
 
-def _has_backups_at_risk(builder: PlanBuilder, service: DesiredService) -> bool:
-    """Return whether the job could delete the last backup of a disk. PVE prunes by time alone."""
+def _has_backups_at_risk(
+    builder: PlanBuilder, service: DesiredService, vmids: frozenset[VmId]
+) -> bool:
+    """Return whether the job could delete the last backup of a disk. PVE prunes by time alone.
+
+    qlop does not follow the disks of a guest in doubt, and its backups lack the owner mark.
+    """
+    for guest in map(builder.source.observed.guests.get, vmids - builder.replicas.keys()):
+        if guest and isinstance(guest.config, Known) and guest.config.value.hardware_id:
+            return True
     for name in service.guests:
         want = builder.source.desired.guests[name]
         if guest := builder.ownership.owned.get(want.replica):
@@ -201,7 +209,9 @@ def _has_backups_at_risk(builder: PlanBuilder, service: DesiredService) -> bool:
 
 
 def _differing(options: Mapping[str, str], old: Mapping[str, str]) -> Mapping[str, str]:
-    return {key: value for key, value in options.items() if old.get(key) != value}
+    keys = {key for key, value in options.items() if old.get(key) != value}
+    keys |= {backup_job.STORAGE} if backup_job.NOTES in keys else set()  # PVE requires both.
+    return {key: value for key, value in options.items() if key in keys}
 
 
 def _with_policy(options: Mapping[str, str], policy: RetentionPolicy) -> Mapping[str, str]:

@@ -4,6 +4,7 @@ All backups of a stopped old guest are equal, and PVE would delete its good ones
 """
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.existence import last_seen
 from qlop.model.desired.state import DesiredService
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
@@ -48,7 +49,7 @@ def in_use(
     replicas = (builder.source.desired.guests[name].replica for name in service.guests)
     missing = [replica for replica in replicas if replica not in builder.ownership.owned]
     if missing:
-        gone = [builder.source.history.vanished.get(replica) for replica in missing]
+        gone = [last_seen.vanished(builder).get(replica) for replica in missing]
         known = {one.guest.vmid: one.guest.hardware_id for one in gone if one is not None}
         guests, is_unknown = builder.source.observed.guests, None in gone
         wanted = (builder.wanted[replica] for replica in missing)

@@ -36,7 +36,7 @@ def plan_last_backups(
 ) -> Proposal:
     """Return the protection of backups with data that newer ones lack. Only a person ends it."""
     found = DiskData(builder, want).last_backups(guest)
-    steps, doubts = [], [f"{one.volume} can't be read: {why}" for one, why in found.unreadable]
+    steps, doubts = [], [*found.unreadable]
     for backup, slot in found.unprotected:
         step = replace(
             _step(want, guest, have, backup, protected=True),
@@ -48,8 +48,8 @@ def plan_last_backups(
         else:
             steps.append(step)
     warnings = (
-        f"No old backup is deleted, because {doubt}. It may be the last one with a disk. Protect"
-        " or delete it in PVE."
+        f"No old backup is deleted, because {doubt}. The last backup of a disk may be at"
+        " risk. Repair the storage, or protect or delete that backup in PVE."
         for doubt in doubts[:1]
     )
     return Proposal(steps=tuple(steps), warnings=tuple(warnings))

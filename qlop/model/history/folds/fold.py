@@ -450,9 +450,9 @@ def _disks_after(gone: KnownGuest, creation: Intended) -> KnownDisks:
     if gone.vmid != creation.vmid:
         return KnownDisks()
     if creation.verb is Verb.RESTORE:
-        return replace(gone.disks, used=())
+        return replace(gone.disks, used=(), volumes=())
     cut = ((ALL_DISKS, creation.at),) if gone.has_run else ()
-    return KnownDisks(cuts=(*gone.disks.cuts, *cut))
+    return KnownDisks(cuts=(*gone.disks.cuts, *cut), kept=gone.disks.kept)
 
 
 def _known(intended: Intended, *, has_run: bool) -> KnownGuest:

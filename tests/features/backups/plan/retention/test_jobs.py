@@ -198,8 +198,8 @@ def test_guest_that_returns_is_not_pruned_by_a_retention_from_its_absence() -> N
 @pytest.mark.parametrize(
     ("hardware_id", "expected"),
     [
-        pytest.param(None, {"enabled": "1"}, id="journal-lost"),
-        pytest.param("uuid:1", {"enabled": "1"}, id="notes-wiped"),
+        pytest.param(None, {"enabled": "1", "prune-backups": "keep-all=1"}, id="journal-lost"),
+        pytest.param("uuid:1", {"enabled": "1", "prune-backups": "keep-all=1"}, id="notes-wiped"),
         pytest.param("uuid:2", None, id="vmid-used-by-another-guest"),
     ],
 )

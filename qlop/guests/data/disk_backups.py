@@ -1,0 +1,156 @@
+"""Find the backups that have the data of a disk. Only those that a restore accepts count."""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from datetime import datetime
+from functools import cached_property
+from itertools import product
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.ownership.catalogue import Ours
+from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.model.desired.backup_job import policy_of_job
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.ids import StorageId, VmId
+from qlop.model.observed.backups import Archive, cluster_in
+from qlop.model.observed.last_known import ALL_DISKS
+from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.questions import Questions
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LastBackups:
+    """The backups with data that newer ones lack. No retention may run until they are protected."""
+
+    until: datetime | None = None
+    """Backups up to this time may be among them. None if nothing is at risk."""
+    unprotected: tuple[tuple[Archive, str], ...] = ()
+    """Each of them, with the disk for which it is kept."""
+    unreadable: tuple[str, ...] = ()
+    """What may hide more of them, with PVE's error."""
+
+
+class DiskBackups:
+    """The backups of an existing guest. A disk is named by its slot or by its volume."""
+
+    def __init__(self, builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> None:
+        self._builder, self._want, self._guest = builder, want, guest
+        self._observed = builder.source.observed
+
+    @cached_property
+    def places(self) -> set[str]:
+        """Return the storages that get the backups of the guest, and apply a retention to them."""
+        policy = self._builder.source.desired.services[self._want.service].backup
+        jobs = self._builder.jobs_by_guest.get(self._guest.vmid, ())
+        return {policy_of_job(job).place for job in jobs} | ({policy.storage} if policy else set())
+
+    def newest_with(self, disk: str) -> Archive | Unknown | None:
+        """Ask for the backups of the guest and its predecessors; return the newest with a disk."""
+        mark, archives = mark_of(self._guest), self._observed.archives
+        vmids = {mark.vmid, *(one.vmid for one in mark.line if one.generation < mark.generation)}
+        backups = self._listed(vmids, {*self.places, *(archives.on_storage if archives else ())})
+        self._ask(backups or ())
+        if backups is None or archives is None:
+            return Unknown("its backups could not be listed")
+        # After an undo, the newest backup has the data that a person has given up.
+        for backup in sorted(backups, key=lambda one: one.vmid != mark.vmid):
+            if (has := self._has(backup, disk)) is not False:
+                return backup if has else Unknown(f"{backup.volume} could not be read")
+        return None
+
+    def last(self, disk: str, at: datetime) -> Archive | None:
+        """Return the last backup up to a time that is known to have a disk."""
+        return next((one for one in self._before(at) or () if self._has(one, disk)), None)
+
+    def damaged_at(self, volume: str) -> datetime | None:
+        """Return the time of a backup if it has failed its verification."""
+        archives, guest = self._observed.archives, self._guest
+        storage = StorageId(volume.partition(":")[0])
+        listed = archives and archives.of(guest.vmid, guest.kind, storage)
+        for one in listed.value if isinstance(listed, Known) else ():
+            if one.volume == volume and not one.is_usable:
+                return one.taken_at
+        return None
+
+    def is_at_risk(self, disk: str, at: datetime) -> bool:
+        """Return whether a retention may delete the last backup with a disk from before ``at``."""
+        return any(True for _ in self._at_risk(disk, at))
+
+    def not_superseded(self, cuts: Iterable[tuple[str, datetime]]) -> LastBackups:
+        """Ask for the last backups of the disks that newer ones lack, and return them."""
+        unprotected, unreadable, times = dict[Archive, str](), set[str](), []
+        for disk, at in cuts if self.places else ():
+            self._ask(self._before(at) or ())
+            for backup in self._at_risk(disk, at):
+                times.append(at)
+                content = backup and self._observed.backup_contents.get(backup.volume)
+                if backup and isinstance(content, Known):
+                    unprotected.setdefault(backup, disk)
+                elif backup and isinstance(content, Unknown):
+                    unreadable.add(f"{backup.volume} can't be read: {content.reason}")
+                elif self._observed.archives is not None and self._before(at) is None:
+                    unreadable.add(
+                        f"the backups on {', '.join(sorted(self.places))} can't be listed"
+                    )
+        return LastBackups(
+            until=max(times, default=None),
+            unprotected=tuple(unprotected.items()),
+            unreadable=tuple(sorted(unreadable)),
+        )
+
+    def _at_risk(self, disk: str, at: datetime) -> Iterator[Archive | None]:
+        """Yield the last backup with a disk unless it is protected, and those that may be it.
+
+        None stands for backups that are not listed or not read yet.
+        """
+        backups, history = self._before(at), self._builder.source.history
+        if disk == ALL_DISKS and not self._want.has_data:
+            return
+        if backups is None:
+            yield None
+        # qlop ends the protection of a proven backup with the next restore test.
+        passing = history.protected_backups.get(self._want.replica, frozenset())
+        for backup in backups or ():
+            if (has := self._has(backup, disk)) is False:
+                continue
+            if not backup.is_protected or backup.volume in passing:
+                yield backup
+            if has:
+                return
+            if backup.is_protected and backup.volume not in self._observed.backup_contents:
+                yield None
+
+    def _has(self, backup: Archive, disk: str) -> bool | None:
+        """Return whether a backup has a disk from the time in use, None if it is not read."""
+        content = self._observed.backup_contents.get(backup.volume)
+        if not isinstance(content, Known):
+            return None
+        saved = content.value.config
+        owner = self._builder.catalogue.owner(backup.volume, backup.vmid, backup.notes)
+        is_same = saved.hardware_id == config_of(self._guest).hardware_id
+        if not (owner.mark.is_in_use if isinstance(owner, Ours) else is_same):
+            return False
+        disks = (one for one in saved.disks.values() if one.slot not in content.value.left_out)
+        return disk == ALL_DISKS or any(disk in {one.slot, one.volume} for one in disks)
+
+    def _ask(self, backups: Iterable[Archive]) -> None:
+        volumes = frozenset(one.volume for one in backups)
+        self._builder.ask(Questions(archives=True, backup_contents=volumes))
+
+    def _before(self, at: datetime) -> list[Archive] | None:
+        """Return the backups up to a time that a retention applies to, the newest first."""
+        found = self._listed({self._guest.vmid}, self.places)
+        return found and [one for one in found if one.taken_at <= at]
+
+    def _listed(self, vmids: set[VmId], places: set[str]) -> list[Archive] | None:
+        """Return the usable backups of some VMIDs, the newest first. None if they are not listed."""
+        archives, found = self._observed.archives, list[Archive]()
+        for vmid, place in product(sorted(vmids), sorted(places)):
+            listed = archives and archives.of(vmid, self._guest.kind, StorageId(place))
+            if not isinstance(listed, Known):
+                return None
+            found += listed.value
+        names = {None, *self._builder.cluster_names}
+        usable = (one for one in found if one.is_usable and cluster_in(one.notes) in names)
+        return sorted(usable, key=lambda one: one.taken_at, reverse=True)

@@ -1,0 +1,128 @@
+"""After an accident or a restore, the guest in use is backed up, and the last good backups stay."""
+
+import pytest
+
+from tests.laws.recovery.clinic import SWAP, UNDO, Clinic, vm
+
+
+def test_swap_and_undo_without_a_daemon_give_the_job_the_guest_in_use(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("good", "bad")
+
+    site.qlop(f"{SWAP} --at yesterday"), site.days("new", "newer")
+    assert site.saved() == ["good", "bad", "new", "newer"]
+
+    site.qlop(UNDO), site.days("back")
+    assert site.saved() == ["bad", "new", "newer", "back"]
+
+
+def test_backup_before_a_protected_one_is_protected_if_that_is_damaged(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("good", "damaged"), site.damage_newest(), site.delete_disk(), site.qlop("apply", 3)
+
+    site.do("pbs pbs verify"), site.qlop("apply", 3), site.days("", "", "")
+
+    assert site.saved() == ["good"]
+
+
+def test_last_backup_of_an_exchanged_disk_stays(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("last")
+    site.configure(10000, delete="scsi1"), site.configure(10000, scsi1="local-lvm:1")
+    site.configure(10000, delete="unused0"), site.days("other")
+
+    site.qlop("apply"), site.days("other", "other")
+
+    assert site.saved() == ["last", "other", "other"]
+
+
+def test_lost_disk_is_found_on_the_former_backup_storage(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("last"), site.edit("storage: pbs", "storage: nas"), site.qlop("apply")
+    site.delete_disk()
+
+    site.follow(site.qlop("apply", 3), "restore db --swap")
+
+    assert site.in_use() == ["last"]
+
+
+def test_backup_of_a_deleted_guest_stays_after_the_claim_of_another_one(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("last"), site.do("guest 10000 destroy"), site.qlop("apply", 3)
+    disks = dict.fromkeys(["scsi0", "scsi1"], "local-lvm:1")
+    site.call("POST", "/nodes/pve1/qemu", vmid="10000", name="db", **disks)
+
+    site.qlop("claim db 10000"), site.qlop("apply", None), site.days("other", "other")
+
+    assert site.saved() == ["last", "other", "other"]
+
+
+def test_journal_from_before_a_disk_does_not_take_the_lost_disk_for_a_new_one(tmp_path):
+    site = Clinic(tmp_path, vm().replace("scsi1", "scsi2"))
+    old = site.journal()
+    site.edit("scsi2", "scsi1"), site.qlop("apply"), site.days("last")
+    site.delete_disk(), site.lose_journal(old)
+
+    site.qlop("apply", 3), site.days("", "")
+
+    assert (site.in_use(), site.saved()) == ([None], ["last"])
+
+
+def test_job_deletes_no_backup_while_its_guest_is_in_doubt(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("marked"), site.do("guest 10000 notes"), site.qlop("apply", 3), site.days("a", "b")
+    assert site.saved() == ["marked", "a", "b"]
+
+    site.qlop("claim db 10000"), site.follow(site.qlop("apply", 3), "approve", "")
+    site.qlop("apply"), site.days("c")
+    assert site.saved() == ["b", "c"]
+
+
+def test_freeze_names_the_backup_that_it_leaves_unprotected(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("last"), site.qlop("suspend --all --for 4d"), site.delete_disk()
+
+    assert f"may delete {site.backups()[0].volid}" in site.qlop("apply", 3)
+
+
+def test_stranger_with_the_vmid_leaves_the_job_at_once(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("a", "b"), site.do("guest 10000 reuse shop")
+
+    site.qlop("apply", 3), site.wait(2 * 86400)
+
+    assert site.saved() == ["a", "b"]
+
+
+def test_job_deletes_nothing_while_the_backups_of_a_lost_disk_are_not_listed(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("last"), site.delete_disk()
+    site.do("fault 5xx 'route=GET */storage/pbs/content' status=500 times=1000")
+
+    site.qlop("apply", 3), site.days("", "")
+
+    assert site.saved() == ["last"]
+
+
+def test_protected_backup_is_from_the_time_in_use(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("right"), site.qlop(SWAP), site.days("given up"), site.do("backup 10000 pbs")
+    site.qlop(UNDO), site.delete_disk(), site.qlop("apply", 3), site.days("", "")
+
+    site.follow(site.qlop("apply", 3), "restore db --swap")
+
+    assert site.in_use() == ["right"]
+
+
+@pytest.mark.parametrize("is_ordered", [True, False])
+def test_undo_to_a_guest_without_its_disk_stops_nothing(tmp_path, is_ordered):
+    site = Clinic(tmp_path)
+    site.days("saved"), site.qlop(SWAP)
+    if is_ordered:
+        site.qlop(UNDO.replace("--wait", "--no-wait"))
+    site.delete_disk(10000)
+
+    said = site.qlop("apply", 3) if is_ordered else site.qlop(UNDO, 1)
+
+    assert "Guest 10000 lacks scsi1" in said
+    assert site.in_use() == ["saved"]
