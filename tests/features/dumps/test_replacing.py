@@ -568,6 +568,7 @@ def test_files_on_another_disk_stay_with_their_database(ward: Ward, tmp_path: Pa
         CREATE TABLE scan (no int REFERENCES reg (no), b int,
             CONSTRAINT of_reg FOREIGN KEY (b) REFERENCES reg (no)) {place};
         CREATE TABLE part (no int) PARTITION BY HASH (no) (PARTITION a, PARTITION b {place});
+        CREATE TABLE plain (no int) ENGINE=MyISAM {place};
         INSERT scan VALUES (2, 2)
         """,
         "ward",

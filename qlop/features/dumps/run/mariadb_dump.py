@@ -47,7 +47,7 @@ _COMPRESSED: Final = (
 _SNAPSHOT: Final = "START TRANSACTION WITH CONSISTENT SNAPSHOT"
 _DATABASES: Final = """
 SELECT hex(SCHEMA_NAME) FROM information_schema.SCHEMATA WHERE SCHEMA_NAME NOT IN
-('information_schema', 'mysql', 'performance_schema', 'sys') ORDER BY 1
+('information_schema', 'mysql', 'performance_schema', 'sys', '#mysql50#lost+found') ORDER BY 1
 """
 _PROPERTIES: Final = """
 SELECT concat(DEFAULT_CHARACTER_SET_NAME, ' ', DEFAULT_COLLATION_NAME), hex(SCHEMA_COMMENT)

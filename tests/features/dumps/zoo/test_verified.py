@@ -327,6 +327,16 @@ def test_objects_that_only_a_superuser_dumps_are_flaws(pair: Pair, tmp_path: Pat
 
 
 @MARIADB
+def test_folder_of_the_file_system_is_no_database(pair: Pair) -> None:
+    (folder := pair.source.server.folder / "data/lost+found").mkdir()
+    found = pair.source.using(lambda server: server.survey()).databases
+    folder.rmdir()
+
+    assert "lab" in found
+    assert not any("lost" in one for one in found)
+
+
+@MARIADB
 def test_privileges_of_a_role_on_one_database_are_enough(pair: Pair, tmp_path: Path) -> None:
     account = f"'{USER}'@localhost"
     sql(
