@@ -204,6 +204,8 @@ class Observer:
     def _take_events(self, listings: Listings, gaps: list[str]) -> None:
         news = self._events.take(listings)
         gaps += news.gaps
+        if not self._events.has_tasks:
+            self._answers.forget_archives()  # Only its task shows that a backup has ended.
         for vmid in news.changed:
             self._reader.memory.mark_due(vmid)
         for vmid in news.ended:
@@ -230,6 +232,7 @@ class Observer:
             guests=self._reader.renew() if listed else {},
             storages=overview.storages,
             tasks=self._events.tasks.tasks,
+            has_tasks=self._events.has_tasks,
             gaps=tuple(gaps),
             backups=self._backups.readings if listed else {},
             backup_gaps=self._backups.gaps if listed else {},

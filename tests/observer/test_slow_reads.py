@@ -38,7 +38,12 @@ async def test_guests_that_were_not_read_in_time_are_read_next_time() -> None:
 
     assert (known(first), first.gaps) == (
         10,
-        ("40 guests could not be read in time; they are read in the next cycle",),
+        (
+            (
+                "40 guests could not be read in time (110, 111, 112 and 37 more);"
+                " they are read in the next cycle"
+            ),
+        ),
     )
     assert first.guests[VmId(149)].config == Unknown("not read yet")
     assert known(second) == 30
@@ -59,7 +64,9 @@ async def test_slow_reads_continue_after_the_observation() -> None:
 
     changed = Unknown("it has changed, and is being read again")
     assert [first.guests[VmId(vmid)].config for vmid in (100, 101)] == [changed] * 2
-    assert first.gaps == ("2 guests could not be read in time; they are read in the next cycle",)
+    assert first.gaps == (
+        "2 guests could not be read in time (100, 101); they are read in the next cycle",
+    )
     assert [config_of(second, vmid).options["memory"] for vmid in (100, 101)] == ["2048"] * 2
     assert second.gaps == ()
 

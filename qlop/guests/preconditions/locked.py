@@ -36,6 +36,9 @@ def hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | 
         if task is not None:
             message = f"{message}: {task.user} is running {task.verb}."
             return Held(reason=Hold.LOCKED, message=message, remedy="Wait for the task to finish.")
+        if not builder.source.observed.has_tasks:
+            message = f"{message}, and the list of tasks could not be read."
+            return Held(reason=Hold.LOCKED, message=message, remedy="Look at the tasks in PVE.")
         return Held(
             reason=Hold.LOCKED,
             message=f"{message}{_cause(builder, name, guest.lock)}",

@@ -233,6 +233,8 @@ class Observed:
     """None if not read. Then no VMID is known to be free."""
     past_tasks: tuple[ObservedTask, ...] | None = None
     """All tasks of qlop's user that the nodes still have in their lists. None if not read."""
+    has_tasks: bool = field(default=True, repr=False)
+    """False if ``tasks`` is empty because the list could not be read."""
     past_tasks_error: str = field(default="", repr=False)
     backup_search: BackupSearch | None = None
     """None if not read. ``guests.ownership.catalogue`` decides whose these backups are."""

@@ -116,6 +116,8 @@ class ChangeLog:
     tasks: TaskMemory = field(default_factory=TaskMemory)
     log: LogMemory = field(default_factory=LogMemory)
     files: VersionMemory = field(default_factory=VersionMemory)
+    has_tasks: bool = True
+    """False if the last list of tasks could not be read."""
 
     @property
     def skipped(self) -> int:
@@ -141,11 +143,12 @@ class ChangeLog:
                 rows, others = objects_of(reading.value)
                 ended = self.tasks.take(rows)
                 self.tasks.skipped += others
+                self.has_tasks = True
                 return ended
             gaps.append(f"tasks could not be read: {reading.reason}")
         except FormatError as error:
             gaps.append(f"the list of tasks is invalid: {error}")
-        self.tasks.tasks = ()
+        self.tasks.tasks, self.has_tasks = (), False
         return set()
 
     def _take_log(self, reading: Known[Json] | Unknown, gaps: list[str]) -> set[VmId] | None:

@@ -10,6 +10,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import CHANGED, Known, Reading, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.text import first_names
 from qlop.model.units import counted
 from qlop.observer.cluster.guest_cache import (
     NOT_ASKED,
@@ -139,9 +140,10 @@ class GuestReader:
         ]
         if await self._workers.work(jobs, self._options.reading_time):
             return ()
-        late = sum(seen.config_due or seen.is_being_read for seen in due)
+        late = [str(seen.row.vmid) for seen in due if seen.config_due or seen.is_being_read]
         text = (
-            f"{counted(late, 'guest')} could not be read in time; they are read in the next cycle"
+            f"{counted(len(late), 'guest')} could not be read in time ({first_names(late, 3)});"
+            " they are read in the next cycle"
         )
         return (text,) if late else ()
 

@@ -101,7 +101,7 @@ class CheckedGuest:
             case Power.UNKNOWN:
                 condition, message = (
                     Condition.UNKNOWN,
-                    "the node does not report whether the guest is running",
+                    f"node {self.node} does not report whether the guest is running",
                 )
             case _:
                 condition, message = Condition.UNHEALTHY, f"the guest is {self.power.value}"

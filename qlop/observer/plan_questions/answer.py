@@ -84,7 +84,7 @@ class AnswerReader:
         await self._archives.close()
 
     def forget_archives(self) -> None:
-        """Read the backups again in the next observation, because qlop has changed them."""
+        """Read the backups again in the next observation, because they may have changed."""
         self._archives.forget()
 
     async def read_due(

@@ -99,7 +99,11 @@ class _BlindRun(stage.StoryRun):
     def _note_cycle(self, result: CycleResult) -> None:
         super()._note_cycle(result)
         self._texts.update(_texts(result.status))
-        self._claims.update(_claims(result.status))
+        # A fault may keep qlop from making backups. Then it is true that there is none.
+        has_backups = any(one.content == "backup" for one in self._cluster.world.volumes.values())
+        self._claims.update(
+            _claims(result.status, with_backups=has_backups or self._seeing is None)
+        )
 
     def _outcome(self) -> Outcome:
         passed = {
@@ -128,10 +132,10 @@ def _words(status: Status) -> Iterator[tuple[str, str]]:
     yield from ((one.node, one.state.value) for one in status.drains)
 
 
-def _claims(status: Status) -> Iterator[str]:
+def _claims(status: Status, *, with_backups: bool) -> Iterator[str]:
     yield from (f"{name}: {word}" for name, word in _words(status) if word in _GREEN)
     for backup in status.backups:
-        if backup.state is BackupState.MISSING:
+        if backup.state is BackupState.MISSING and with_backups:
             yield f"{backup.guest}: no usable backup"
     for one in status.everything:
         if held := held_in(one.verdict):

@@ -18,7 +18,7 @@ _CONDITION = re.compile(r"If this is no backup|check that \S+ has no backup")
 _NONE = re.compile(
     r"(?i)\bno (?:usable )?backups?\b(?! (?:is|can be) made)|\b0 backups|\bnone\b|--empty|no trace"
     r"|no storage has|nothing to|no earlier guest|not a missing guest|no missing guest"
-    r"|does not manage|no longer exists|create it, empty|somebody else deleted"
+    r"|does not manage|no longer exists|create it, empty|somebody else deleted|no task is working"
 )
 
 
