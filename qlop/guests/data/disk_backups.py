@@ -128,11 +128,20 @@ class DiskBackups:
             return None
         saved = content.value.config
         owner = self._builder.catalogue.owner(backup.volume, backup.vmid, backup.notes)
-        is_same = saved.hardware_id == config_of(self._guest).hardware_id
+        is_same = saved.hardware_id in self._hardware_ids
         if not (owner.mark.is_in_use if isinstance(owner, Ours) else is_same):
             return False
         disks = (one for one in saved.disks.values() if one.slot not in content.value.left_out)
         return disk == ALL_DISKS or any(disk in {one.slot, one.volume} for one in disks)
+
+    @cached_property
+    def _hardware_ids(self) -> set[str]:
+        """Return what identifies a backup without an owner mark: this guest, or a marked backup."""
+        found = {config_of(self._guest).hardware_id}
+        for one in self._listed({self._guest.vmid}, self.places) or ():
+            owner = self._builder.catalogue.owner(one.volume, one.vmid, one.notes)
+            found |= {owner.mark.hardware_id} if isinstance(owner, Ours) else set()
+        return found
 
     def _ask(self, backups: Iterable[Archive]) -> None:
         volumes = frozenset(one.volume for one in backups)

@@ -5,6 +5,7 @@ from dataclasses import replace
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power
+from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import interrupted_creation
 from qlop.guests.existence.missing_guest import RESTORES
 from qlop.guests.ownership.marks import config_of, disks_to_move, mark_of
@@ -15,7 +16,7 @@ from qlop.guests.replacement import replacement_reason
 from qlop.guests.replacement.replacement_reason import ReplacementReason
 from qlop.model.action.action import ReassignDisk
 from qlop.model.desired.source_name import is_restored
-from qlop.model.desired.state import CloneSource, DesiredGuest
+from qlop.model.desired.state import BackupSource, CloneSource, DesiredGuest
 from qlop.model.guest.guest import Disk, GuestKind, Power
 from qlop.model.ids import GuestName
 from qlop.model.observed.reading import Known
@@ -45,7 +46,9 @@ def begin_hold(
             f" Reason: {reason}.",
             remedy="To have it replaced, set protection: false first.",
         )
-    held = ha_hold(builder, guest) or _unused_hold(builder, want)
+    held = (
+        ha_hold(builder, guest) or _unused_hold(builder, want) or _lost_hold(builder, want, guest)
+    )
     if held is not None:
         return held
     if guest.power not in {Power.RUNNING, Power.STOPPED}:
@@ -87,6 +90,19 @@ def _unused_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
                 f"No action needed, unless `qlop explain {other.vmid}` shows a problem.",
             )
     return None
+
+
+def _lost_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
+    """Return the hold of a guest that has lost a disk, which its successor would get empty."""
+    data = DiskData(builder, want)
+    lost = [one.slot for one in want.disks if one.persistent and one.slot in data.lost(guest)]
+    if not lost or isinstance(want.source, BackupSource):
+        return None
+    message = f"The guest has to be replaced, but {', '.join(lost)} had data and is gone."
+    if not mark_of(guest).next_build:
+        return _held(message)  # The hold of the disk has the remedies.
+    empty = f"To go on without its data, add an empty {lost[0]} to guest {guest.vmid} in PVE."
+    return _held(message, f"{data.way_back(guest, lost[0])} {empty}")
 
 
 def unrecorded_restore_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:

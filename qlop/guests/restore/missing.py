@@ -19,6 +19,7 @@ from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource,
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest
+from qlop.model.observed.reading import Unknown
 from qlop.model.orders import Restore
 from qlop.model.plan.verdict import Held, Hold, held_in
 
@@ -46,7 +47,14 @@ def offer_earlier(builder: PlanBuilder, want: DesiredGuest) -> None:
     if not isinstance(order, Restore):
         return
     held, offer = held_in(builder.verdicts[want.name].verdict), after_failure(builder, want, order)
-    if held is not None and held.reason in {Hold.BACKOFF, Hold.HALF_MADE} and offer:
+    content = builder.source.observed.backup_contents.get(order.volume)
+    if held is not None and held.reason is Hold.MISSING and isinstance(content, Unknown):
+        remedy = (
+            f"Check the storage of the backup. To see the others: `qlop backups {want.name}`."
+            f" To give up this one: `qlop revoke {order.id}`."
+        )
+        builder.reword_hold(want.name, replace(held, remedy=remedy))
+    elif held is not None and held.reason in {Hold.BACKOFF, Hold.HALF_MADE} and offer:
         builder.reword_hold(want.name, replace(held, remedy=f"{offer} {held.remedy}"))
 
 

@@ -91,3 +91,9 @@ def test_follower_with_a_persistent_disk_is_restored_not_recreated() -> None:
     site = play(Manifest(kind="follower"), steps_of("replace delete"))
 
     assert (site.reached["restore"], site.reached["emptied"]) == (1, 0)
+
+
+def test_follower_that_has_lost_its_disk_gets_no_empty_one_with_a_new_version() -> None:
+    site = play(Manifest(kind="follower"), steps_of("remove-disk replace nothing last-remedy"))
+
+    assert (site.reached["restore"], site.reached["emptied"]) == (1, 0)

@@ -26,7 +26,7 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.local_time import parse_typed
 from qlop.model.orders import Approve, Recreate, Revoke, approval_id
 from qlop.model.plan.site_restore import Way
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.plan.verdict import Held, Hold, held_in
 from qlop.ports import PveCall
 from tests.journal.memory_order_book import MemoryOrderBook
 from tests.laws.support.data_manifest import WEB, Manifest, desired_of
@@ -125,8 +125,8 @@ class DataSite(OperatedSite):
             self._in_job = guest
 
     def _builds(self, seen: CycleResult) -> bool:
-        held = self._hold(seen)
-        return held is not None and held.reason in {Hold.DEPENDENCY, Hold.BACKOFF}
+        holds = (self._hold(seen), *(held_in(one.verdict) for one in seen.status.objects))
+        return any(held and held.reason in {Hold.DEPENDENCY, Hold.BACKOFF} for held in holds)
 
     def _is_stuck(self, seen: CycleResult) -> bool:
         """Return whether a law is broken, or qlop only repeats a restore that can't succeed."""
@@ -218,6 +218,8 @@ class DataSite(OperatedSite):
         found = [shlex.split(one) for one in COMMAND.findall(held.remedy) if one != own]
         if remains := re.search(r"(?:qm|pct) destroy (\d+) --purge", held.remedy):
             await self._do(f"guest {remains[1]} delete purge by anna@pve")
+            # Otherwise qlop tries again, and the rest of the hold is outdated.
+            found = found[:1] if "The restore has failed" in held.remedy else []
         if held.remedy.startswith("Restore the manifest."):
             self._edit(is_new_source=not self.manifest.is_new_source)
         elif stranger := re.search(r"Delete or renumber (?:that guest|guest)", held.remedy):
@@ -264,7 +266,7 @@ class DataSite(OperatedSite):
             self._order(Revoke(**self._head(), order=words[0]))
             return
         if verb == "claim":
-            words[1] = words[1].replace("VMID", str(self._own()[-1].vmid))
+            words[1] = str(self._own()[-1].vmid) if words[1] == "VMID" else words[1]
             self._claimed.add(int(words[1]))
         if verb == "adopt":
             self._claimed |= {guest.vmid for guest in self._own()}
