@@ -13,8 +13,8 @@ import pyrage
 from qlop.features.dumps.run.archive import DumpFolder
 from qlop.features.dumps.run.database_server import DatabaseServer
 from qlop.features.dumps.run.directory import Directory
-from qlop.features.dumps.run.mariadb import Mariadb
-from qlop.features.dumps.run.postgresql import Postgresql
+from qlop.features.dumps.run.mariadb.server import Mariadb
+from qlop.features.dumps.run.postgresql.server import Postgresql
 from qlop.features.dumps.run.restore import Restorer
 from qlop.features.dumps.run.take import Request, take
 from qlop.model.desired.features.dumps import DatabaseEngine

@@ -2,7 +2,7 @@
 
 import pytest
 
-from qlop.features.dumps.run.mariadb_scripts import accounts
+from qlop.features.dumps.run.mariadb.mariadb_scripts import accounts
 
 
 @pytest.mark.parametrize("quote", ["`", "'"])

@@ -20,7 +20,7 @@ from qlop.features.dumps.run import by_hand, process, swap
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.job import Access, Job, JobResult, Restore
 from qlop.features.dumps.run.load_record import LoadRecord
-from qlop.features.dumps.run.postgresql import database_options
+from qlop.features.dumps.run.postgresql.server import database_options
 from qlop.model.desired.features.dumps import LocalFolder
 from qlop.model.dump_status import RestoreRequest
 from qlop.model.stored_dump import RestoreTest, StoredDump

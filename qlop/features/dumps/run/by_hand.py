@@ -4,8 +4,8 @@ import shlex
 from collections.abc import Iterator
 from typing import Final
 
-from qlop.features.dumps.run import mariadb_scripts
-from qlop.features.dumps.run.mariadb_tables import quoted
+from qlop.features.dumps.run.mariadb import mariadb_scripts
+from qlop.features.dumps.run.mariadb.mariadb_tables import quoted
 from qlop.model.desired.features.dumps import DatabaseEngine
 from qlop.model.stored_dump import StoredDump
 

@@ -37,8 +37,8 @@ from qlop.features.dumps.run.job import (
     TakeDump,
     VerifyDump,
 )
-from qlop.features.dumps.run.mariadb import Mariadb
-from qlop.features.dumps.run.postgresql import Postgresql
+from qlop.features.dumps.run.mariadb.server import Mariadb
+from qlop.features.dumps.run.postgresql.server import Postgresql
 from qlop.features.dumps.run.restore import Restorer
 from qlop.features.dumps.run.take import Request, take
 from qlop.model.desired.features.dumps import (

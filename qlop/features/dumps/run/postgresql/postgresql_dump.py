@@ -9,11 +9,11 @@ import asyncio
 from collections.abc import AsyncIterator, Collection, Sequence
 from typing import Final
 
-from qlop.features.dumps.run import postgresql_tables
 from qlop.features.dumps.run.database_server import Store, store_output, together
 from qlop.features.dumps.run.dumped import DumpedDatabase, Survey, is_scratch
 from qlop.features.dumps.run.failure import ChangedError, DumpError
-from qlop.features.dumps.run.postgresql_tables import NAME, OF_USERS
+from qlop.features.dumps.run.postgresql import postgresql_tables
+from qlop.features.dumps.run.postgresql.postgresql_tables import NAME, OF_USERS
 from qlop.features.dumps.run.sql_session import Connect, Contents, SqlSession, unhex
 from qlop.features.dumps.run.swap import is_side_name
 from qlop.ports import GuestShell

@@ -11,8 +11,8 @@ from typing import Final
 
 from qlop.features.dumps.run.database_server import LEFT_OUT, TEST_ROLE
 from qlop.features.dumps.run.failure import failed_command
-from qlop.features.dumps.run.mariadb_dump import PACKET
-from qlop.features.dumps.run.mariadb_tables import literal, quoted
+from qlop.features.dumps.run.mariadb.mariadb_dump import PACKET
+from qlop.features.dumps.run.mariadb.mariadb_tables import literal, quoted
 from qlop.ports import CommandResult
 
 CLIENT: Final = ("--batch", "--comments", "--default-character-set=utf8mb4", PACKET)

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from qlop.features.dumps.run.failure import DumpError
-from qlop.features.dumps.run.mariadb_tables import quoted
+from qlop.features.dumps.run.mariadb.mariadb_tables import quoted
 
 NEEDED: Final = ("SELECT", "SHOW VIEW", "TRIGGER", "EVENT")
 _GRANT: Final = re.compile(r"GRANT ([A-Z_, ]+) ON (?:\*|`((?:[^`]|``)+)`)\.\* TO (\S+)")

@@ -12,7 +12,7 @@ from typing import Final
 
 from qlop.features.dumps.run.database_server import DatabaseServer, Replacement, Swap
 from qlop.features.dumps.run.failure import DumpError
-from qlop.features.dumps.run.postgresql_scripts import literal, quoted
+from qlop.features.dumps.run.postgresql.postgresql_scripts import literal, quoted
 from qlop.features.dumps.run.sql_session import SqlSession, unhex
 from qlop.features.dumps.run.swap import SILENCE_S, Gate
 from qlop.ports import ErrorKind, PortError

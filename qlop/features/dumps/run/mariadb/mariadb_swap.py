@@ -13,7 +13,6 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from qlop.features.dumps.run import mariadb_scripts
 from qlop.features.dumps.run.database_server import (
     EXPAND,
     DatabaseServer,
@@ -24,8 +23,9 @@ from qlop.features.dumps.run.database_server import (
     feed_of,
 )
 from qlop.features.dumps.run.failure import DumpError, failed_command
-from qlop.features.dumps.run.mariadb_scripts import CLIENT, MISSING_OBJECT, check_output
-from qlop.features.dumps.run.mariadb_tables import literal, quoted
+from qlop.features.dumps.run.mariadb import mariadb_scripts
+from qlop.features.dumps.run.mariadb.mariadb_scripts import CLIENT, MISSING_OBJECT, check_output
+from qlop.features.dumps.run.mariadb.mariadb_tables import literal, quoted
 from qlop.features.dumps.run.sql_session import SqlSession, unhex
 from qlop.features.dumps.run.swap import SILENCE_S, Gate
 from qlop.ports import CommandResult, ErrorKind, PortError

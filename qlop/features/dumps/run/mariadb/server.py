@@ -10,13 +10,7 @@ from typing import Final
 
 from typing_extensions import override
 
-from qlop.features.dumps.run import (
-    mariadb_dump,
-    mariadb_scripts,
-    mariadb_swap,
-    mariadb_tables,
-    sql_session,
-)
+from qlop.features.dumps.run import sql_session
 from qlop.features.dumps.run.database_server import (
     EXPAND,
     IDLE_TIMEOUT_S,
@@ -37,8 +31,14 @@ from qlop.features.dumps.run.database_server import (
 from qlop.features.dumps.run.dumped import DumpedDatabase, Survey
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError
-from qlop.features.dumps.run.mariadb_scripts import CLIENT, MISSING_OBJECT, check_output
-from qlop.features.dumps.run.mariadb_tables import quoted
+from qlop.features.dumps.run.mariadb import (
+    mariadb_dump,
+    mariadb_scripts,
+    mariadb_swap,
+    mariadb_tables,
+)
+from qlop.features.dumps.run.mariadb.mariadb_scripts import CLIENT, MISSING_OBJECT, check_output
+from qlop.features.dumps.run.mariadb.mariadb_tables import quoted
 from qlop.features.dumps.run.sql_session import Contents, SqlSession, unhex
 from qlop.ports import CommandResult, GuestShell, PortError
 

@@ -8,13 +8,7 @@ from typing import Final
 
 from typing_extensions import override
 
-from qlop.features.dumps.run import (
-    postgresql_dump,
-    postgresql_scripts,
-    postgresql_swap,
-    postgresql_tables,
-    sql_session,
-)
+from qlop.features.dumps.run import sql_session
 from qlop.features.dumps.run.database_server import (
     EXPAND,
     IDLE_TIMEOUT_S,
@@ -34,8 +28,14 @@ from qlop.features.dumps.run.database_server import (
 from qlop.features.dumps.run.dumped import DumpedDatabase, Survey
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError, UnsureError
-from qlop.features.dumps.run.postgresql_dump import connection
-from qlop.features.dumps.run.postgresql_scripts import literal, quoted
+from qlop.features.dumps.run.postgresql import (
+    postgresql_dump,
+    postgresql_scripts,
+    postgresql_swap,
+    postgresql_tables,
+)
+from qlop.features.dumps.run.postgresql.postgresql_dump import connection
+from qlop.features.dumps.run.postgresql.postgresql_scripts import literal, quoted
 from qlop.features.dumps.run.sql_session import Contents, SqlSession, unhex
 from qlop.ports import GuestShell, PortError
 

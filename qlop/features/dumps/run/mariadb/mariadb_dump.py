@@ -16,7 +16,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from qlop.features.dumps.run import mariadb_privileges, mariadb_tables
 from qlop.features.dumps.run.database_server import (
     LONGEST_S,
     Store,
@@ -28,7 +27,8 @@ from qlop.features.dumps.run.database_server import (
 )
 from qlop.features.dumps.run.dumped import DumpedDatabase, Survey, is_scratch
 from qlop.features.dumps.run.failure import ChangedError, DumpError
-from qlop.features.dumps.run.mariadb_tables import Loss, Measured, Table, quoted
+from qlop.features.dumps.run.mariadb import mariadb_privileges, mariadb_tables
+from qlop.features.dumps.run.mariadb.mariadb_tables import Loss, Measured, Table, quoted
 from qlop.features.dumps.run.sql_session import Connect, SqlSession, unhex
 from qlop.ports import GuestShell
 
