@@ -390,6 +390,11 @@ class PlanBuilder:
         if waiting is None:
             self.object_actions[planned.action.subject] = planned
 
+    @property
+    def has_journal(self) -> bool:
+        """Return whether qlop manages the cluster from this machine. A pipeline only plans."""
+        return self.source.history.has_seen_guests or self.source.checks_journal
+
     def reword_hold(self, subject: GuestName, held: Held) -> None:
         """Replace the message of a hold."""
         verdict = self.verdicts[subject].verdict

@@ -1,4 +1,4 @@
-"""Find the backups that have the data of a disk. Only those that a restore accepts count."""
+"""Find the backups that have the data of a disk."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -11,9 +11,10 @@ from qlop.guests.ownership.catalogue import Ours
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.desired.backup_job import policy_of_job
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.backups import Archive, cluster_in
-from qlop.model.observed.last_known import ALL_DISKS
+from qlop.model.observed.last_known import ALL_DISKS, OTHER_DISKS
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
@@ -49,27 +50,34 @@ class DiskBackups:
         """Ask for the backups of the guest and its predecessors; return the newest with a disk."""
         mark, archives = mark_of(self._guest), self._observed.archives
         vmids = {mark.vmid, *(one.vmid for one in mark.line if one.generation < mark.generation)}
-        backups = self._listed(vmids, {*self.places, *(archives.on_storage if archives else ())})
-        self._ask(backups or ())
-        if backups is None or archives is None:
-            return Unknown("its backups could not be listed")
+        places = {*self.places, *(archives.on_storage if archives else ())}
+        backups = self._listed(vmids, places)
+        self._ask(backups)
         # After an undo, the newest backup has the data that a person has given up.
-        for backup in sorted(backups, key=lambda one: one.vmid != mark.vmid):
-            if (has := self._has(backup, disk)) is not False:
-                return backup if has else Unknown(f"{backup.volume} could not be read")
-        return None
+        for backup in sorted(
+            backups, key=lambda one: (self._has_failed(one), one.vmid != mark.vmid)
+        ):
+            if (has := self._has(backup, disk)) is None:
+                return Unknown(f"{backup.volume} could not be read")
+            if has and self._is_from_use(backup):
+                return backup
+        is_whole = archives is not None and not self._unlisted(places)
+        return None if is_whole else Unknown("its backups could not be listed")
 
     def last(self, disk: str, at: datetime) -> Archive | None:
-        """Return the last backup up to a time that is known to have a disk."""
-        return next((one for one in self._before(at) or () if self._has(one, disk)), None)
+        """Return the last backup up to a time from which a restore gets a disk back."""
+        found = (one for one in self._before(disk, at) if self._has(one, disk))
+        return next(
+            (one for one in found if self._is_from_use(one) and not self._has_failed(one)), None
+        )
 
     def damaged_at(self, volume: str) -> datetime | None:
-        """Return the time of a backup if it has failed its verification."""
+        """Return the time of a backup if it has failed its verification or a restore test."""
         archives, guest = self._observed.archives, self._guest
         storage = StorageId(volume.partition(":")[0])
         listed = archives and archives.of(guest.vmid, guest.kind, storage)
         for one in listed.value if isinstance(listed, Known) else ():
-            if one.volume == volume and not one.is_usable:
+            if one.volume == volume and (not one.is_usable or self._has_failed(one)):
                 return one.taken_at
         return None
 
@@ -81,7 +89,7 @@ class DiskBackups:
         """Ask for the last backups of the disks that newer ones lack, and return them."""
         unprotected, unreadable, times = dict[Archive, str](), set[str](), []
         for disk, at in cuts if self.places else ():
-            self._ask(self._before(at) or ())
+            self._ask(self._before(disk, at))
             for backup in self._at_risk(disk, at):
                 times.append(at)
                 content = backup and self._observed.backup_contents.get(backup.volume)
@@ -89,10 +97,9 @@ class DiskBackups:
                     unprotected.setdefault(backup, disk)
                 elif backup and isinstance(content, Unknown):
                     unreadable.add(f"{backup.volume} can't be read: {content.reason}")
-                elif self._observed.archives is not None and self._before(at) is None:
-                    unreadable.add(
-                        f"the backups on {', '.join(sorted(self.places))} can't be listed"
-                    )
+                elif self._observed.archives is not None and disk != OTHER_DISKS:
+                    unlisted = self._unlisted(self.places)
+                    unreadable |= {f"the backups on {name} can't be listed" for name in unlisted}
         return LastBackups(
             until=max(times, default=None),
             unprotected=tuple(unprotected.items()),
@@ -104,41 +111,59 @@ class DiskBackups:
 
         None stands for backups that are not listed or not read yet.
         """
-        backups, history = self._before(at), self._builder.source.history
-        if disk == ALL_DISKS and not self._want.has_data:
+        history, last = self._builder.source.history, self.last(disk, at)
+        if disk in {ALL_DISKS, OTHER_DISKS} and not self._want.has_data:
             return
-        if backups is None:
+        if self._unlisted(self.places):
             yield None
         # qlop ends the protection of a proven backup with the next restore test.
         passing = history.protected_backups.get(self._want.replica, frozenset())
-        for backup in backups or ():
-            if (has := self._has(backup, disk)) is False:
+        for backup in self._before(disk, at):
+            if self._has(backup, disk) is False:
                 continue
             if not backup.is_protected or backup.volume in passing:
                 yield backup
-            if has:
+            if backup == last:
                 return
             if backup.is_protected and backup.volume not in self._observed.backup_contents:
                 yield None
 
     def _has(self, backup: Archive, disk: str) -> bool | None:
-        """Return whether a backup has a disk from the time in use, None if it is not read."""
+        """Return whether a backup of this replica has a disk, None if it is not read."""
         content = self._observed.backup_contents.get(backup.volume)
         if not isinstance(content, Known):
             return None
         saved = content.value.config
         owner = self._builder.catalogue.owner(backup.volume, backup.vmid, backup.notes)
-        is_same = saved.hardware_id in self._hardware_ids
-        if not (owner.mark.is_in_use if isinstance(owner, Ours) else is_same):
+        if not isinstance(owner, Ours) and saved.hardware_id not in self._hardware_ids:
             return False
-        disks = (one for one in saved.disks.values() if one.slot not in content.value.left_out)
-        return disk == ALL_DISKS or any(disk in {one.slot, one.volume} for one in disks)
+        disks = [one for one in saved.disks.values() if one.slot not in content.value.left_out]
+        if disk != OTHER_DISKS:
+            return disk == ALL_DISKS or any(disk in {one.slot, one.volume} for one in disks)
+        now = config_of(self._guest)
+        data = (
+            one
+            for one in disks
+            if one.storage and not one.is_cdrom and self._want.holds_data(one.slot)
+        )
+        gone = {one.volume for one in data} - {one.volume for one in now.disks.values()}
+        return bool(gone) or saved.hardware_id != now.hardware_id
+
+    def _is_from_use(self, backup: Archive) -> bool:
+        """Return whether a restore accepts a backup: its guest was in use at that time."""
+        owner = self._builder.catalogue.owner(backup.volume, backup.vmid, backup.notes)
+        return not isinstance(owner, Ours) or owner.mark.is_in_use
+
+    def _has_failed(self, backup: Archive) -> bool:
+        tests = self._builder.source.history.restore_tests.get(self._want.replica, ())
+        results = {test.result for test in tests if test.backup == backup.volume}
+        return TestResult.FAILED in results and TestResult.PASSED not in results
 
     @cached_property
     def _hardware_ids(self) -> set[str]:
         """Return what identifies a backup without an owner mark: this guest, or a marked backup."""
         found = {config_of(self._guest).hardware_id}
-        for one in self._listed({self._guest.vmid}, self.places) or ():
+        for one in self._listed({self._guest.vmid}, self.places):
             owner = self._builder.catalogue.owner(one.volume, one.vmid, one.notes)
             found |= {owner.mark.hardware_id} if isinstance(owner, Ours) else set()
         return found
@@ -147,19 +172,23 @@ class DiskBackups:
         volumes = frozenset(one.volume for one in backups)
         self._builder.ask(Questions(archives=True, backup_contents=volumes))
 
-    def _before(self, at: datetime) -> list[Archive] | None:
+    def _before(self, disk: str, at: datetime) -> list[Archive]:
         """Return the backups up to a time that a retention applies to, the newest first."""
-        found = self._listed({self._guest.vmid}, self.places)
-        return found and [one for one in found if one.taken_at <= at]
+        found = [
+            one for one in self._listed({self._guest.vmid}, self.places) if one.taken_at <= at
+        ]
+        return found[:1] if disk == OTHER_DISKS else found
 
-    def _listed(self, vmids: set[VmId], places: set[str]) -> list[Archive] | None:
-        """Return the usable backups of some VMIDs, the newest first. None if they are not listed."""
+    def _unlisted(self, places: set[str]) -> set[str]:
+        lists = self._observed.archives.on_storage if self._observed.archives else {}
+        return {name for name in places if not isinstance(lists.get(StorageId(name)), Known)}
+
+    def _listed(self, vmids: set[VmId], places: set[str]) -> list[Archive]:
+        """Return the usable backups of some VMIDs, the newest first. Also ask ``_unlisted``."""
         archives, found = self._observed.archives, list[Archive]()
         for vmid, place in product(sorted(vmids), sorted(places)):
             listed = archives and archives.of(vmid, self._guest.kind, StorageId(place))
-            if not isinstance(listed, Known):
-                return None
-            found += listed.value
+            found += listed.value if isinstance(listed, Known) else ()
         names = {None, *self._builder.cluster_names}
         usable = (one for one in found if one.is_usable and cluster_in(one.notes) in names)
         return sorted(usable, key=lambda one: one.taken_at, reverse=True)

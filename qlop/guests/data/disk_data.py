@@ -13,10 +13,11 @@ from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.action.action import Verb
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.local_time import utc_seconds_text
 from qlop.model.observed.backups import Archive
-from qlop.model.observed.last_known import ALL_DISKS, KnownDisks, KnownGuest
+from qlop.model.observed.last_known import ALL_DISKS, OTHER_DISKS, KnownDisks, KnownGuest
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.orders import Restore
@@ -110,9 +111,8 @@ class DiskData:
 
     def endangered(self, guest: ObservedGuest) -> Mapping[str, str]:
         """Return the disks that qlop changes only after an approval, and what is at stake."""
-        known = self._builder.source.history.last_known.get(guest.vmid)
         in_use = self._builder.ownership.owned.get(self._want.replica)
-        if in_use is None or in_use.vmid != guest.vmid or (known and not known.has_run):
+        if in_use is None or in_use.vmid != guest.vmid or self._never_ran(guest):
             return {}
         found = {}
         for slot in self.lost(guest):
@@ -157,11 +157,28 @@ class DiskData:
                 return replace(known.disks, cuts=(*known.disks.cuts, (ALL_DISKS, gone.since)))
         return known.disks if known is not None else KnownDisks()
 
+    def _never_ran(self, guest: ObservedGuest) -> bool:
+        known = self._builder.source.history.last_known.get(guest.vmid)
+        return known is not None and not known.has_run and guest.power is Power.STOPPED
+
+    def _is_unknown(self, guest: ObservedGuest) -> bool:
+        """Return whether the journal has not followed the disks of a guest since its creation."""
+        history, same = (
+            self._builder.source.history,
+            {OPEN_HARDWARE_ID, mark_of(guest).hardware_id},
+        )
+        known, made = (
+            history.last_known.get(guest.vmid),
+            history.reservations.get(self._want.replica),
+        )
+        if known is not None and known.disks.saved is not None:
+            return known.hardware_id not in same
+        return not (made is not None and made.vmid == guest.vmid and made.hardware_id in same)
+
     def _is_new(self, guest: ObservedGuest) -> bool:
         """Return whether qlop is setting a guest up. Its order has named the disks that it lacks."""
         builder, replica = self._builder, self._want.replica
-        known = builder.source.history.last_known.get(guest.vmid)
-        if (known and not known.has_run) or builder.ownership.successors.get(replica) is guest:
+        if self._never_ran(guest) or builder.ownership.successors.get(replica) is guest:
             return True
         made = builder.source.history.reservations.get(replica)
         order = builder.orders.restores.get(replica)
@@ -204,6 +221,7 @@ class DiskData:
         expected = used | self._declared if before.saved is None else set(before.saved)
         lost, now = set(self.lost(guest)), self._builder.source.cluster_now
         left = (expected - saved) | lost.difference(before.used) | self._exchanged(guest)
+        left |= {OTHER_DISKS} if self._builder.has_journal and self._is_unknown(guest) else set()
         damaged = {
             volume: at
             for _, volume in before.kept

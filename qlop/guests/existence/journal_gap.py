@@ -97,9 +97,15 @@ def _storage_hold(builder: PlanBuilder) -> Held | None:
 def may_be_old(builder: PlanBuilder) -> bool:
     """Return whether the journal may lack guests, although the cluster shows no gap.
 
-    A journal from a backup, on a new cluster, shows only that the guests in it are missing.
+    A journal from a backup, on a new cluster, shows only that the guests in it are missing, or
+    that backups have the name of a guest which it has never had.
     """
-    if builder.source.history.is_gap_confirmed:
+    new = (
+        _never_seen(builder, one) for one in builder.wanted.keys() - builder.ownership.owned.keys()
+    )
+    if builder.source.history.is_gap_confirmed or any(
+        map(builder.catalogue.is_named, filter(None, new))
+    ):
         return True
     return any(replica in builder.wanted for replica in last_seen.vanished(builder))
 

@@ -33,8 +33,9 @@ def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     gone = last_seen.vanished(builder).get(want.replica)
     if gone is None or not want.has_data:
         return None
-    if not gone.guest.has_run and not gone.guest.generation:
-        return None  # A successor stands for a guest that has run, also before its first start.
+    # A successor stands for a guest that has run. And the journal may be older than a backup.
+    if not (gone.guest.has_run or gone.guest.generation or builder.catalogue.is_named(want)):
+        return None
     can_continue = DiskData(builder, want).fallback() is not None
     if recreation(builder, want) and (can_continue or not isinstance(want.source, ExistingSource)):
         return None

@@ -1,7 +1,8 @@
 """Decide which backups count for a guest of the manifests, and which one a restore takes.
 
 A backup counts if it is finished, the catalogue shows it as this guest's, and it was made while
-that guest was in use. For the status, the notes of qlop's own backups and the line suffice.
+that guest was in use. For the status, the notes of qlop's own backups and the line suffice until the
+newest one is read.
 """
 
 from collections.abc import Iterable, Iterator
@@ -286,7 +287,7 @@ class OwnBackups:
         contents, unread = self._builder.source.observed.backup_contents, 1
         for one in backups:
             was_read = one.backup.volume in contents
-            if was_read or one.doubt:
+            if was_read or one.doubt or (one.counts and self._builder.has_journal):
                 yield one.backup.volume
                 unread = READ_AHEAD if was_read else unread - 1
             if one.counts or not unread:
@@ -332,7 +333,7 @@ def best(backups: Iterable[Judged[Backup]]) -> Judged[Backup] | None:
 
 
 def ask_for_proofs(builder: PlanBuilder) -> None:
-    """Ask for the backups that the status needs: newer ones than qlop's own, made by others."""
+    """Ask for the backups that the status needs: those up to the newest one that counts."""
     desired = builder.source.desired
     for want in desired.guests.values() if builder.source.observed.archives else ():
         if desired.services[want.service].backup is not None:

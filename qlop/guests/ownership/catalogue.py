@@ -171,6 +171,25 @@ class Catalogue:
             return ()
         return (f"storage {name} is not available on any node",)
 
+    def is_named(self, want: DesiredGuest) -> bool:
+        """Return whether the notes of a backup of this cluster have the name of a guest.
+
+        This needs no search: the status lists the backups anyway, if a manifest declares some.
+        """
+        return not self._noted_names.isdisjoint({want.name, name_in(want.options)})
+
+    @cached_property
+    def _noted_names(self) -> frozenset[str]:
+        archives = self._source.observed.archives
+        notes = {
+            backup.notes
+            for listed in (archives.on_storage.values() if archives is not None else ())
+            if isinstance(listed, Known)
+            for backups in listed.value.values()
+            for backup in backups
+        }
+        return frozenset(guest_name_in(one) for one in notes if cluster_in(one) in self._clusters)
+
     def repair(self, want: DesiredGuest) -> str:
         """Return what a person can do about the doubts of a guest."""
         newest = next((one for one, _ in self.doubts(want) if one in self._unmarked), None)

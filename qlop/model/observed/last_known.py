@@ -16,6 +16,8 @@ AddressClaim = tuple[str, str, str]
 
 ALL_DISKS = ""
 """The slot in a cut that is about all disks: an empty guest got the VMID of one with data."""
+OTHER_DISKS = "*"
+"""The same when the journal first sees a guest: its last backup may have disks that it lacks."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

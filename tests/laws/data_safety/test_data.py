@@ -78,6 +78,7 @@ def test_data_survives_any_sequence(manifest: Manifest, steps: list[Step], has_j
         (Manifest(), "leave-out night swap delete", "restore"),
         (Manifest(), "remove-disk damage last-remedy", "revoke"),
         (Manifest(), "replace remove-disk", "emptied"),
+        (Manifest(), "swap leave-out night undo", "pruned"),
         (Manifest(), "swap wipe-notes lose-journal night", "doubt"),
     ],
 )

@@ -23,6 +23,13 @@ BACKUP = "backup: {schedule: '02:30', storage: pbs, keep: {last: 2}},"
 
 _PVE = """
 base: hospital
+nodes:
+  - {name: pve1, memory_gib: 32, bridges: [vmbr0, vmbr9], isolated: [vmbr9]}
+  - {name: pve2, memory_gib: 24}
+  - {name: pve3, memory_gib: 24}
+guests:
+  - {vmid: 800, node: pve1, running: true, config: {name: test-runner, memory: 512, agent: 1,
+     scsi0: "local-lvm:2", net0: "virtio,bridge=vmbr9"}}
 more_storages:
   - {name: pbs, type: pbs, content: [backup], total_gib: 4000, shared: true}
   - {name: zfs, type: zfspool, content: [images, rootdir], total_gib: 500}

@@ -192,3 +192,43 @@ def test_readable_backup_before_many_unreadable_ones_can_be_restored(tmp_path):
     site.qlop(f"{ALL} --ignore-unreadable")
 
     assert site.in_use() == ["readable"]
+
+
+@pytest.mark.parametrize("key", ["lose", "new"], ids=["unreadable", "readable"])
+def test_journal_from_before_a_service_creates_no_empty_guest_after_the_others_are_back(
+    tmp_path, key
+):
+    site = Clinic(tmp_path, vm("lab", ""))
+    old = site.journal()
+    site.edit(vm("lab", ""), vm("lab", "") + vm()), site.qlop("apply")
+    site.do(*["pbs pbs key new"] * (key == "lose")), site.days("saved")
+    site.do("guest 10001 destroy", f"pbs pbs key {key}"), site.world.tasks.clear()
+    site.lose_journal(old)
+
+    site.qlop("apply", 3)
+
+    assert len(site.guests()) == 1
+
+
+@pytest.mark.parametrize("loses", ["site", "disk"])
+def test_journal_from_before_the_first_start_is_no_proof_that_there_is_no_data(tmp_path, loses):
+    site = Clinic(tmp_path, vm(more=BACKUP + "power: stopped,"))
+    old = site.journal()
+    site.edit("power: stopped,", ""), site.qlop("apply"), site.days("saved")
+    site.lose_site() if loses == "site" else site.delete_disk()
+    site.lose_journal(old)
+
+    site.follow(site.qlop("apply", 3), "restore db")
+
+    assert site.in_use() == ["saved"]
+
+
+@pytest.mark.parametrize("command", ["backups", "backups db"])
+def test_list_of_backups_opens_the_newest_one(tmp_path, command):
+    site = Clinic(tmp_path)
+    site.do("pbs pbs key new"), site.days("saved"), site.do("pbs pbs key lose")
+
+    said = site.qlop(command, None)
+
+    assert "missing key" in said
+    assert not re.search(r"\bgood\b|default for", said)

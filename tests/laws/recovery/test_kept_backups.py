@@ -126,3 +126,48 @@ def test_undo_to_a_guest_without_its_disk_stops_nothing(tmp_path, is_ordered):
 
     assert "Guest 10000 lacks scsi1" in said
     assert site.in_use() == ["saved"]
+
+
+def test_claim_before_the_loss_is_recorded_keeps_the_last_backup(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("last"), site.do("guest 10000 destroy")
+    disks = dict.fromkeys(["scsi0", "scsi1"], "local-lvm:1")
+    site.call("POST", "/nodes/pve1/qemu", vmid="10000", name="db", **disks)
+
+    site.qlop("claim db 10000"), site.qlop("apply", None), site.days("other", "other")
+
+    assert site.saved() == ["last", "other", "other"]
+
+
+@pytest.mark.parametrize("is_exchanged", [True, False])
+def test_new_journal_compares_a_guest_with_its_last_backup(tmp_path, is_exchanged):
+    site = Clinic(tmp_path)
+    site.days("last"), site.lose_journal()
+    if is_exchanged:
+        site.configure(10000, delete="scsi1"), site.configure(10000, scsi1="local-lvm:1")
+
+    site.qlop("apply", None)
+
+    assert [one.protected for one in site.backups()] == [is_exchanged]
+
+
+def test_last_backup_is_protected_while_the_new_backup_storage_is_absent(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("last"), site.edit("storage: pbs", "storage: zfs"), site.world.storages.pop("zfs")
+    site.delete_disk()
+
+    said = site.qlop("apply", 3)
+    site.days("", "")
+
+    assert (site.saved(), "restore db --swap" in said) == (["last"], True)
+
+
+def test_backup_that_failed_its_restore_test_is_not_the_only_one_kept(tmp_path):
+    network = "  testNetwork: {bridge: vmbr9, storage: local-lvm, vmids: 9900-9949, runner: 800}\n"
+    site = Clinic(tmp_path, network + vm())
+    site.days("good", "damaged"), site.damage_newest(), site.qlop("restore-test db --wait", 1)
+    site.delete_disk(), site.qlop("apply", 3), site.days("", "")
+
+    site.follow(site.qlop("apply", 3), "restore db --swap")
+
+    assert site.in_use() == ["good"]

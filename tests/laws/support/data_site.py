@@ -214,8 +214,8 @@ class DataSite(OperatedSite):
         if held is None:
             return False
         self.log.append(f"  {held.message} {held.remedy}")
-        own = f"not-ours {self._user.vmid}" if self.guest() and self._user else ""
-        found = [shlex.split(one) for one in COMMAND.findall(held.remedy) if one != own]
+        lie = {"not-ours", str(self._user.vmid) if self.guest() and self._user else ""}
+        found = [one for one in map(shlex.split, COMMAND.findall(held.remedy)) if lie - {*one}]
         if remains := re.search(r"(?:qm|pct) destroy (\d+) --purge", held.remedy):
             await self._do(f"guest {remains[1]} delete purge by anna@pve")
             # Otherwise qlop tries again, and the rest of the hold is outdated.
@@ -414,6 +414,10 @@ class DataSite(OperatedSite):
         self._sim.invariants.forget()
         for one in self.data.backups.values():
             one.may_go |= not self._is_settled
+        guest, slot = self.guest(), self.manifest.slots[0]
+        saved = {one.data.get(slot) for one in self.data.backups.values()}
+        if guest and slot not in guest.config and self.data.in_use.get(slot) not in saved:
+            self.data.accepted.add(slot)  # Only the journal knew of this data.
 
     async def lose_site(self) -> None:
         """Only the backups are left. A person runs ``qlop restore --all`` on a new cluster."""

@@ -14,6 +14,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.lost_answers import SKEW
+from qlop.guests.ownership.marks import mark_of
 from qlop.model.action.action import BackUpGuest, DeleteBackup, OlderBackups
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.backup_retention import Retention, kept
@@ -153,6 +154,9 @@ def _deletions(  # noqa: PLR0917 - the parameters of every rule, and two more
     if (known and known.disks.cuts) or DiskData(builder, want).last_backups(guest).until:
         return ()
     own, zone = deletable(builder, guest, policy.storage) or {}, policy.schedule.zone
+    since = next((turn.since for turn in mark_of(guest).line[-1:]), None)
+    if since is not None and all(at < since for at in own):
+        return ()  # After an undo, the newest backup is from a time in which it was not in use.
     keep = kept(own, policy.keep, zone) | kept(own, approved, zone) | {max(own, default=None)}
     order = builder.orders.restores.get(want.replica)
     ordered = order.volume if isinstance(order, Restore) and order.replaces == guest.vmid else ""

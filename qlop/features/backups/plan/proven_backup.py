@@ -17,10 +17,13 @@ from qlop.model.history.records import EXPECTS_PROTECTED, History
 from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import ReplicaId, StorageId
 from qlop.model.observed.backups import Archive
+from qlop.model.observed.last_known import ALL_DISKS, OTHER_DISKS
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
+
+_DISKS = {ALL_DISKS: "the guest that was given up", OTHER_DISKS: "a volume that the guest had"}
 
 
 def proven_archive(history: History, replica: ReplicaId) -> str:
@@ -40,7 +43,7 @@ def plan_last_backups(
     for backup, slot in found.unprotected:
         step = replace(
             _step(want, guest, have, backup, protected=True),
-            reason=f"newer backups lack the data of {slot or 'the guest that was given up'}",
+            reason=f"newer backups lack the data of {_DISKS.get(slot, slot)}",
             expects={EXPECTS_PROTECTED: "lasting"},
         )
         if held := builder.backoff_hold(action_id(step.action)):
@@ -48,8 +51,8 @@ def plan_last_backups(
         else:
             steps.append(step)
     warnings = (
-        f"No old backup is deleted, because {doubt}. The last backup of a disk may be at"
-        " risk. Repair the storage, or protect or delete that backup in PVE."
+        f"The last backup of a disk may not be protected, because {doubt}."
+        " Repair the storage, or protect or delete that backup in PVE."
         for doubt in doubts[:1]
     )
     return Proposal(steps=tuple(steps), warnings=tuple(warnings))

@@ -68,8 +68,9 @@ def unread_storages(source: PlanInput, want: DesiredGuest) -> tuple[StorageId, .
 
 def questions(source: PlanInput, plan: Plan, want: DesiredGuest) -> Questions:
     """Return what has to be read to know of each backup of a guest whether it counts."""
-    doubtful = (one for one in _with_other_guests(source, plan, want) if one.doubt)
-    volumes = frozenset(one.backup.volume for one in doubtful if one.backup.is_usable)
+    usable = [one for one in _with_other_guests(source, plan, want) if one.backup.is_usable]
+    default = next((one for one in usable if one.counts), None)
+    volumes = frozenset(one.backup.volume for one in usable if one.doubt or one is default)
     return Questions(archives=True, vmid_uses=True, archived=True, backup_contents=volumes)
 
 
