@@ -8,8 +8,10 @@ from functools import partial
 import orjson
 
 from qlop.controller.lease import etcd_store, peer_link
-from qlop.features.dumps.run import archive, limit, mariadb_scripts, postgresql_scripts
+from qlop.features.dumps.run import archive, limit
 from qlop.features.dumps.run.database_server import Purpose
+from qlop.features.dumps.run.mariadb import mariadb_scripts
+from qlop.features.dumps.run.postgresql import postgresql_scripts
 from qlop.features.load_tests.run import k6_script
 from qlop.guest_programs import vpn, waf
 from qlop.model import local_time

@@ -9,8 +9,8 @@ from pydantic import TypeAdapter
 from qlop.cli.commands.moving_in import records
 from qlop.cli.support.applying import plan_file
 from qlop.cli.support.terminal import CommandError
-from qlop.features.dumps.run import postgresql
 from qlop.features.dumps.run.failure import DumpError
+from qlop.features.dumps.run.postgresql import server as postgresql
 from qlop.features.gateways.run import gateway_trail
 from qlop.guest_programs import report, waf
 from qlop.moving_in.server_record import ServerRecord
