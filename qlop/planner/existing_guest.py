@@ -195,7 +195,7 @@ def _lost_disk_hold(
         DiskData(builder, want),
         {one.field for step in parts.steps for one in step.changes},
     )
-    lost = [slot for slot in data.lost(guest) if slot not in written]
+    lost = [slot for slot in data.needed(guest) if slot not in written]
     if not lost or want.power is not Power.RUNNING or not parts.holds:
         return None
     return Held(

@@ -385,6 +385,7 @@ IN_THE_LAW_OF_DATA = (
     "data/disk_data: qlop restore",
     "existence/own_backups: qlop restore",
     "ownership/catalogue: qlop claim",
+    "ownership/ownership: qlop restore",
     "preconditions/suspend: qlop restore",
     "restore/missing: qlop revoke",
 )

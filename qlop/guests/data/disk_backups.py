@@ -14,7 +14,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.backups import Archive, cluster_in
-from qlop.model.observed.last_known import ALL_DISKS, OTHER_DISKS
+from qlop.model.observed.last_known import ALL_DISKS, BEFORE, OTHER_DISKS
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
@@ -33,7 +33,7 @@ class LastBackups:
 
 
 class DiskBackups:
-    """The backups of an existing guest. A disk is named by its slot or by its volume."""
+    """The backups of an existing guest. A disk is named as in ``KnownDisks.cuts``."""
 
     def __init__(self, builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> None:
         self._builder, self._want, self._guest = builder, want, guest
@@ -61,8 +61,8 @@ class DiskBackups:
                 return Unknown(f"{backup.volume} could not be read")
             if has and self._is_from_use(backup):
                 return backup
-        is_whole = archives is not None and not self._unlisted(places)
-        return None if is_whole else Unknown("its backups could not be listed")
+        unlisted = ", ".join(sorted(self._unlisted(places))) if archives else "the storages"
+        return Unknown(f"the backups on {unlisted} could not be listed") if unlisted else None
 
     def last(self, disk: str, at: datetime) -> Archive | None:
         """Return the last backup up to a time from which a restore gets a disk back."""
@@ -139,7 +139,10 @@ class DiskBackups:
             return False
         disks = [one for one in saved.disks.values() if one.slot not in content.value.left_out]
         if disk != OTHER_DISKS:
-            return disk == ALL_DISKS or any(disk in {one.slot, one.volume} for one in disks)
+            slot, _, new = disk.partition(BEFORE)
+            return disk == ALL_DISKS or any(
+                one.slot == slot and one.volume != new for one in disks
+            )
         now = config_of(self._guest)
         data = (
             one

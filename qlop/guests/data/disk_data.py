@@ -17,7 +17,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.local_time import utc_seconds_text
 from qlop.model.observed.backups import Archive
-from qlop.model.observed.last_known import ALL_DISKS, OTHER_DISKS, KnownDisks, KnownGuest
+from qlop.model.observed.last_known import ALL_DISKS, BEFORE, OTHER_DISKS, KnownDisks, KnownGuest
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.orders import Restore
@@ -49,6 +49,15 @@ class DiskData:
             if self._backups(guest).newest_with(slot)
         }
         return tuple(sorted(had & absent))
+
+    def needed(self, guest: ObservedGuest) -> list[str]:
+        """Return the lost disks without which a guest must not start.
+
+        A mere doubt keeps no guest off that the journal has seen in use without this disk.
+        """
+        is_seen = self._recorded(guest).saved is not None
+        doubtful = self._doubtful(guest).keys() - self._inherited(guest) if is_seen else set()
+        return [slot for slot in self.lost(guest) if slot not in doubtful]
 
     def way_back(self, guest: ObservedGuest, slot: str) -> str:
         """Return how a person gets back the data of a disk that a guest has lost."""
@@ -117,8 +126,8 @@ class DiskData:
         found = {}
         for slot in self.lost(guest):
             found[slot] = f"{slot} had data and is gone, so it comes back empty"
-            if slot in self._doubtful(guest):
-                found[slot] = f"{slot} may have had data, and comes back empty"
+            if why := self._doubtful(guest).get(slot):
+                found[slot] = f"{slot} may have had data ({why}), and comes back empty"
             if holder := self.holder(slot):
                 found[slot] += f". Guest {holder.vmid} has older data of it"
         for disk in self._want.disks:
@@ -199,10 +208,12 @@ class DiskData:
         is_saved = absent and self._backups(guest).places and not self._is_new(guest)
         return absent if is_saved else frozenset()
 
-    def _doubtful(self, guest: ObservedGuest) -> set[str]:
-        """Return the missing disks that may be in a backup which qlop has not read."""
+    def _doubtful(self, guest: ObservedGuest) -> dict[str, str]:
+        """Return the missing disks that may be in a backup, and what qlop has not read."""
         found = {one: self._backups(guest).newest_with(one) for one in self._unrecorded(guest)}
-        return {slot for slot, backup in found.items() if isinstance(backup, Unknown)}
+        return {
+            slot: backup.reason for slot, backup in found.items() if isinstance(backup, Unknown)
+        }
 
     def _noticed(self, guest: ObservedGuest) -> KnownDisks:
         """Return the recorded disks of a guest, with what has changed since."""
@@ -239,11 +250,11 @@ class DiskData:
         )
 
     def _exchanged(self, guest: ObservedGuest) -> set[str]:
-        """Return the volumes whose slot has another one. A move to another place may rename them."""
+        """Return the slots that have another volume. A move to another place may rename it."""
         known = self._builder.source.history.last_known.get(guest.vmid)
         disks = config_of(guest).disks
         return {
-            volume
+            f"{slot}{BEFORE}{disks[slot].volume}"
             for slot, volume in (known.disks.volumes if known and known.node == guest.node else ())
             if slot in disks and disks[slot].volume != volume
             if volume.startswith(f"{disks[slot].storage}:")

@@ -75,7 +75,7 @@ def _held(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held
     guest, observed = gone.guest, builder.source.observed
     builder.ask(Questions(deleted=frozenset() if gone.deletion else frozenset({guest.vmid})))
     listed = own_backups.OwnBackups(builder, want).restorable()
-    own_backups.OwnBackups(builder, want).choice()  # Read what the page needs to offer a restore.
+    choice = own_backups.OwnBackups(builder, want).choice()
     kind = "VM" if guest.kind is GuestKind.VM else "Container"
     who = f"{kind} {guest.vmid} ({guest.name}), last seen on {guest.node},"
     task = builder.tasks.get(guest.vmid)
@@ -127,9 +127,13 @@ def _held(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held
             f" `qlop backups {want.name}`.",
         )
     newest = found.backup if found is not None else None
+    if choice.found is not None:  # It may be of a guest that the journal does not know.
+        newest = choice.found.backup
+        if choice.unseen and builder.catalogue.is_searched:
+            remains += f" A newer one may exist: {catalogue.summary(choice.unseen)}."
     return Held(
         reason=Hold.MISSING,
-        message=f"{message} {_backup_text(data, newest)} {remains}".rstrip(),
+        message=f"{message} {_backup_text(data, newest)} {remains.lstrip()}".rstrip(),
         remedy=f"{_restore_text(observed, want, guest, newest)} {'' if doubt else recreate}".rstrip(),
     )
 

@@ -252,8 +252,8 @@ class OwnBackups:
             elif one.counts and (slots := lacking & data.saved_in(one.backup.volume)):
                 lacking -= slots
                 yield (
-                    f"The backup from {utc_text(at)} has {', '.join(sorted(slots))}. To take it"
-                    f" instead: {self.command(one.backup)}."
+                    f"The backup from {utc_text(at)} has {', '.join(sorted(slots))}. To put it"
+                    f" in use: {self.command(one.backup)}."
                 )
 
     def command(self, backup: ObservedBackup) -> str:

@@ -215,19 +215,22 @@ class Catalogue:
             ):
                 yield backup, doubt_text(backup.volume, backup.taken_at, why.reason)
         for backup in filter(is_newer, self._unmarked):
-            if guest_name_in(backup.notes) in names:
+            is_of_job = cluster_in(backup.notes) is not None
+            if self._unmarked[backup] in names and (is_of_job or after is None):
                 why_not = "it has the name of this guest, but no owner mark"
                 yield backup, doubt_text(backup.volume, backup.taken_at, why_not)
 
     @cached_property
-    def _unmarked(self) -> Sequence[StoredVolume]:
-        """Return the backups that qlop's jobs made of guests whose notes were overwritten."""
-        return [
-            backup
+    def _unmarked(self) -> Mapping[StoredVolume, str]:
+        """Return the name of the guest in each backup without an owner mark, the newest first.
+
+        Its notes may have been overwritten, or it was adopted later.
+        """
+        return {
+            backup: name_in(owner.config.options)
             for backup, owner in reversed(self.entries)
-            if isinstance(owner, SomebodyElses) and owner.cluster is None
-            if cluster_in(backup.notes) is not None
-        ]
+            if isinstance(owner, SomebodyElses) and owner.cluster is None and owner.config
+        }
 
     def _may_be(
         self, backup: StoredVolume, want: DesiredGuest, names: set[str], *, has_backup: bool

@@ -179,7 +179,8 @@ def unread_hold(found: Ownership, consequence: str) -> Held | None:
     return Held(
         reason=Hold.CONFIG_UNREAD,
         message=f"The configuration of {listed} could not be read. {consequence}",
-        remedy="Bring the nodes back, or check that the API token has VM.Audit on these guests.",
+        remedy="Bring the nodes back, or check that the API token has VM.Audit on these guests."
+        f" If {failed[0].node} is dead, `qlop restore --node {failed[0].node}` shows how to remove it.",
     )
 
 

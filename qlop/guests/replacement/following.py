@@ -22,6 +22,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.guest.template_mark import Stage
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders import Restore
 from qlop.model.plan.verdict import Held, Hold
 
 KEPT_MAX = 3
@@ -55,6 +56,11 @@ def postponed(builder: PlanBuilder, want: DesiredGuest) -> Proposal | None:
     This can last for days. So it is a warning: a held guest is not healed, and gets no files.
     """
     build, desired = source_name(want.source), builder.source.desired
+    order = builder.orders.restores.get(want.replica)
+    if isinstance(order, Restore) and order.missing_since is not None:
+        return _warning(
+            want, f"waits until {utc_text(order.until)}, because the guest was restored"
+        )
     is_early = is_down(builder, want)  # The rollout changes such a guest before its turn.
     for name in desired.services[want.service].guests:
         other = desired.guests[name]

@@ -18,6 +18,8 @@ ALL_DISKS = ""
 """The slot in a cut that is about all disks: an empty guest got the VMID of one with data."""
 OTHER_DISKS = "*"
 """The same when the journal first sees a guest: its last backup may have disks that it lacks."""
+BEFORE = " before "
+"""In the cut of an exchanged disk, this joins the slot and its new volume."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -29,9 +31,7 @@ class KnownDisks:
     saved: tuple[str, ...] | None = None
     """Those that new backups contain. None if qlop has not seen the guest yet."""
     cuts: tuple[tuple[str, datetime], ...] = ()
-    """Since when new backups lack the data of a disk, until its last backup is protected.
-
-    A disk that was exchanged is named by its volume."""
+    """Since when new backups lack the data of a disk, until its last backup is protected."""
     kept: tuple[tuple[str, str], ...] = ()
     """The protected backup of each former cut. If it turns out damaged, the cut applies again."""
     volumes: tuple[tuple[str, str], ...] = ()

@@ -232,3 +232,23 @@ def test_list_of_backups_opens_the_newest_one(tmp_path, command):
 
     assert "missing key" in said
     assert not re.search(r"\bgood\b|default for", said)
+
+
+def test_backup_from_before_the_owner_mark_is_not_taken_for_none(tmp_path):
+    site = Clinic(tmp_path, vm(more=""))
+    site.days("saved"), site.do("guest 10000 notes", "backup 10000 nas"), site.lose_site()
+
+    restore_by_hand(site, site.qlop("apply", 3))
+
+    assert site.in_use() == ["saved"]
+
+
+def test_restore_beside_a_dead_node_names_the_way_on(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("saved", "new"), site.do("guest 10000 destroy", "node pve3 down")
+
+    assert "`qlop restore --node pve3`" in site.qlop(RESTORE, 3)
+    assert "pvecm delnode pve3" in site.qlop("restore --node pve3", 1)
+    site.lose_node("pve3"), site.qlop("apply", None)
+
+    assert site.in_use() == ["new"]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.laws.recovery.clinic import SWAP, UNDO, Clinic, vm
+from tests.laws.recovery.clinic import BACKUP, SWAP, UNDO, Clinic, vm
 
 
 def test_swap_and_undo_without_a_daemon_give_the_job_the_guest_in_use(tmp_path):
@@ -85,8 +85,10 @@ def test_freeze_names_the_backup_that_it_leaves_unprotected(tmp_path):
     assert f"may delete {site.backups()[0].volid}" in site.qlop("apply", 3)
 
 
-def test_stranger_with_the_vmid_leaves_the_job_at_once(tmp_path):
+@pytest.mark.parametrize("backup", [BACKUP, ""], ids=["declared", "no longer declared"])
+def test_stranger_with_the_vmid_leaves_the_job_at_once(tmp_path, backup):
     site = Clinic(tmp_path)
+    site.edit(BACKUP, backup)
     site.days("a", "b"), site.do("guest 10000 reuse shop")
 
     site.qlop("apply", 3), site.wait(2 * 86400)
@@ -171,3 +173,27 @@ def test_backup_that_failed_its_restore_test_is_not_the_only_one_kept(tmp_path):
     site.follow(site.qlop("apply", 3), "restore db --swap")
 
     assert site.in_use() == ["good"]
+
+
+def test_last_backup_stays_if_the_disk_was_moved_before_its_exchange(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("last")
+    node = site.guests()[0].node
+    site.call(
+        "POST", f"/nodes/{node}/qemu/10000/move_disk", disk="scsi1", storage="zfs", delete="1"
+    )
+    site.qlop("apply", None), site.configure(10000, scsi1="zfs:1")
+
+    site.qlop("apply", None), site.days("other", "other")
+
+    assert site.saved() == ["last", "other", "other"]
+
+
+def test_doubt_about_a_new_disk_does_not_keep_a_crashed_guest_off(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("saved"), site.edit("scsi1", "scsi2"), site.do("guest 10000 crash")
+    site.do("fault 5xx 'route=GET */storage/nas/content' status=500 times=1000")
+
+    assert "the backups on nas" in site.qlop("apply", 3)
+    assert site.in_use() == ["saved"]
+    assert "scsi2" not in site.guests()[0].config

@@ -301,7 +301,12 @@ class DataSite(OperatedSite):
             return
         is_missing = restore_orders.is_missing(seen, WEB)
         assert is_missing != ("--swap" in words), "the command refuses"
-        chosen = restore_orders.choose(seen, want, at)
+        try:
+            chosen = restore_orders.choose(seen, want, at)
+        except CommandError as error:
+            if "no owner mark" not in str(error) or "`--ignore-unreadable`" not in error.remedy:
+                raise
+            chosen = restore_orders.choose(seen, want, at, ignores=restore_orders.Ignored.ALL)
         volume = chosen.backup.volume
         if at is None:
             self._check_choice(volume)

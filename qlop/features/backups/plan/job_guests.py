@@ -37,6 +37,17 @@ def is_out_of_use(builder: PlanBuilder, vmid: VmId, job: ObservedObject | None =
     return guest.power is Power.STOPPED
 
 
+def strangers(builder: PlanBuilder) -> set[VmId]:
+    """Return the VMIDs of missing guests that other guests have taken."""
+    found = set()
+    for gone in (one.guest for one in last_seen.vanished(builder).values()):
+        guest = builder.source.observed.guests.get(gone.vmid)
+        now = guest.config.value.hardware_id if guest and isinstance(guest.config, Known) else ""
+        if now and gone.hardware_id not in {"", OPEN_HARDWARE_ID, now}:
+            found.add(gone.vmid)
+    return found - builder.replicas.keys()
+
+
 def in_use(
     builder: PlanBuilder, service: DesiredService, job: ObservedObject | None
 ) -> frozenset[VmId]:

@@ -24,6 +24,7 @@ def next_change(
     listed = backup_job.vmids_in(job)
     moved = {vmid for vmid in listed if _has_other_job(builder, job, vmid)}
     vmids = {vmid for vmid in listed - moved if not job_guests.is_out_of_use(builder, vmid, job)}
+    vmids -= job_guests.strangers(builder)
     if moved and not vmids and job.subject.name not in builder.source.desired.services:
         return RemoveObject(about=job.subject), "its guests are in the job of their new name"
     vmids |= _returned(builder, job)

@@ -178,7 +178,7 @@ def test_backups_of_a_missing_guest_are_listed_with_reasons_and_tests() -> None:
     _, *rows = plain(list_lines(backups_of(given, plan, want), now=b.NOW)).splitlines()
 
     assert (found.is_guest_missing, found.newest_at) == (True, LAST.taken_at)
-    assert questions(given, plan, want).backup_contents == {"nas:backup/3"}
+    assert questions(given, plan, want).backup_contents == {"nas:backup/1", "nas:backup/3"}
     assert [row.partition("nas:backup/")[2] for row in rows] == [
         "0  does not count: it is of cluster other",
         "1  default for `qlop restore`; restore test failed; no boot",
