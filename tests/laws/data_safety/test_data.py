@@ -91,7 +91,7 @@ def test_data_survives_a_bad_day(
 def test_follower_with_a_persistent_disk_is_restored_not_recreated() -> None:
     site = play(Manifest(kind="follower"), steps_of("replace delete"))
 
-    assert "generation=1 " in site.guest().config["description"], "it was replaced at once"
+    assert "generation=" not in site.guest().config["description"], "it was replaced at once"
     assert (site.reached["restore"], site.reached["emptied"]) == (1, 0)
 
 
