@@ -49,10 +49,7 @@ def offer_earlier(builder: PlanBuilder, want: DesiredGuest) -> None:
     held, offer = held_in(builder.verdicts[want.name].verdict), after_failure(builder, want, order)
     content = builder.source.observed.backup_contents.get(order.volume)
     if held is not None and held.reason is Hold.MISSING and isinstance(content, Unknown):
-        remedy = (
-            f"Check the storage of the backup. To see the others: `qlop backups {want.name}`."
-            f" To give up this one: `qlop revoke {order.id}`."
-        )
+        remedy = f"{held.remedy} To give up the restore: `qlop revoke {order.id}`."
         builder.reword_hold(want.name, replace(held, remedy=remedy))
     elif held is not None and held.reason in {Hold.BACKOFF, Hold.HALF_MADE} and offer:
         builder.reword_hold(want.name, replace(held, remedy=f"{offer} {held.remedy}"))

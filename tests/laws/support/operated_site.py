@@ -56,8 +56,8 @@ timing: {start_s: 0.1, stop_s: 0.1, boot_s: 1, guest_shutdown_s: 0.1, lxc_start_
          copy_s_per_gib: 0.05, unpack_s: 0.1, backup_s_per_gib: 0.05, install_s: 0.1}
 """
 """Most calls of qlop poll tasks, so short tasks make a sequence cheaper."""
-COMMAND = re.compile(r"`qlop (?!explain|status|backups|plan|[^`]*--dry-run)([^`]+)`")
-"""A command that changes something."""
+COMMAND = re.compile(r"`qlop (?!explain|status|backups|plan|[^`]*(?:--dry-run|TIME))([^`]+)`")
+"""A command that changes something, and needs no time from the person."""
 
 
 @cache
